@@ -132,20 +132,29 @@ function causeLines(cause: Cause, { services, returned = [], released = [] }: Re
     lines.push(
       'If it is only slow, let it finish its start, and deploy again. A start_period in its healthcheck allows for that',
     )
-  for (const one of returned) lines.push(`${one} runs its previous release again`)
+  const stopped = stoppedServices(services)
+  for (const one of returned)
+    lines.push(`${one} ${stopped.includes(one) ? 'has' : 'runs'} its previous release again`)
   if (released.length > 0) lines.push(`On the new release: ${released.join(', ')}`)
+  if (stopped.length > 0) lines.push(`Stopped: ${stopped.join(', ')}`)
   const down = services.filter(({ running, desired, cron }) => running === 0 && desired > 0 && !cron)
   if (down.length > 0) lines.push(`Not running: ${down.map((one) => one.serviceName).join(', ')}`)
   return lines
 }
 
+function stoppedServices(services: Report['services']): readonly string[] {
+  return services.filter(({ state }) => state === 'stopped').map(({ serviceName }) => serviceName)
+}
+
 function nextCommand(
   { name, isRollback = false }: Followed,
-  { kind }: Cause,
-  { rollbackTo }: Report,
+  { kind, serviceName }: Cause,
+  { rollbackTo, services }: Report,
 ): string {
   if (kind === 'image-denied')
     return "If the image is private, run 'docker login', and deploy with --with-registry-auth"
+  if (stoppedServices(services).includes(serviceName))
+    return `${serviceName} stays stopped. Correct the cause, and deploy again`
   if (rollbackTo === undefined || kind === 'half-initialized')
     return `For the ways out, run ${inline(argv('skep status', name))}`
   const command = argv('skep rollback', name, { '--to': isRollback && String(rollbackTo) })

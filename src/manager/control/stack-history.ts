@@ -105,7 +105,7 @@ interface Deployed {
   readonly listed: readonly StackChange[]
   /** The changes of the objects that it no longer lists. */
   readonly dropped: readonly StackChange[]
-  /** The names of the services that it starts, and that were switched off. */
+  /** The names of the services that were switched off, and that it starts or displaces. */
   readonly resumed: readonly string[]
 }
 
@@ -173,7 +173,7 @@ export function beginDeployment(
 }
 
 /** Returns `Attempt.resumed` of a deployment that the next one interrupts before it has worked. */
-function stillResumed(view: View, stack: string, lastGood: number | undefined): readonly string[] {
+export function stillResumed(view: View, stack: string, lastGood: number | undefined): readonly string[] {
   const running = runningDeployment(view, stack)
   if (running === undefined || running.number === lastGood) return []
   return running.attempt.resumed ?? []

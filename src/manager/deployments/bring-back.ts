@@ -5,16 +5,18 @@ import { readersOfStack } from '../../model/audience.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/image-reference.js'
 import type { Deployment, Service } from '../../model/objects.js'
+import { isSwitchedOff } from '../../model/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx } from '../../store/store.js'
 import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { admitService, type ControlPart } from '../control/context.js'
-import { findNetwork } from '../control/lookup.js'
+import { findNetwork, findService } from '../control/lookup.js'
 import { addService } from '../control/services/create.js'
 import { deleteService } from '../control/services/remove.js'
 import { neededOf } from '../control/stacks/prune.js'
 import { protectionObstacle, withCommonGuards } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/holder.js'
+import { stopService } from '../policy/stop-service.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
 
 /**
@@ -45,11 +47,11 @@ export async function settleDisplaced(
  * Recreates each displaced service whose successors, the new services that replaced it, have all failed or are blocked.
  * A successor loses its ports and routes, but stays for its logs. If it also conflicts otherwise, such as over data, it
  * is removed. If such a successor has already started, the old service is not recreated. As in a rollback, a site
- * returns only if it can be as strict as both versions.
+ * returns only if it can be as strict as both versions. A service returns stopped if it, or its successor, was switched off.
  * @throws {SwarmError} if a user could not create such a service now either.
  */
 function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: Attempted): void {
-  const { cause, displaced = [], byDeployer } = deployment.attempt
+  const { cause, displaced = [], resumed = [], byDeployer } = deployment.attempt
   const good = rollbackTarget(tx, deployment)
   if (good === undefined) return
   const isLost = ({ spec, waitsFor }: Service) =>
@@ -74,6 +76,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
     const guarded = successors.reduce((old, one) => withCommonGuards(tx, one.spec, old), spec)
     if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, guarded))
     create(tx, id, guarded, good, deployed)
+    if (resumed.includes(spec.Name) || successors.some(isSwitchedOff)) stopService(tx, findService(tx, id))
     admitService(parts, tx, id)
   }
 }

@@ -4,8 +4,16 @@ import { isSwitchedOff } from '../../model/releases.js'
 import { isActiveTask, isAssigned, isServing } from '../../model/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { relatedServices } from '../orchestrator/dependencies/related.js'
+import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { mustComplete } from '../policy/completion.js'
-import { deployedServices, forgetResumed, hasChanged, openDeployment } from '../policy/deployments.js'
+import {
+  deployedServices,
+  forgetResumed,
+  hasChanged,
+  openDeployment,
+  rollbackTarget,
+  type Attempted,
+} from '../policy/deployments.js'
 import { stopService } from '../policy/stop-service.js'
 
 /** Stops the services that `planStopAgain` lists. */
@@ -17,13 +25,13 @@ export function stopAgain(tx: Tx, stack: string): void {
 }
 
 /**
- * Lists the services that a stack's halted deployment has started, and that can stop now. A new release may be migrating
+ * Lists the services that a stack's failed deployment has started, and that can stop now. A new release may be migrating
  * its data, so it first finishes its start, and keeps its dependencies until then.
  */
 export function planStopAgain(view: View, stack: string): readonly Service[] {
   const deployment = openDeployment(view, stack)
-  const { isHalted, resumed = [], cause } = deployment?.attempt ?? {}
-  if (deployment === undefined || !isHalted || resumed.length === 0) return []
+  const { resumed = [], cause } = deployment?.attempt ?? {}
+  if (deployment === undefined || resumed.length === 0 || !hasFailedRelease(view, deployment)) return []
   const services = deployedServices(view, deployment)
   const starting = services.filter((service) => {
     const { Name } = service.spec
@@ -31,6 +39,17 @@ export function planStopAgain(view: View, stack: string): readonly Service[] {
   })
   const needed = [...starting, ...relatedServices(view, starting, 'dependencies')].map(({ id }) => id)
   return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !needed.includes(id))
+}
+
+/** Whether a new release has failed the deployment. An optional service does not count, nor one that was broken before. */
+function hasFailedRelease(view: View, deployment: Attempted): boolean {
+  const { state, isHalted, cause } = deployment.attempt
+  if (isHalted) return true
+  const [culprit] = view.services.by('name', cause?.serviceName.toLowerCase())
+  if (state !== 'failed' || culprit === undefined || hasChanged(deployment, culprit.spec.Name)) return false
+  // The deployment has only retried the release of an earlier one.
+  const lastGood = rollbackTarget(view, deployment)
+  return lastGood !== undefined && !hasNamedRelease(view, lastGood, culprit)
 }
 
 /** Whether a task is on its first start, or is a migration that has yet to end. */

@@ -127,6 +127,19 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     await ci.run('deploy --dry-run')
   })
 
+  await t.test('an edited file does not start the release that a failed migration holds back', async () => {
+    const migration = "  migrate: { image: migrate, command: ['false'] }\n  tool:"
+    const needs = 'depends_on: { migrate: { condition: service_completed_successfully } }'
+    ci.write('compose.yaml', composeFile(3).replace('  tool:', migration).replace('depends_on: [db]', needs))
+    await ci.run('deploy', 2)
+    ci.write('a.conf', 'held back')
+    assert.match(await ci.run('restart web', 4), /a failed deployment holds back its new release/)
+    assert.match(await ci.run('ps web'), /web:2/)
+    await ci.run('rollback')
+    ci.write('compose.yaml', composeFile(2))
+    ci.write('a.conf', 'third')
+  })
+
   await t.test('a restart finds the files of a profile, and says if it cannot read the project', async () => {
     laptop.write('a.conf', 'of a profile')
     laptop.write('compose.yaml', composeFile(1).replace('web:1', 'web:${TAG:?}'))

@@ -3,7 +3,7 @@ import type { Release, Service } from '../../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import { hasFailed, isLive } from '../../../model/task-predicates.js'
-import { isPaused, isRollback } from '../../../model/update-state.js'
+import { isPaused, isRollback, isUpdating } from '../../../model/update-state.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx } from '../../../store/store.js'
 import { hasCompletedBefore } from '../../orchestrator/completion.js'
@@ -38,6 +38,8 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
           previousSpecVersion,
           previousRegistryAuth,
         }),
+      // A failure must not bring back the release that a user is rolling back.
+      ...(!sameRelease(spec, service.spec) && isReturning(tx, service) && asPrevious(service)),
       updateStatus: undefined,
     }
   const good = lastGoodRelease(tx, service, tx.clusterMs)
@@ -57,6 +59,12 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
     previousSpec: previousSpec && scaled(previousSpec),
     ...(resumes && resumeUpdate(tx, service)),
   }
+}
+
+/** Whether the service, or its stack, is on its way back to an earlier release. */
+function isReturning(tx: Tx, service: Service): boolean {
+  if (!isUpdating(service)) return false
+  return isRollback(service) || runningDeployment(tx, stackOf(service))?.attempt.isRollback === true
 }
 
 /** Sets or clears `isScaled` for a write that leaves an update paused. */

@@ -16,7 +16,7 @@ import {
 import { sameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
-import { withoutEarlierReleases } from '../../policy/stop-service.js'
+import { stopService, withoutEarlierReleases } from '../../policy/stop-service.js'
 import { dataOf, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
@@ -115,8 +115,7 @@ export function rollbackService(
     if (
       kept.at(-1)?.replacedBy === 'rollback' &&
       isDeepStrictEqual(withCommonGuards(tx, service.spec, spec), service.spec) &&
-      !isPaused(service) &&
-      !service.isStopped
+      !isPaused(service)
     )
       return { spec: service.spec }
     checkCanReturn(tx, service, spec)
@@ -127,7 +126,8 @@ export function rollbackService(
     const message = `manually requested rollback to revision ${args.revision}`
     const next = { spec, specVersion, registryAuth: service.registryAuth }
     replace(tx, service, rollBackGuarded(tx, service, next, message), 'rollback')
-    keepComplete(tx, findService(tx, service.id))
+    const isComplete = keepComplete(tx, findService(tx, service.id))
+    if (service.isStopped && !isComplete) stopService(tx, findService(tx, service.id))
     admitService(context.parts, tx, service.id, service.spec)
     leaveDroppedData(tx, args.leaveData ?? [])
     return { spec: findService(tx, service.id).spec }

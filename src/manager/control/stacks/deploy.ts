@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
+import type { Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/releases.js'
 import { argv, inline } from '../../../model/shell.js'
 import { siteSecrets } from '../../../model/sites.js'
@@ -15,7 +16,7 @@ import {
   siteSpecsIn,
   withCommonGuards,
 } from '../../orchestrator/update/rollback-spec.js'
-import { deploymentsOf } from '../../policy/deployments.js'
+import { deploymentsOf, isAttempted } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
 import { withoutEarlierReleases } from '../../policy/stop-service.js'
 import { leaveDroppedData } from '../../data/services.js'
@@ -25,7 +26,7 @@ import { checkDataIsKept, stackChange } from '../../data/check-change.js'
 import type { StackChange, StackPlan, WriteArgs } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
-import { beginDeployment, closeDeployment } from '../stack-history.js'
+import { beginDeployment, closeDeployment, stillResumed } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, isOffLimits, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
@@ -73,9 +74,10 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const sent = stack.services.map((spec) => withIds(tx, spec, configs, secrets))
   const isRollback = args.rollbackTo !== undefined
   const specs = isRollback ? keepProtections(tx, name, sent) : sent
-  const dropped = [...dropServices(tx, tx.services.by('stack', name).filter(isTouched), specs, prune)]
   const switchedOff = tx.services.by('stack', name).filter(isSwitchedOff)
-  const listed = applyServices(context, tx, args, specs).map((change, at) =>
+  const staysStopped = isRollback ? findStoppedByUser(tx, name, specs, lastGood) : []
+  const dropped = [...dropServices(tx, tx.services.by('stack', name).filter(isTouched), specs, prune)]
+  const listed = applyServices(context, tx, args, specs, staysStopped).map((change, at) =>
     specs[at] === sent[at]
       ? change
       : { ...change, note: `stays protected by ${guardsText(specs[at] ?? {})}` },
@@ -95,13 +97,39 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     message: args.message,
     lastGood,
     isRollback,
-    listed,
+    listed: listed.filter((change) => !staysStopped.includes(change.name)),
     dropped,
-    resumed: resumed.map(({ spec }) => spec.Name),
+    resumed: [...resumed, ...switchedOff.filter(({ id }) => !tx.services.get(id))].map(
+      ({ spec }) => spec.Name,
+    ),
   })
   yield* [...listed, ...dropped]
   yield* dropUnusedFiles(tx, 'config', name, configs)
   yield* dropUnusedFiles(tx, 'secret', name, secrets)
+}
+
+/**
+ * Names the services that a rollback must not start: those that a user has stopped or scaled to zero, even if the
+ * interrupted deployment has started them. If that covers the whole stack, the services that return stay stopped too.
+ */
+function findStoppedByUser(
+  tx: Tx,
+  stack: string,
+  specs: readonly ServiceSpec[],
+  lastGood: number | undefined,
+): readonly string[] {
+  const deployed = deploymentsOf(tx, stack).findLast(isAttempted)?.services ?? []
+  const resumed = stillResumed(tx, stack, lastGood)
+  const isOff = (service: Service) => {
+    const { Name } = service.spec
+    if (service.isStopped || resumed.includes(Name)) return true
+    // A rollback does undo the `replicas: 0` of a deployment.
+    return isSwitchedOff(service) && !deployed.some((spec) => spec.Name === Name && isSwitchedOff({ spec }))
+  }
+  const services = tx.services.by('stack', stack)
+  const names = specs.map(({ Name = '' }) => Name)
+  if (services.every(isOff)) return names
+  return services.filter(isOff).map(({ spec }) => spec.Name)
 }
 
 /** Makes the specs of a rollback as strict as their services are now. @throws as `checkKeepsProtection`. */

@@ -20,6 +20,7 @@ import { isLeftBehind } from '../../orchestrator/status/stability.js'
 import { restartRules } from '../../orchestrator/spec.js'
 import { mustComplete } from '../../policy/completion.js'
 import { currentRevision } from '../../policy/revisions.js'
+import { stopService } from '../../policy/stop-service.js'
 import { sameRelease } from '../../orchestrator/dirty.js'
 import { meetsConstraints } from '../../orchestrator/node.js'
 import { admitService, type ControlContext } from '../context.js'
@@ -41,7 +42,11 @@ interface PlannedService {
   readonly spec: WithName<ServiceSpec>
 }
 
-/** Creates and updates the services of a stack. @param specs must refer to networks, configs and secrets by ID. */
+/**
+ * Creates and updates the services of a stack.
+ * @param specs must refer to networks, configs and secrets by ID.
+ * @param staysStopped the names of the services that get their spec, but must not start.
+ */
 export function applyServices(
   context: ControlContext,
   tx: Tx,
@@ -52,6 +57,7 @@ export function applyServices(
     rollbackTo,
   }: WriteArgs<'deployStack'>,
   specs: readonly ServiceSpec[],
+  staysStopped: readonly string[],
 ): readonly StackChange[] {
   const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
@@ -84,12 +90,20 @@ export function applyServices(
       admitService(context.parts, tx, service.id, change.action === 'keep' ? service.spec : change.before),
     )
     const isLeft = kept.has(change.name) || (rollbackTo !== undefined && keepComplete(tx, service))
-    const retried = isLeft ? {} : retrySlots(tx, service)
+    const settle = staysStopped.includes(change.name) ? keepStopped : retrySlots
+    const retried = isLeft ? {} : settle(tx, service)
     // As with Compose's `--no-deps`, a service does not wait for those that the deployment leaves out.
-    if (service.dependsOn?.every(({ dependsOn }) => untouched.includes(dependsOn)))
+    if (service.dependsOn?.every(({ dependsOn }) => [...untouched, ...staysStopped].includes(dependsOn)))
       tx.update('services', service.id, { waitsFor: undefined })
     return { ...change, ...retried, revision: currentRevision(tx, service).number }
   })
+}
+
+/** Ends the failure of a service's last update, and leaves the start to the user. */
+function keepStopped(tx: Tx, service: Service): Partial<StackChange> {
+  if (isPaused(service) || isRollback(service)) tx.update('services', service.id, { updateStatus: undefined })
+  if (!service.isStopped) stopService(tx, service)
+  return { note: `stays stopped until ${inline(argv('skep start', service.spec.Name))}` }
 }
 
 /** Runs `action` and adds the service's name to its errors, because Docker's error texts omit it. */

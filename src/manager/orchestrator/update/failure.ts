@@ -25,6 +25,7 @@ import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease } from '../dirty.js'
 import { hasEndedRound } from '../restart-policy.js'
 import { updateRules } from '../spec.js'
+import { withLaterEdits } from './later-edits.js'
 import { protectionObstacle, removedNetwork, withCommonGuards } from './rollback-spec.js'
 import { causeOfTask } from '../status/cause.js'
 import { extraWatchMs } from '../status/stability.js'
@@ -102,8 +103,9 @@ export function stopUpdate(
     return { updateStatus: { ...status, state: 'rollback_paused', message } }
   }
   if (rollsBack(view, service) && service.previousSpec !== undefined) {
-    const spec = withCommonGuards(view, service.spec, service.previousSpec)
-    const obstacle = obstacleToRollback(view, service, service.previousSpec)
+    const previous = withLaterEdits(view, service, service.previousSpec)
+    const spec = withCommonGuards(view, service.spec, previous)
+    const obstacle = obstacleToRollback(view, service, previous)
     const { cause } = status
     if (obstacle === undefined)
       return rollback(service, spec, {
@@ -162,7 +164,7 @@ function rollback(
   const { startedAtMs } = service.updateStatus ?? {}
   return {
     spec,
-    // A spec that keeps the update's access controls needs a new version. This one cannot collide with the next
+    // A spec that keeps later edits or access controls needs a new version. This one cannot collide with the next
     // update's, which is a later log index.
     specVersion:
       spec === service.previousSpec

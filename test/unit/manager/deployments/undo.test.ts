@@ -334,6 +334,11 @@ for (const action of ['scale', 'stop', 'start', 'restart'] as const)
       await shop.h.run(10_000)
       assert.equal(await shop.rollBack(), 'done')
       await shop.h.run(5000)
+      if (action === 'stop') {
+        assert.deepEqual(shop.running(), [])
+        await shop.operate('start')
+        await shop.h.run(5000)
+      }
       assert.deepEqual(shop.running(), ['web:1'])
     }
   })

@@ -391,6 +391,8 @@ for (const [when, isToldToRun] of [
     await release(h, id, 'hangs')
     await h.run(isToldToRun ? 5000 : 1000)
     await s.operate('stop')
+    h.behaviours.set('hangs', { pullMs: 3_600_000 })
+    await s.operate('start')
     await s.release('missing')
     assert.deepEqual(s.serving(), old(isToldToRun ? 0 : 1))
   })

@@ -1,0 +1,165 @@
+// An automatic rollback undoes a release, but not the edits that a user has made to the service since. Pure.
+import { isDeepStrictEqual } from 'node:util'
+import { ownValue } from '../../../env/own.js'
+import { publishedText } from '../../../model/host-ports.js'
+import type { Route } from '../../../model/labels/http.js'
+import { targetOf } from '../../../model/local-volumes.js'
+import type { Service } from '../../../model/objects.js'
+import { hasRoute, routesOf } from '../../../model/sites.js'
+import { canonical, ServiceSpecSchema } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import type { View } from '../../../store/schema.js'
+import { deploymentsOf, withNames } from '../../policy/deployments.js'
+import { revisionsOf } from '../../policy/revisions.js'
+
+type Spec = Service['spec']
+type Labels = Readonly<Record<string, string>>
+
+/** One write of a service's spec, and the spec to which it is applied too. */
+interface Edit<T> {
+  readonly target: T
+  readonly before: T
+  readonly after: T
+}
+
+/**
+ * Applies to a service's previous spec what users have removed, replaced or constrained while the release after it was
+ * under way. A deployment, or a write with another image, is a release of its own and fails as a whole.
+ * @returns the same object if there are no such edits.
+ */
+export function withLaterEdits(view: View, service: Service, previous: Spec): Spec {
+  const revisions = revisionsOf(view, service.id)
+  const start = revisions.findLastIndex(({ specVersion }) => specVersion === service.previousSpecVersion)
+  const later = [...revisions.slice(start + 1), service].map(({ spec }) => spec)
+  let target = previous
+  for (const [index, after] of later.entries()) {
+    const before = later[index - 1]
+    if (before === undefined || !hasSameImage(before, after) || wasDeployed(view, after)) continue
+    target = applyEdit({ target, before, after })
+  }
+  return target
+}
+
+function hasSameImage(a: Spec, b: Spec): boolean {
+  return a.TaskTemplate?.ContainerSpec?.Image === b.TaskTemplate?.ContainerSpec?.Image
+}
+
+function wasDeployed(view: View, spec: Spec): boolean {
+  const named = withNames(view, spec)
+  return deploymentsOf(view, stackOf({ spec })).some(
+    ({ attempt, services }) =>
+      attempt !== undefined && services.some((other) => isDeepStrictEqual(other, named)),
+  )
+}
+
+function applyEdit(edit: Edit<Spec>): Spec {
+  const { target } = edit
+  const { ContainerSpec: container, Placement: placement, Networks } = target.TaskTemplate ?? {}
+  const edited = <Item>(
+    select: (spec: Spec) => readonly Item[] | undefined,
+    identify: (item: Item) => unknown,
+  ) =>
+    editItems(
+      { target: select(target) ?? [], before: select(edit.before) ?? [], after: select(edit.after) ?? [] },
+      identify,
+    )
+  const containerOf = (spec: Spec) => spec.TaskTemplate?.ContainerSpec
+  const Constraints = editConstraints(edit)
+  const result = canonical(ServiceSpecSchema, {
+    ...target,
+    Labels: editLabels({
+      target: target.Labels ?? {},
+      before: edit.before.Labels ?? {},
+      after: edit.after.Labels ?? {},
+    }),
+    ...(target.EndpointSpec && {
+      EndpointSpec: {
+        ...target.EndpointSpec,
+        Ports: edited(
+          (spec) => spec.EndpointSpec?.Ports,
+          (port) => (port.PublishedPort ? publishedText(port) : port.TargetPort),
+        ),
+      },
+    }),
+    TaskTemplate: {
+      ...target.TaskTemplate,
+      ...(Networks && {
+        Networks: edited(
+          (spec) => spec.TaskTemplate?.Networks,
+          ({ Target }) => Target,
+        ),
+      }),
+      ...((placement !== undefined || Constraints.length > 0) && {
+        Placement: { ...placement, Constraints },
+      }),
+      ContainerSpec: {
+        ...container,
+        Env: edited(
+          (spec) => containerOf(spec)?.Env,
+          (entry) => entry.split('=')[0],
+        ),
+        Mounts: edited((spec) => containerOf(spec)?.Mounts, targetOf),
+        Secrets: edited(
+          (spec) => containerOf(spec)?.Secrets,
+          ({ File }) => File?.Name,
+        ),
+        Configs: edited(
+          (spec) => containerOf(spec)?.Configs,
+          ({ File }) => File?.Name,
+        ),
+      },
+    },
+  })
+  return isDeepStrictEqual(result, canonical(ServiceSpecSchema, target))
+    ? target
+    : { ...result, Name: target.Name }
+}
+
+/** Removes the items that the edit has removed. Replaces those that it has replaced, unless the release had changed them. */
+function editItems<Item>(
+  { target, before, after }: Edit<readonly Item[]>,
+  identify: (item: Item) => unknown,
+): Item[] {
+  const result: Item[] = []
+  for (const item of target) {
+    const isSame = (other: Item) => identify(other) === identify(item)
+    const [old, replacement] = [before.find(isSame), after.find(isSame)]
+    if (old !== undefined && replacement === undefined) continue
+    result.push(replacement !== undefined && isDeepStrictEqual(item, old) ? replacement : item)
+  }
+  return result
+}
+
+function editConstraints({ target, before, after }: Edit<Spec>): string[] {
+  const list = (spec: Spec) => spec.TaskTemplate?.Placement?.Constraints ?? []
+  const kept = editItems({ target: list(target), before: list(before), after: list(after) }, (text) => text)
+  const added = list(after).filter((text) => !list(before).includes(text) && !kept.includes(text))
+  return [...kept, ...added]
+}
+
+const isSiteLabel = (name: string) => name.startsWith('skep.http')
+const publishAddrLabel = 'skep.publish-addr'
+
+/** Applies changed labels, but none that could let more clients reach the previous release. */
+function editLabels({ target, before, after }: Edit<Labels>): Labels {
+  const labels = new Map(Object.entries(target))
+  for (const name of Object.keys({ ...before, ...after })) {
+    const value = ownValue(after, name)
+    if (value === ownValue(before, name) || isSiteLabel(name)) continue
+    if (name === publishAddrLabel && labels.has(name)) continue
+    if (value === undefined) labels.delete(name)
+    else labels.set(name, value)
+  }
+  // `withCommonGuards` keeps a new password or allow list.
+  const removed = routesOf(before).filter((route) => !hasRoute(routesOf(after), route))
+  if (routesOf(target).some((route) => hasRoute(removed, route))) {
+    const kept = routesOf(target).filter((route) => !hasRoute(removed, route))
+    labels.set('skep.http', kept.map(formatRoute).join(','))
+    if (kept.length === 0) for (const name of Object.keys(target).filter(isSiteLabel)) labels.delete(name)
+  }
+  return Object.fromEntries(labels)
+}
+
+function formatRoute({ host, path, port, scheme }: Route): string {
+  return `${host}${path}:${port}${scheme === undefined ? '' : `/${scheme}`}`
+}
