@@ -75,7 +75,7 @@ const VisitsSchema = Type.Object({
   errors: Count,
   /** Permanent redirects and refusals. A proxy gives these by itself, so they do not show that a site works. */
   bounced: Count,
-  /** An upper bound for the requests that waited for a task's successor. 0 if none did. */
+  /** A lower bound for the longest wait for a task's successor. 0 if no request waited. */
   longestWaitMs: Count,
 })
 /** The responses that a site's visitors got, from its tasks or from a proxy itself. */

@@ -48,7 +48,8 @@ test("Skep's counts equal a client's own", { skip: needs(...siteNeeds) }, async 
   await deploy('0s')
   const slow = await during('a slow start', () => deploy('3s'))
   assert.equal(slow.errors, 0)
-  assert.ok((slow.longestWaitMs ?? 0) >= 3000)
+  // This is the lower bound of the bucket that has 3 s.
+  assert.ok((slow.longestWaitMs ?? 0) >= 2400)
 
   await during('a crash', async () => {
     const running = async () =>

@@ -94,7 +94,7 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
       requests,
       errors: isError(code) || (isHeld && [abandoned, overflow].includes(code)) ? requests : 0,
       bounced: isBounced ? requests : 0,
-      longestWaitMs: hasWaited ? Math.ceil(1000 * longestSeconds(counters, labels)) : 0,
+      longestWaitMs: hasWaited ? Math.round(1000 * longestSeconds(counters, labels)) : 0,
     }
     sites.set(id, sumVisits([sites.get(id) ?? noVisits, visits]))
   }
@@ -102,18 +102,22 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
 }
 
 /**
- * Returns an upper bound for the longest request in a histogram. It ends within its bucket, and takes at most the time
- * that the other requests leave of the sum.
+ * Returns a time that the longest request in a histogram has certainly taken. An upper bound would exceed the whole
+ * deployment if many requests fall into the last bucket, which has no end.
  */
 function longestSeconds(counters: ProxyCounters, labels: string): number {
   const bucket = `traefik_router_request_duration_seconds_bucket{${labels},le="`
+  // The part of the sum that the lower buckets cannot explain, even if all their requests end at their bounds.
   let rest = counters.get(`traefik_router_request_duration_seconds_sum{${labels}}`) ?? 0
   let [longest, from, counted] = [0, 0, 0]
   for (const [series, count] of counters) {
     if (!series.startsWith(bucket)) continue
     const to = Number.parseFloat(series.slice(bucket.length).replace('Inf', 'Infinity'))
-    rest -= (count - counted) * from
-    if (count > counted) longest = Math.min(to, from + Math.max(0, rest))
+    const requests = count - counted
+    if (requests > 0) {
+      longest = Math.max(from, rest / requests)
+      rest -= requests * to
+    }
     from = to
     counted = count
   }

@@ -54,10 +54,12 @@ function held(code: number, seconds: readonly number[], protocol = 'http') {
   return visitsBySite(parseCounters(lines.map((line) => `traefik_router_${line}`).join('\n'))).get('web')
 }
 
-test('the longest wait is never understated, and a stream is no wait', () => {
+test('the longest wait is never overstated, and a stream is no wait', () => {
   assert.deepEqual(
-    [[0.75], [0.75, 0.75], [0.25, 1.5], [2.5, 30]].map((seconds) => held(200, seconds)?.longestWaitMs),
-    [750, 1000, 1750, 30_500],
+    [[0.75], [0.75, 0.75], [0.25, 1.5], [2.5, 30], [40, 40, 40, 40]].map(
+      (seconds) => held(200, seconds)?.longestWaitMs,
+    ),
+    [750, 750, 1000, 16_250, 40_000],
   )
   assert.equal(held(200, [600], 'websocket')?.longestWaitMs, 0)
 })
