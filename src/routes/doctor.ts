@@ -60,14 +60,8 @@ async function examineRemote(swarm: SwarmBackend, node: Node): Promise<ExaminedN
       check: 'node',
       result: 'fail',
       measured: errorText(error),
-      fix: `Start skepd there: \`systemctl start skepd\`. If the node is gone for good, run \`${removal(node)}\``,
+      fix: `Start skepd there: \`systemctl start skepd\`. If the node is gone for good, run \`skep host rm ${node.id}\``,
     }
     return { nodeId: node.id, hostname, findings: [silent] }
   }
-}
-
-/** Returns the command that removes a node. A manager must be demoted first, so that it leaves Raft. */
-function removal({ id, role }: Node): string {
-  const remove = `docker node rm --force ${id}`
-  return role === 'manager' ? `docker node demote ${id} && ${remove}` : remove
 }

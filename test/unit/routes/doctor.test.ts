@@ -41,11 +41,11 @@ test('an invalid response from a node is reported as a fault of that node', asyn
   assert.match(await faultOf('x'.repeat(300_000)), /its message is too long$/)
 })
 
-test('the suggested command for removing a lost manager demotes it first', async (t) => {
+test('one command removes a lost worker or manager', async (t) => {
   const commandFor = async (role: Role) =>
     (await examineAll(t, null, role))?.[0]?.fix.match(/run `(.*)`/)?.[1]
-  assert.equal(await commandFor('worker'), 'docker node rm --force other')
-  assert.equal(await commandFor('manager'), 'docker node demote other && docker node rm --force other')
+  assert.equal(await commandFor('worker'), 'skep host rm other')
+  assert.equal(await commandFor('manager'), 'skep host rm other')
 })
 
 test('only managers can examine other nodes', async (t) => {
