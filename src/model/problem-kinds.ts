@@ -1,6 +1,6 @@
 interface ProblemTraits {
   /**
-   * What a deployment, a start or a restart does about the problem once its services run:
+   * What a deployment does about the problem once its services run:
    * - `reports`: its outcome is `troubled`.
    * - `waits`: the same, but only after a slow start can no longer explain the problem.
    * - `ignores`: it shows the problem and succeeds, because no deployment can repair it.
@@ -15,6 +15,8 @@ interface ProblemTraits {
   readonly acknowledgement: 'lasts' | 'expires' | 'none'
   /** False if the problem only says that work is in progress. */
   readonly needsAction: boolean
+  /** Set if the problem can keep running replicas from serving. A start, a restart or a scaling reports no other. */
+  readonly blocksTraffic?: true
 }
 
 /**
@@ -28,27 +30,32 @@ const problemTraits = {
   'manager-unreachable': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'node-simulated': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'disk-pressure': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
-  'network-broken': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
-  'node-fault': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
+  'network-broken': {
+    deployment: 'reports',
+    acknowledgement: 'lasts',
+    needsAction: true,
+    blocksTraffic: true,
+  },
+  'node-fault': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true, blocksTraffic: true },
   'second-writer': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   failover: { deployment: 'ignores', acknowledgement: 'lasts', needsAction: true },
-  'no-failover': { deployment: 'ignores', acknowledgement: 'lasts', needsAction: true },
   'half-initialized': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'data-left-behind': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'data-unreachable': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'move-stuck': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'move-failed': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
-  backup: { deployment: 'ignores', acknowledgement: 'expires', needsAction: true },
-  'no-backup': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'cluster-volume': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'image-missing': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'cron-hung': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'cron-skipped': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
-  'port-taken': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
-  'not-listening': { deployment: 'waits', acknowledgement: 'lasts', needsAction: true },
-  site: { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
+  'port-taken': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true, blocksTraffic: true },
+  'not-listening': { deployment: 'waits', acknowledgement: 'lasts', needsAction: true, blocksTraffic: true },
   deployment: { deployment: 'judges', acknowledgement: 'lasts', needsAction: true },
   service: { deployment: 'judges', acknowledgement: 'lasts', needsAction: true },
+  site: { deployment: 'reports', acknowledgement: 'lasts', needsAction: true, blocksTraffic: true },
+  'no-failover': { deployment: 'ignores', acknowledgement: 'lasts', needsAction: true },
+  backup: { deployment: 'ignores', acknowledgement: 'expires', needsAction: true },
+  'no-backup': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   deploying: { deployment: 'judges', acknowledgement: 'none', needsAction: false },
   'key-rotation': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'notify-failed': { deployment: 'reports', acknowledgement: 'expires', needsAction: true },
@@ -63,4 +70,10 @@ export const acknowledgedForMs = 24 * 3600_000
 /** Returns the traits of a kind. A newer daemon may report a kind that this client does not know. */
 export function getTraits(kind: ProblemKind): ProblemTraits {
   return problemTraits[kind] ?? { deployment: 'reports', acknowledgement: 'lasts', needsAction: true }
+}
+
+/** Returns a problem's advice up to the first command. The sentences before it name what only a person can do. */
+export function pickNextStep<T extends { readonly command?: unknown }>(advice: readonly T[]): readonly T[] {
+  const first = advice.findIndex(({ command }) => command !== undefined)
+  return first === -1 ? advice : advice.slice(0, first + 1)
 }

@@ -177,6 +177,8 @@ export type SiteState = CertificateState & {
   readonly url: string
   readonly redirectTo?: string
   readonly tasks: number
+  /** The status of the leader's last probe, if that was 5xx. */
+  readonly errorStatus?: number
 }
 
 /** Returns a site that refuses every client. Without its routes, another site could answer for its protected paths. */

@@ -2,7 +2,7 @@ import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { checkMove, newMove } from '../manager/control/volume-moves.js'
 import { anonymousTargets } from '../manager/data/anonymous.js'
-import { declaringSpec, isTiedToNode, mayMount } from '../manager/data/mounts.js'
+import { declaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
@@ -22,7 +22,7 @@ import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '..
 import { argv, inline } from '../model/shell.js'
 import { isActiveTask, isAssigned, isLive, runsAsDesired, runsOnlyOnce } from '../model/task-predicates.js'
 import { TaskState } from '../model/task-state.js'
-import { copyOn, hostnameOfCopy, serviceOfReplica, tasksUsing } from '../manager/data/copies.js'
+import { copyOn, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
 import { slotKey } from '../store/index-keys.js'
 import { activeMoveOf } from '../manager/data/moves.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
@@ -64,11 +64,7 @@ export class DrainPlanner {
   async plan(movesData: boolean): Promise<DrainPlan> {
     const moves: Move[] = []
     const obstacles: DrainPlan['obstacles'][number][] = []
-    const copies = this.#view.localVolumes
-      .list()
-      .filter(({ nodeId, users }) => movesData && nodeId === this.#node.id && users.length > 0)
-      .filter((copy) => (copy.type === 'volume' && !isTemplate(copy)) || this.#isMounted(copy))
-      .sort((a, b) => a.source.localeCompare(b.source))
+    const copies = movesData ? listCopiesInUse(this.#view, this.#node.id) : []
     for (const copy of copies) {
       if (moves.some(({ volumes }) => volumes.includes(copy.source))) continue
       const move = await this.#planMove(copy)
@@ -79,13 +75,6 @@ export class DrainPlanner {
     for (const task of this.#view.tasks.by('node', this.#node.id))
       if (isActiveTask(task) && task.serviceId !== undefined) tasks.push(await this.#forecast(task, moves))
     return { tasks: tasks.sort((a, b) => a.taskName.localeCompare(b.taskName)), moves, obstacles }
-  }
-
-  /** Whether a service that exists still mounts the copy. Only then does a path or a template hold up a drain. */
-  #isMounted(copy: LocalVolume): boolean {
-    return copy.users.some(
-      (replica) => serviceOfReplica(this.#view, replica) !== undefined && mayMount(this.#view, replica, copy),
-    )
   }
 
   /** Returns the move of a copy and the volumes that must move with it, or the reason why there is none. */

@@ -1,4 +1,4 @@
-import { getTraits } from '../../../src/model/problem-kinds.js'
+import { getTraits, pickNextStep } from '../../../src/model/problem-kinds.js'
 import { argv } from '../../../src/model/shell.js'
 import { rollBack } from '../actions/services.js'
 import { crashLooping, serviceNamed, stateOf, tasksByService, troubled } from '../api/derived.js'
@@ -6,6 +6,7 @@ import { call } from '../api/http.js'
 import { refreshStatus, swarm } from '../api/live.js'
 import type { Problem, ServiceState } from '../api/types.js'
 import { isBookkeeping } from '../model/changes.js'
+import { group } from '../model/group.js'
 import { isSettled, markOfState, stateWord } from '../model/marks.js'
 import { Changes } from './changes.js'
 import { aimedText, Command } from './copy.js'
@@ -21,10 +22,14 @@ type Finding = Pick<Problem, 'services'> & Partial<Pick<Problem, 'kind'>>
 /** Lists the swarm's problems that match, each with its ways out. Acknowledged ones and warnings come last. */
 export function Problems({ matches = () => true }: { readonly matches?: (finding: Finding) => boolean }) {
   const { problems = [], acknowledged = [], warnings = [] } = swarm.value ?? {}
+  const open = problems.filter(matches)
+  const byCause = group(open, ({ blockedBy }) => blockedBy)
   const items = [
-    ...problems
-      .filter(matches)
-      .map((problem) => <Open key={problem.topic ?? problem.id} problem={problem} />),
+    ...open
+      .filter(({ blockedBy }) => !open.some(({ id }) => id === blockedBy))
+      .map((problem) => (
+        <Open key={problem.topic ?? problem.id} problem={problem} blocked={byCause.get(problem.id) ?? []} />
+      )),
     ...acknowledged.filter(matches).map(({ id, text, acknowledgedAt }) => (
       <li key={id}>
         <State mark="off">accepted</State>
@@ -68,11 +73,12 @@ const runs = ({ command = [] }: Advice, words: readonly string[]) =>
   words.every((word, at) => command[at] === word)
 const needsTerminal = (way: Advice) => !inPlace.some((words) => runs(way, words))
 
-function Open({ problem }: { readonly problem: Problem }) {
+function Open({ problem, blocked }: { readonly problem: Problem; readonly blocked: readonly Problem[] }) {
   const {
     kind,
     text,
     advice,
+    blockedBy,
     services: [name = ''],
   } = problem
   if (kind === 'deploying')
@@ -87,6 +93,8 @@ function Open({ problem }: { readonly problem: Problem }) {
   const service = kind === 'service' ? serviceNamed.value.get(name) : undefined
   const state = service && stateOf.value.get(service.ID)
   const ways = state || culprit ? advice.filter(needsTerminal) : advice
+  const nextStep = pickNextStep(ways)
+  const hasLeader = swarm.value?.hasLeader === true
   return (
     <li>
       {state ? <ServiceMark {...state} /> : <State mark="fail">problem</State>}
@@ -98,18 +106,26 @@ function Open({ problem }: { readonly problem: Problem }) {
         ) : (
           <p>{aimedText(text)}</p>
         )}
+        {blocked.length > 0 && (
+          <ul class="blocked">
+            {blocked.map((one) => (
+              <li key={one.id}>{aimedText(one.text)}</li>
+            ))}
+          </ul>
+        )}
         {culprit && <LastLines {...culprit} />}
-        {state && ways.length > 1 && <p class="quiet">One of these is enough:</p>}
-        {ways.map((way) => (
-          <div key={way.text} class="advice">
-            {aimedText(way.text)}
-            {way.command !== undefined && <Command words={way.command} />}
-          </div>
-        ))}
+        <AdviceList advice={nextStep} />
+        {ways.length > nextStep.length && (
+          <details class="advice">
+            <summary>Other ways</summary>
+            <AdviceList advice={ways.slice(nextStep.length)} />
+          </details>
+        )}
         <div class="buttons">
           {service && <LogsButton service={service.ID} />}
           {culprit && <LogsButton service={culprit.serviceId} />}
           {mayAct &&
+            blockedBy === undefined &&
             service &&
             state?.lastChange?.cause === 'update' &&
             !isBookkeeping(state.lastChange.changes ?? []) && (
@@ -118,12 +134,28 @@ function Open({ problem }: { readonly problem: Problem }) {
           {mayAdminister && ways.some((way) => runs(way, argv('skep volume restore'))) && (
             <a href="/ui/backups">Restore from a backup…</a>
           )}
-          {mayAdminister && getTraits(kind).acknowledgement !== 'none' && state?.state !== 'updating' && (
-            <ActionButton action={acknowledge(problem)}>Acknowledge</ActionButton>
-          )}
+          {mayAdminister &&
+            hasLeader &&
+            getTraits(kind).acknowledgement !== 'none' &&
+            state?.state !== 'updating' && (
+              <ActionButton action={acknowledge(problem)}>Acknowledge</ActionButton>
+            )}
         </div>
       </div>
     </li>
+  )
+}
+
+function AdviceList({ advice }: { readonly advice: readonly Advice[] }) {
+  return (
+    <>
+      {advice.map(({ text, command }) => (
+        <div key={text} class="advice">
+          {aimedText(text)}
+          {command !== undefined && <Command words={command} />}
+        </div>
+      ))}
+    </>
   )
 }
 

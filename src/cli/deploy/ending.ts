@@ -1,12 +1,13 @@
 // The lines below the display: remarks first, and the result last.
+import { getTraits, pickNextStep } from '../../model/problem-kinds.js'
 import { argv, inline } from '../../model/shell.js'
 import { counted } from '../../model/units.js'
 import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
 import { announce, secondsText } from '../progress-view.js'
-import { sitesIn } from '../status/site-table.js'
-import { problemLines, warningLine } from '../status/text.js'
-import type { Followed, Result } from './follow.js'
+import { sitesIn, type ListedSite } from '../status/site-table.js'
+import { adviceLines, problemLines, warningLine } from '../status/text.js'
+import type { Result } from './follow.js'
 import type { Report } from './progress.js'
 
 export interface ReleaseFigures {
@@ -54,7 +55,7 @@ export function printEnding(
     const lines =
       report.status === 'superseded'
         ? []
-        : [...causeLines(cause, report), ...counts, nextCommand(followed, cause, report)]
+        : [...causeLines(cause, report), ...counts, ...nextStepLines(name, cause, report)]
     return end('failed', `${cause.serviceName}: ${cause.text}`, lines)
   }
 
@@ -81,31 +82,39 @@ export function printEnding(
       [`Skep is still watching this release. For its verdict, run ${status}`],
       note,
     )
-  const [url, ...others] = liveUrls(report)
+  const sites = listServedSites(report)
+  const [url, ...others] = sites
+    .filter(({ errorStatus }) => errorStatus === undefined)
+    .map((site) => site.url)
+  const errors = sites.flatMap((site) =>
+    site.errorStatus ? `${site.url} answers with ${site.errorStatus}` : [],
+  )
   const title = url === undefined ? `${name} was deployed` : `${name} is live at ${url}`
-  end('done', title, [...others.map((other) => `Also at ${other}`), ...counts], note)
+  const mark = url === undefined && errors.length > 0 ? 'troubled' : 'done'
+  end(mark, title, [...others.map((other) => `Also at ${other}`), ...errors, ...counts], note)
 }
 
-/** Lists the addresses that serve, the shortest first, because that is usually the front page. */
-function liveUrls({ services }: Report): readonly string[] {
+/** Lists the routes that reach a task, the shortest first, because that is usually the front page. */
+function listServedSites({ services }: Report): readonly ListedSite[] {
   return sitesIn(services)
     .filter(
       ({ tasks, cause, certificate }) =>
         tasks > 0 && cause !== 'no-proxy' && ['valid', 'off'].includes(certificate),
     )
-    .map(({ url }) => url)
-    .sort((a, b) => a.length - b.length)
+    .sort((a, b) => a.url.length - b.url.length)
 }
 
 /** Says nothing without requests, or if the counts of a proxy are missing. */
 function visitorLines(visitors: Visitors | undefined, hasFailed: boolean): readonly string[] {
   if (visitors === undefined || visitors.requests === 0 || visitors.warnings.length > 0) return []
-  const { requests, errors, longestWaitMs } = visitors
+  const { requests, errors, longestWaitMs = 0 } = visitors
   // A request that still waits for the failed task is counted only when it ends.
   if (hasFailed) return errors === 0 ? [] : [`At least ${counted(errors, 'request')} failed`]
   const failures =
     errors === 0 ? 'No request failed.' : `${errors} of ${counted(requests, 'request')} failed.`
-  return [longestWaitMs ? `${failures} Visitors waited up to ${secondsText(longestWaitMs)}.` : failures]
+  // The wait is a lower bound, so it must not be rounded up.
+  const waitedMs = Math.floor(longestWaitMs / 100) * 100
+  return [waitedMs > 0 ? `${failures} The longest wait was at least ${secondsText(waitedMs)}.` : failures]
 }
 
 function waitLines({ cause, services }: Report): readonly string[] {
@@ -146,17 +155,18 @@ function stoppedServices(services: Report['services']): readonly string[] {
   return services.filter(({ state }) => state === 'stopped').map(({ serviceName }) => serviceName)
 }
 
-function nextCommand(
-  { name, isRollback = false }: Followed,
-  { kind, serviceName }: Cause,
-  { rollbackTo, services }: Report,
-): string {
-  if (kind === 'image-denied')
-    return "If the image is private, run 'docker login', and deploy with --with-registry-auth"
-  if (stoppedServices(services).includes(serviceName))
-    return `${serviceName} stays stopped. Correct the cause, and deploy again`
-  if (rollbackTo === undefined || kind === 'half-initialized')
-    return `For the ways out, run ${inline(argv('skep status', name))}`
-  const command = argv('skep rollback', name, { '--to': isRollback && String(rollbackTo) })
-  return `To return the whole stack to deployment ${rollbackTo}, run ${inline(command)}`
+/** Returns the next step of the problem that the failure has left, so that `skep status` gives the same advice. */
+function nextStepLines(name: string, cause: Cause, { problems, services }: Report): readonly string[] {
+  if (stoppedServices(services).includes(cause.serviceName))
+    return [`${cause.serviceName} stays stopped. Correct the cause, and deploy again`]
+  const problem = problems.find(
+    ({ kind, services: affected }) =>
+      affected.includes(cause.serviceName) &&
+      (kind === cause.kind || getTraits(kind).deployment === 'judges'),
+  )
+  if (problem === undefined) return [`For its present state, run ${inline(argv('skep status', name))}`]
+  // The ending indents all its lines.
+  return pickNextStep(problem.advice)
+    .flatMap(adviceLines)
+    .map((line) => line.slice(2))
 }

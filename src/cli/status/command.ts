@@ -12,8 +12,8 @@ const watchIntervalMs = 1000
 export const statusCommand = new Command('status')
   .summary('Say whether anybody has to act, and what to do')
   .description(
-    `Says in one sentence whether the swarm runs as it should. Then lists the services that are not healthy, and
-every problem with its ways out. The first way out keeps the data. Exits with 0 only if nobody has to act.`,
+    `Says in one sentence whether the swarm runs as it should. Then lists each problem with its next step, and
+the services that are not healthy. With a name, it adds the alternatives. Exits with 0 only if nobody has to act.`,
   )
   .argument('[SERVICE|STACK]')
   .option('-w, --watch', 'Stay, and print the status again whenever it changes')

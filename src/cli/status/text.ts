@@ -1,7 +1,8 @@
+import { groupBy } from '../../env/group-by.js'
 import { ownValue } from '../../env/own.js'
 import type { Advice, Problem, Warning } from '../../manager/problems/problem.js'
-import { getTraits } from '../../model/problem-kinds.js'
-import { argv, commandLine } from '../../model/shell.js'
+import { getTraits, pickNextStep } from '../../model/problem-kinds.js'
+import { argv, commandLine, inline } from '../../model/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts } from '../change-text.js'
@@ -10,9 +11,9 @@ import { table } from '../table.js'
 import { siteLines, sitesIn } from './site-table.js'
 
 /**
- * Formats the status: a one-sentence summary, a row for each service that has not converged, the cron jobs, the
- * sites, and the problems with their advice.
- * @param all whether to list converged services too.
+ * Formats the status: a one-sentence summary, the problems, a row for each service that has not converged, the cron
+ * jobs, the sites and the warnings.
+ * @param all whether to list converged services too, and the alternatives to each next step.
  */
 export function statusText(
   {
@@ -24,7 +25,12 @@ export function statusText(
   }: Pick<SwarmState, 'summary' | 'services' | 'problems' | 'acknowledged' | 'warnings'>,
   all: boolean,
 ): string {
+  // The cause of a blocked problem lists it, and its service's last change is not to blame.
+  const blocked = new Set(
+    problems.flatMap((one) => (one.kind === 'service' && one.blockedBy !== undefined ? one.services : [])),
+  )
   const rows = services
+    .filter(({ serviceName }) => all || !blocked.has(serviceName))
     .filter(({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined)
     .flatMap((service) => {
       const { serviceName, reason, running, desired, lastChange } = service
@@ -45,13 +51,13 @@ export function statusText(
   const accepted = acknowledged.map(({ acknowledgedAt, text }) => [timeText(acknowledgedAt), text])
   return [
     summary,
+    ...problemLines(problems, all ? [] : services.map(({ serviceName }) => serviceName)),
     ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
     ...services.flatMap(firstFailureLines),
     ...cronLines(services),
     ...(sites.length === 0 ? [] : ['', ...siteLines(sites)]),
     ...(accepted.length === 0 ? [] : ['', ...table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted])]),
     ...(warnings.length === 0 ? [] : ['', ...warnings.map(warningLine)]),
-    ...problemLines(problems),
   ].join('\n')
 }
 
@@ -61,7 +67,7 @@ export function statusText(
  */
 export function wrapStatusLine(line: string, width: number): readonly string[] {
   if (line.length <= width || /^( {6}\S| {2}\| )/.test(line)) return [line]
-  const indent = /^.* {3}/.exec(line.slice(0, width))?.[0].length ?? 2
+  const indent = /^(?: {2}- |.* {3})/.exec(line.slice(0, width))?.[0].length ?? 2
   const rows: string[] = []
   let row = ''
   for (const [spaced, word = ''] of line.trimEnd().matchAll(/ *((?:(['"`]).*?\2|[^ ])[^ ]*)/g)) {
@@ -82,13 +88,31 @@ export function stateWord({ state, hasHealthCheck }: SwarmState['services'][numb
 
 export const warningLine = ({ text }: Pick<Warning, 'text'>): string => `warning: ${text}`
 
-/** Formats each problem as a blank line, its text, and its ways out with their commands. */
-export function problemLines(problems: readonly Problem[]): readonly string[] {
-  return problems.flatMap(({ id, kind, text, advice }) => {
-    const accept = { text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }
-    const ways = getTraits(kind).acknowledgement === 'none' ? advice : [...advice, accept]
-    return ['', `! ${text}`, ...ways.flatMap(adviceLines)]
-  })
+/**
+ * Formats each problem as a blank line, its text, the problems that it blocks, and its advice.
+ * @param briefFor the services whose problems show only the next step, because their own status has the alternatives.
+ */
+export function problemLines(
+  problems: readonly Problem[],
+  briefFor: readonly string[] = [],
+): readonly string[] {
+  const ids = new Set(problems.map(({ id }) => id))
+  const byCause = groupBy(problems, ({ blockedBy = '' }) => (ids.has(blockedBy) ? blockedBy : undefined))
+  const lines: string[] = []
+  for (const { id, kind, text, advice, services } of byCause.get(undefined) ?? []) {
+    lines.push('', `! ${text}`)
+    for (const blocked of byCause.get(id) ?? []) lines.push(`  - ${blocked.text}`)
+    const service = services.find((name) => briefFor.includes(name))
+    const shown = service === undefined ? advice : pickNextStep(advice)
+    lines.push(...shown.flatMap(adviceLines))
+    if (service !== undefined && shown.length < advice.length)
+      lines.push(`  For other ways, run ${inline(argv('skep status', service))}.`)
+    if (getTraits(kind).acknowledgement !== 'none')
+      lines.push(
+        ...adviceLines({ text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }),
+      )
+  }
+  return lines
 }
 
 export function adviceLines({ text, command }: Advice): string[] {

@@ -1,5 +1,6 @@
 import {
   isChosen,
+  isTemplate,
   localMountsOf,
   replicaOf,
   serviceNameIn,
@@ -10,7 +11,7 @@ import {
   type VolumeName,
 } from '../../model/local-volumes.js'
 import { declaredKind, isData } from '../../model/mount-kinds.js'
-import type { Service, Task } from '../../model/objects.js'
+import type { LocalVolume, Service, Task } from '../../model/objects.js'
 import { earlierReleases, releaseOf } from '../../model/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/task-predicates.js'
@@ -163,4 +164,15 @@ export function isTiedToNode(view: View, task: Task): boolean {
   return (
     followsData(view, task) || view.nodes.unsorted().every(({ id, witness }) => id === task.nodeId || witness)
   )
+}
+
+/** Lists the data that keeps a node from being emptied. A path or a template counts only while a service mounts it. */
+export function listCopiesInUse(view: View, nodeId: string): readonly LocalVolume[] {
+  const isMounted = (copy: LocalVolume) =>
+    copy.users.some((replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy))
+  return view.localVolumes
+    .unsorted()
+    .filter((copy) => copy.nodeId === nodeId && copy.users.length > 0)
+    .filter((copy) => (copy.type === 'volume' && !isTemplate(copy)) || isMounted(copy))
+    .sort((a, b) => a.source.localeCompare(b.source))
 }

@@ -1,5 +1,6 @@
-import { groupBy } from '../../env/group-by.js'
+import { backupLabel } from '../../model/backups.js'
 import { replacementId } from '../../model/data-check.js'
+import { readValidLabel } from '../../model/labels/index.js'
 import {
   dataIdOf,
   isSameData,
@@ -24,7 +25,6 @@ import {
 import { mountAt } from '../../model/service-data.js'
 import { liveReleases } from '../../model/releases.js'
 import { argv, commandLine, inline } from '../../model/shell.js'
-import { stackOf } from '../../model/stack.js'
 import { isRunning } from '../../model/task-predicates.js'
 import { isRollback } from '../../model/update-state.js'
 import { hasEnded } from '../../model/volume-move.js'
@@ -37,7 +37,14 @@ import { statusTimeMs } from '../orchestrator/spec.js'
 import { copiesOf, copyOn, hostnameOfCopy, readyNodeWithHostname, serviceOfReplica } from '../data/copies.js'
 import { describeWait, fromBackup, useCommand, wayText, type WayOut } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
-import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
+import {
+  blameDownNode,
+  problemId,
+  type Advice,
+  type Problem,
+  type ProblemFacts,
+  type Warning,
+} from './problem.js'
 
 /** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
 export function droppedDataProblems(view: View): readonly Problem[] {
@@ -133,20 +140,6 @@ export function failedInitProblems(view: View): readonly Problem[] {
   })
 }
 
-/** Notes the data of each removed stack. It takes room, and a new deployment finds it again. */
-export function keptDataWarnings(view: View): readonly Warning[] {
-  const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
-  return [...groupBy(removed, (service) => stackOf(service) ?? '')].flatMap(([stack, services]) => {
-    const names = services.map(({ spec }) => spec.Name)
-    const locations = [...new Set(names.flatMap((name) => view.localVolumes.by('service', name)))]
-      .filter(({ users }) => users.length > 0 && users.every((replica) => !serviceOfReplica(view, replica)))
-      .map((copy) => `${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`)
-    if (locations.length === 0 || view.services.countBy('stack', stack) > 0) return []
-    const text = `the removed stack ${stack} has left its data in ${locations.sort().join(', ')}. 'skep volume rm' or 'skep volume forget' ends this note`
-    return { text, services: names }
-  })
-}
-
 function mayMountLocally(service: Service): boolean {
   return liveReleases(service).some(({ spec }) => localMountsIn(spec).length > 0)
 }
@@ -196,6 +189,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
       advice: [...keep, ...fromBackup(view, copy).map(adviceOf), forget(view, copy)],
       services: [name],
+      ...blameDownNode(view, [copy.nodeId]),
     }
   })
 }
@@ -276,9 +270,24 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
   ]
 }
 
-/** Returns the line that frees a task from the data that holds it back, if any does. */
+/** The waits for data that is intact and within reach. Only the placement of its service is in question. */
+const placementWaits: readonly DataWait['kind'][] = [
+  'drained',
+  'paused',
+  'unfit',
+  'apart',
+  'ambiguous',
+  'twin',
+]
+
+/**
+ * Returns the label that frees a task from its data, if Skep may have taken scratch for data. It never answers a loss of
+ * data, because the service would then start empty after each later loss too.
+ */
 export function scratchAdvice(view: View, task: Task): readonly Advice[] {
-  const dataFault = task.status.data?.fault
+  const { dataWait, data: { fault: dataFault } = {} } = task.status
+  const isIntact = dataWait ? placementWaits.includes(dataWait.kind) : dataFault?.writer !== undefined
+  if (!isIntact) return []
   const mounts = homesOf(view, task)
     .filter((home) =>
       dataFault === undefined
@@ -286,14 +295,19 @@ export function scratchAdvice(view: View, task: Task): readonly Advice[] {
         : home.volume.index === dataFault.index,
     )
     .map(({ volume }) => volume)
-  const label = scratchLabel(declaringSpec(view, task), mounts)
+  const spec = declaringSpec(view, task)
+  // `all` does not count, because `skep deploy` adds it by itself.
+  const declared = readValidLabel(spec.Labels, 'skep.data') ?? []
+  if (spec.Labels?.[backupLabel] !== undefined || mounts.some(({ target }) => declared.includes(target)))
+    return []
+  const label = scratchLabel(spec, mounts)
   if (label === undefined) return []
   const sharers = new Set(
     mounts
       .flatMap((mount) => view.services.by('localVolume', volumeKey(mount)))
       .filter(({ id }) => id !== task.serviceId),
   )
-  const names = Array.from(sharers, ({ spec }) => spec.Name).join(', ')
+  const names = Array.from(sharers, (sharer) => sharer.spec.Name).join(', ')
   return [
     {
       text: `If the files in ${mounts.map(({ target }) => commandLine([target])).join(', ')} are scratch, say so.${names && ` It then no longer shares them with ${names}.`} In a Compose file, add this label to deploy.labels.`,
@@ -361,6 +375,8 @@ export function moveProblems(view: View): readonly Problem[] {
       id: problemId('move', id, isStuck ? 'stuck' : state),
       kind: isStuck ? 'move-stuck' : 'move-failed',
       services,
+      // A stuck move may keep its tasks stopped, so it needs a step of its own.
+      ...(!isStuck && lost && blameDownNode(view, [lost.nodeId])),
     } as const
     const outcome = `${isStuck ? 'is stuck' : 'failed'}: ${error}`
     const cancel = argv('skep volume move', name, { '--cancel': true })

@@ -1,5 +1,6 @@
 import type { DeploymentCause } from '../../model/deployment.js'
-import type { Service } from '../../model/objects.js'
+import type { Deployment, Service } from '../../model/objects.js'
+import { isOneOff } from '../../model/one-off.js'
 import { getTraits } from '../../model/problem-kinds.js'
 import { fallbackOf, releaseOf } from '../../model/releases.js'
 import { isJob } from '../../model/service-mode.js'
@@ -12,6 +13,7 @@ import type { View } from '../../store/schema.js'
 import { droppedData, returningMounts, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { serviceState } from '../orchestrator/index.js'
+import { whyUndone } from '../orchestrator/status/service-state.js'
 import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
 import { problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
 
@@ -42,7 +44,13 @@ export function withDeployment(
   }
   const culprit = cause.serviceName
   const held = services.filter((one) => nameOf(one) !== culprit && isOnlyHeld(facts, one)).map(nameOf)
-  const rollback = rollbackAdvice(facts, deployment)
+  const ownReturn = judgeReturn(
+    facts,
+    services.find((one) => nameOf(one) === culprit),
+  )
+  // A rollback repairs neither data, nor a service whose previous release has just failed too.
+  const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
+  const rollback = isFutile ? [] : rollbackAdvice(facts, deployment, ownReturn === 'works')
   // The check that has failed the deployment may report the same fault by itself.
   const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
   if (own !== undefined)
@@ -58,6 +66,7 @@ export function withDeployment(
   const fresh = services
     .filter((one) => !names.includes(nameOf(one)) && runsNewRelease(facts.view, deployment, one))
     .map(nameOf)
+  const retry = retryAdvice(deployment, cause)
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -68,11 +77,10 @@ export function withDeployment(
       ...(fresh.length === 0 ? [] : [`Already new: ${fresh.sort().join(', ')}`]),
       ...(held.length === 0 ? [] : [`Held back: ${held.sort().join(', ')}`]),
     ].join('. '),
-    advice: [
-      ...rollback,
-      ...causeAdvice(cause, ofCulprit),
-      { text: "Correct the cause, and run 'skep deploy' again." },
-    ],
+    advice:
+      ownReturn === 'works' || cause.kind === 'image-denied'
+        ? [retry, ...rollback]
+        : [...rollback, ...causeAdvice(ofCulprit), retry],
     services: names,
   }
   return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
@@ -110,10 +118,41 @@ export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [nam
   })
 }
 
-function rollbackAdvice({ view }: ProblemFacts, deployment: Attempted): readonly Advice[] {
-  const { stack } = deployment
+/** Says whether a service has returned to its previous release by itself, and whether that release works. */
+function judgeReturn(
+  { view, nowMs }: ProblemFacts,
+  service: Service | undefined,
+): 'none' | 'works' | 'fails' {
+  if (service === undefined || whyUndone(view, service) === undefined) return 'none'
+  const { state } = serviceState(view, service, nowMs)
+  return state === 'paused' || state === 'failing' || state === 'exited' ? 'fails' : 'works'
+}
+
+/** Whether a stack has the services of a deployment and no others, each with that deployment's release. */
+function matchesDeployment(view: View, deployment: Deployment): boolean {
+  const services = view.services.by('stack', deployment.stack).filter(({ spec }) => !isOneOff(spec))
+  return (
+    services.length === deployment.services.length &&
+    services.every((service) => hasNamedRelease(view, deployment, service))
+  )
+}
+
+function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice {
+  if (kind === 'image-denied')
+    return { text: "If the image is private, run 'docker login', and deploy with --with-registry-auth." }
+  if (attempt.isRollback) return { text: 'Correct the cause, and repeat the rollback.' }
+  return { text: "Correct the cause, and run 'skep deploy' again." }
+}
+
+/** Returns the rollback of the stack, unless it would change nothing. */
+function rollbackAdvice(
+  { view }: ProblemFacts,
+  deployment: Attempted,
+  hasCulpritReturned: boolean,
+): readonly Advice[] {
+  const { stack, attempt } = deployment
   const good = rollbackTarget(view, deployment)
-  if (good === undefined) return []
+  if (good === undefined || matchesDeployment(view, good)) return []
   const dropped = droppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
   // A service that has returned by itself has dropped its new volumes already.
   const left = deployment.services.flatMap((spec) => returningMounts(view, spec))
@@ -121,16 +160,16 @@ function rollbackAdvice({ view }: ProblemFacts, deployment: Attempted): readonly
     '--leave-data': name,
   }))
   // The plain command would repeat a failed rollback.
-  const to = deployment.attempt.isRollback && String(good.number)
+  const to = attempt.isRollback && String(good.number)
   const rest = flags.length === 0 ? '' : ', and its new volumes stay on their nodes'
-  const text = `Roll the stack back to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
+  const goal = hasCulpritReturned ? 'Or return the rest of the stack' : 'Roll the stack back'
+  const text = `${goal} to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
   return [{ text, command: argv('skep rollback', stack, { '--to': to }, ...flags) }]
 }
 
 /** Returns the advice for the failed service, without its own rollback or restart, which would not resume the stack. */
-function causeAdvice({ kind }: DeploymentCause, ofCulprit: Problem | undefined): readonly Advice[] {
+function causeAdvice(ofCulprit: Problem | undefined): readonly Advice[] {
   const changesIt = ({ command = [] }: Advice) => ['rollback', 'update'].some((verb) => command[2] === verb)
-  if (kind === 'image-denied') return [{ text: 'If the image is private, deploy with --with-registry-auth.' }]
   return ofCulprit?.advice.filter((one) => !changesIt(one)) ?? []
 }
 

@@ -2,12 +2,13 @@ import { clusterOf } from '../../model/cluster-of.js'
 import { errorText } from '../../model/errors.js'
 import { problemKinds } from '../../model/problem-kinds.js'
 import { stackOf } from '../../model/stack.js'
+import type { View } from '../../store/schema.js'
+import { relatedServices } from '../orchestrator/dependencies/related.js'
 import { openDeployment } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
 import {
   droppedDataProblems,
   failedInitProblems,
-  keptDataWarnings,
   moveProblems,
   newerDataProblems,
   replacedDataWarnings,
@@ -17,9 +18,10 @@ import { harmFindings } from './harms.js'
 import { keyProblems } from './keys.js'
 import { loopProblem, loopProblems } from './loop-errors.js'
 import {
+  listSilentManagers,
   networkProblems,
   nodeProblems,
-  noLeader,
+  noLeaderProblem,
   simulatedNodeProblems,
   unfinishedJoinWarnings,
 } from './nodes.js'
@@ -77,7 +79,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   const warnings = [
     ...findings.flatMap((one) => one.warnings ?? []),
     ...services.flatMap((service) => check(service.id, () => replacedDataWarnings(facts, service))),
-    ...[stoppingWarnings, keptDataWarnings].flatMap((find) => check(wholeCluster, () => find(view))),
+    ...check(wholeCluster, () => stoppingWarnings(view)),
     ...[expiryWarnings, unfinishedJoinWarnings].flatMap((find) => check(wholeCluster, () => find(facts))),
   ]
   const isInScope = ({ services: names }: Warning) => (names.length === 0 ? hasSwarm : names.some(hasService))
@@ -97,19 +99,43 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),
   ]
   for (const one of deployments) check(one.id, () => (all = withDeployment(facts, one, all)))
-  const found = [
-    ...all,
-    ...[...failures].flatMap(([key, error]) => loopProblem(facts, { loop: 'status', key, error })),
-  ]
-    .filter(isInScope)
-    .sort((a, b) => problemKinds.indexOf(a.kind) - problemKinds.indexOf(b.kind) || (a.text < b.text ? -1 : 1))
+  for (const [key, error] of failures) all = [...all, ...loopProblem(facts, { loop: 'status', key, error })]
+  const found = sortCausesFirst(view, all.filter(isInScope))
   const times = new Map(clusterOf(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
+  const open = found.filter(({ id }) => !times.has(id))
+  const acknowledged = found.flatMap((problem) => {
+    const acknowledgedAtMs = times.get(problem.id)
+    return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
+  })
+  if (!hasLeader) {
+    // The view may be stale, and the swarm would refuse each advised command.
+    const noLeader = noLeaderProblem(listSilentManagers(facts))
+    const blocked = open.map((problem) => ({ ...problem, advice: [], blockedBy: noLeader.id }))
+    return { open: [noLeader, ...blocked], acknowledged, warnings: [] }
+  }
   return {
-    open: [...(hasLeader ? [] : [noLeader]), ...found.filter(({ id }) => !times.has(id))],
-    acknowledged: found.flatMap((problem) => {
-      const acknowledgedAtMs = times.get(problem.id)
-      return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
-    }),
+    open: dropAbsentCauses(open),
+    acknowledged,
     warnings: warnings.filter(isInScope).sort((a, b) => (a.text < b.text ? -1 : 1)),
   }
+}
+
+/** Sorts problems by kind. Within a kind, a service follows the services that it depends on. */
+function sortCausesFirst(view: View, problems: readonly Problem[]): readonly Problem[] {
+  const ranked = problems.map((problem) => {
+    const [service] = view.services.by('name', problem.services[0]?.toLowerCase())
+    const dependencies = service?.dependsOn?.length ? relatedServices(view, [service], 'dependencies') : []
+    return { problem, rank: problemKinds.indexOf(problem.kind), depth: dependencies.length }
+  })
+  ranked.sort((a, b) => a.rank - b.rank || a.depth - b.depth || (a.problem.text < b.problem.text ? -1 : 1))
+  return ranked.map(({ problem }) => problem)
+}
+
+/** Removes each `blockedBy` whose problem is acknowledged or out of scope. The consequence then needs its own step. */
+function dropAbsentCauses(open: readonly Problem[]): readonly Problem[] {
+  const ids = new Set(open.map(({ id }) => id))
+  return open.map((problem) => {
+    const { blockedBy, ...unblocked } = problem
+    return blockedBy === undefined || ids.has(blockedBy) ? problem : unblocked
+  })
 }

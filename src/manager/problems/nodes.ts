@@ -1,8 +1,8 @@
 import { isOnDataPath } from '../../model/data-path.js'
 import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
-import { hostnameOf, type Node } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
+import { argv, commandLine, inline } from '../../model/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
@@ -14,26 +14,48 @@ import { isActiveTask } from '../../model/task-predicates.js'
 import { liveReleases } from '../../model/releases.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, isSettled, suspectsOf } from '../policy/broken-networks.js'
-import { hasRejoined } from '../data/copies.js'
+import { hasRejoined, restoreGoal, serviceOfReplica } from '../data/copies.js'
+import { listCopiesInUse } from '../data/mounts.js'
+import { activeMoveOf } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { examine } from './harms.js'
-import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
+import {
+  nodeProblemId,
+  problemId,
+  type Advice,
+  type Problem,
+  type ProblemFacts,
+  type Warning,
+} from './problem.js'
 
-export const noLeader: Problem = {
-  id: problemId('no-leader'),
-  kind: 'no-leader',
-  text: 'the swarm has no leader, and accepts no changes',
-  advice: [
-    { text: 'Start the missing managers, or repair the network between them.' },
-    { text: "If a majority of them is lost forever, see 'skep swarm recover --help'." },
-  ],
-  services: [],
+/** @param suspects the managers that may be missing, as `nodeArgument` names them. */
+export function noLeaderProblem(suspects: readonly string[] = []): Problem {
+  const check = suspects.length === 0 ? '' : ` (check ${suspects.join(', ')})`
+  return {
+    id: problemId('no-leader'),
+    kind: 'no-leader',
+    text: 'the swarm has no leader, and accepts no changes',
+    advice: [
+      { text: `Start the missing managers${check}, or repair the network between them.` },
+      { text: "If a majority of them is lost forever, see 'skep swarm recover --help'." },
+    ],
+    services: [],
+  }
+}
+
+/** Names the managers that are not known to be reachable. Without a leader, those are all but this one. */
+export function listSilentManagers({ view, managerStatus }: ProblemFacts): readonly string[] {
+  return view.nodes
+    .unsorted()
+    .filter((node) => node.role === 'manager' && managerStatus(node)?.reachability !== 'reachable')
+    .map((node) => nodeArgument(view, node))
+    .sort()
 }
 
 /** Finds dead and full nodes. A disconnected node is not among them, because it returns or goes down by itself. */
 export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
   return facts.view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
-    const { state, sinceMs } = node.status
+    const { state } = node.status
     const isUnreachable = node.role === 'manager' && facts.managerStatus(node)?.reachability === 'unreachable'
     const { diskPressure } = node
     // A manager that is silent in Raft but has a session has paused, if its disk is full.
@@ -43,18 +65,18 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
     if (state !== 'down' && !isUnreachable) return []
     const name = hostnameOf(node)
     const host = nodeArgument(facts.view, node)
-    const problem = { id: problemId('node', node.id, state, sinceMs), services: [] }
+    const problem = { id: nodeProblemId(node), services: [] }
     if (state === 'down') {
-      const text = hasRejoined(facts.view, node)
-        ? 'Its host has joined again as a new node.'
-        : `Start ${host}, its engine and its skepd.`
-      const advice = [{ text }, ...removal(facts, node)]
+      const advice = downAdvice(facts.view, node)
       return { ...problem, kind: 'node-down', text: `node ${name} is down`, advice }
     }
-    const advice = [
-      { text: `Run 'skep doctor' on ${host}, and do what it says.` },
-      { text: `If ${host} was restored from a snapshot, demote it, and then promote it again.` },
-    ]
+    const advice =
+      state === 'disconnected'
+        ? [{ text: `Start skepd on ${host}, and let it reach the other managers.` }]
+        : [
+            { text: `Run 'skep doctor' on ${host}, and do what it says.` },
+            { text: `If ${host} was restored from a snapshot, demote it, and then promote it again.` },
+          ]
     return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, advice }
   })
 }
@@ -188,17 +210,51 @@ function diskProblem(
   }
 }
 
-function removal({ view }: ProblemFacts, node: Node): readonly Advice[] {
+const isManager = ({ spec, witness }: Node) => spec.Role === 'manager' && witness !== true
+
+function downAdvice(view: View, node: Node): readonly Advice[] {
   const name = nodeArgument(view, node)
-  const isManager = ({ spec, witness }: Node) => spec.Role === 'manager' && witness !== true
-  if (!isManager(node))
-    return [{ text: 'If it will not return, remove it.', command: argv('docker node rm', name) }]
-  // The last manager cannot be demoted. It is down while its engine is stopped.
-  if (view.nodes.unsorted().filter(isManager).length === 1) return []
+  if (hasRejoined(view, node)) {
+    // `skep host rm` would take the new node's host for that of the old one.
+    const removal = isManager(node)
+      ? { text: 'Demote the old node, so that you can remove it.', command: argv('docker node demote', name) }
+      : { text: 'Remove the old node.', command: argv('docker node rm', name) }
+    return [{ text: 'Its host has joined again as a new node.' }, removal]
+  }
+  if (node.witness === true)
+    return [
+      { text: `Start the witness on ${name}.` },
+      { text: 'If it will not return, remove it.', command: argv('docker node rm', name) },
+    ]
+  const start = { text: `Start ${name}, its engine and its skepd.` }
+  // The last manager cannot be removed. It is down while its engine is stopped.
+  if (isManager(node) && view.nodes.unsorted().filter(isManager).length === 1) return [start]
+  return [start, ...removalAdvice(view, node)]
+}
+
+/** Returns the next step towards the removal of a dead node. `skep host rm` refuses while the node has data. */
+function removalAdvice(view: View, node: Node): readonly Advice[] {
+  const name = nodeArgument(view, node)
+  const copies = listCopiesInUse(view, node.id)
+  if (copies.length === 0)
+    return [{ text: 'If it will not return, remove it.', command: argv('skep host rm', name) }]
+  const waiting = copies.filter(({ source }) => activeMoveOf(view, source) === undefined)
+  const isNeeded = ({ users }: LocalVolume) => users.some((replica) => serviceOfReplica(view, replica))
+  if (waiting.some((copy) => isNeeded(copy) && restoreGoal(view, copy) !== undefined))
+    return [
+      {
+        text: 'If it will not return, switch it off, and restore its data from the last backups.',
+        command: argv('skep volume restore --lost'),
+      },
+    ]
+  // Services wait for their data, while that of a removed stack only holds up the removal.
+  const copy = waiting.find(isNeeded) ?? waiting[0]
+  if (copy === undefined) return []
+  const what = isNeeded(copy) ? 'which has no backup' : 'whose service was removed'
   return [
     {
-      text: 'If it will not return, demote it before you remove it.',
-      command: argv('docker node demote', name),
+      text: `If it will not return, give up the data in ${commandLine([copy.source])}, ${what}.`,
+      command: argv('skep volume forget', copy.source, { '--node': name }),
     },
   ]
 }

@@ -20,10 +20,12 @@ export interface Problem {
   readonly topic?: string
   readonly kind: ProblemKind
   readonly text: string
-  /** The ways out. The first one keeps the data. */
+  /** The next step, followed by the alternatives. The first one keeps the data. */
   readonly advice: readonly Advice[]
   /** The names of the affected services. They may no longer exist. */
   readonly services: readonly string[]
+  /** The ID of the problem to solve first: the cause of this one, or the missing leader. */
+  readonly blockedBy?: string
   /** The node whose disk is short of room. */
   readonly nodeId?: string
 }
@@ -79,4 +81,16 @@ export function leaderFacts(
 /** Returns a problem's ID. @param occurrence the values that change if the problem goes away and returns. */
 export function problemId(...occurrence: readonly (string | number | undefined)[]): string {
   return createHash('sha256').update(JSON.stringify(occurrence)).digest('hex').slice(0, 10)
+}
+
+export const nodeProblemId = ({ id, status }: Node): string =>
+  problemId('node', id, status.state, status.sinceMs)
+
+/** Returns the `blockedBy` of a problem that cannot end while one of these nodes is down. */
+export function blameDownNode(view: View, nodeIds: readonly string[]): Pick<Problem, 'blockedBy'> {
+  for (const id of nodeIds) {
+    const node = view.nodes.get(id)
+    if (node?.status.state === 'down') return { blockedBy: nodeProblemId(node) }
+  }
+  return {}
 }

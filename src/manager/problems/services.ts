@@ -9,6 +9,7 @@ import { hasCompleted, isActiveTask, lacksAddress } from '../../model/task-predi
 import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { counted } from '../../model/units.js'
+import { isRollback } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
 import {
   isSettled,
@@ -20,6 +21,8 @@ import {
   type ServiceState,
   type SlotState,
 } from '../orchestrator/index.js'
+import { describeWait } from '../data/waits.js'
+import { meetsConstraints } from '../orchestrator/node.js'
 import { mustComplete } from '../policy/completion.js'
 import {
   dataFaultAdvice,
@@ -28,7 +31,14 @@ import {
   secondWriterProblems,
   unreachableDataProblems,
 } from './data.js'
-import { problemId, type Advice, type Problem, type ProblemFacts, type Warning } from './problem.js'
+import {
+  blameDownNode,
+  problemId,
+  type Advice,
+  type Problem,
+  type ProblemFacts,
+  type Warning,
+} from './problem.js'
 import { replicaName } from '../../model/local-volumes.js'
 import { slotState } from '../orchestrator/status/slot-state.js'
 
@@ -87,9 +97,8 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   const { id, spec, specVersion, cron } = service
   const { Name: name } = spec
   const { state, reason, running } = current
-  const waysOut = facts.view.tasks
-    .by('service', id)
-    .filter(isActiveTask)
+  const active = facts.view.tasks.by('service', id).filter(isActiveTask)
+  const waysOut = active
     .map((task) => {
       const advice = [
         ...dataWaitAdvice(facts.view, task.status.dataWait),
@@ -98,6 +107,7 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
       return advice.length === 0 ? advice : [...advice, ...scratchAdvice(facts.view, task)]
     })
     .find((advice) => advice.length > 0)
+  const wait = state === 'pending' ? findDownNodeWait(facts.view, service, active) : undefined
   const slots = slotStates(facts.view, slotFacts(facts.view, service, facts.nowMs))
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'
   // A crash loop is one problem, whether or not its task runs at the moment.
@@ -107,10 +117,30 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
     id: problemId('service', id, specVersion, state, steady, cron?.lastRun?.iteration, firstWayOut),
     topic: problemId('service', id, Number(state === 'updating')),
     kind: 'service',
-    text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${reason}`,
+    text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${wait?.reason ?? reason}`,
     advice: waysOut ?? usualAdvice(facts, service, current, slots),
     services: [name],
+    ...blameDownNode(facts.view, wait?.nodeIds ?? []),
   }
+}
+
+/** Finds the dead nodes that a service waits for, because one has its data, or no other meets its constraints. */
+function findDownNodeWait(
+  view: View,
+  service: Service,
+  active: readonly Task[],
+): { readonly nodeIds: readonly string[]; readonly reason?: string } | undefined {
+  for (const task of active) {
+    const { dataWait } = task.status
+    if (dataWait?.kind !== 'down' || dataWait.sameHostnameNodeId !== undefined) continue
+    // The task's error would repeat the advice.
+    const [cause] = describeWait(view, dataWait)
+    return { nodeIds: [dataWait.copy.nodeId], reason: `${replicaName(task)}: ${cause}` }
+  }
+  if (!service.spec.TaskTemplate?.Placement?.Constraints?.length) return undefined
+  const fitting = view.nodes.list().filter((node) => !node.witness && meetsConstraints(service, node))
+  if (fitting.some(({ status }) => status.state !== 'down')) return undefined
+  return { nodeIds: fitting.map(({ id }) => id) }
 }
 
 function usualAdvice(
@@ -128,19 +158,32 @@ function usualAdvice(
     text: 'See what the update changed, and deploy a correction.',
     command: argv('skep history', name),
   }
+  const explain = { text: 'See what it waits for.', command: argv('skep explain', name) }
   switch (state.state) {
     case 'pending':
       if (awaitsRun(service)) return [{ text: 'Correct its constraints, or add a node that meets them.' }]
-      return [{ text: 'See what it waits for.', command: argv('skep explain', name) }]
+      return [explain]
     case 'rolled-back':
       return [history]
-    case 'paused':
-      return [history, { text: 'Undo the update.', command: argv('docker service rollback', name) }]
-    case 'updating':
-      return view.tasks.by('service', service.id).filter(isActiveTask).some(lacksAddress)
-        ? [{ text: 'If its network is full, scale one of the services there down, or use a larger network.' }]
-        : [{ text: 'Wait until it is done.' }]
+    case 'paused': {
+      // Another rollback would return to the release that the user or Skep has rejected.
+      if (isRollback(service)) return causes
+      const undo = { text: 'Undo the update.', command: argv('docker service rollback', name) }
+      return state.running < state.desired ? [undo, history] : [history, undo]
+    }
+    case 'updating': {
+      const active = view.tasks.by('service', service.id).filter(isActiveTask)
+      if (active.some(lacksAddress))
+        return [
+          { text: 'If its network is full, scale one of the services there down, or use a larger network.' },
+        ]
+      if (slots.some((slot) => slot.state === 'failing')) return causes
+      if (active.some(fitsNoNode)) return [explain]
+      return [{ text: 'Wait until it is done.' }]
+    }
     default:
+      // The next run has begun already.
+      if (service.cron?.run !== undefined) return causes
       if (service.cron !== undefined)
         return [{ text: 'Run it again.', command: argv('skep run', name) }, ...causes]
       if (stabilityOf(view, service, state, nowMs) !== 'given-up') return causes
@@ -156,6 +199,9 @@ function usualAdvice(
       ]
   }
 }
+
+const fitsNoNode = ({ nodeId, status }: Task) =>
+  nodeId === undefined && Boolean(status.err) && status.dataWait === undefined
 
 /** Says where to look for the reason why a service's tasks have ended. */
 function causeAdvice(name: string, ended: readonly Task[]): readonly Advice[] {

@@ -4,12 +4,7 @@ import type { Env } from '../../env/env.js'
 import { isIngress } from '../../manager/allocator/port-space.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
 import { restartedWith } from '../../manager/control/services/operate.js'
-import {
-  hasUndoneItself,
-  isUnderFailedRelease,
-  judgeReplicas,
-  judgeService,
-} from '../../manager/deployments/service-verdict.js'
+import { hasUndoneItself, judgeReplicas, judgeService } from '../../manager/deployments/service-verdict.js'
 import { incidentsOf } from '../../manager/deployments/incidents.js'
 import { judgeDeployment, worstOf } from '../../manager/deployments/verdict.js'
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
@@ -157,12 +152,22 @@ export async function untilRouted(
 
 const nameOf = ({ spec }: Service) => spec.Name
 
-function progressOfReplicas(env: Env, manager: CallerManager, name: string, services: readonly Service[]) {
+function progressOfReplicas(
+  env: Env,
+  manager: CallerManager,
+  name: string,
+  services: readonly Service[],
+): ProgressReport {
   const { view, clock } = manager
   const verdict = worstOf(services.map((one) => judgeReplicas(view, one, clock.nowMs())))
-  // Replicas that run do not end the problem of a failed release.
-  const judged = services.some((one) => isUnderFailedRelease(view, one)) ? [] : services
-  return progressOf(env, manager, name, verdict, services, judged)
+  const progress = progressOf(env, manager, name, verdict, services)
+  if (verdict.state !== 'done' || progress.outcome === 'running') return progress
+  // The request was for replicas that serve. It repairs no failed release or backup, so those do not spoil its outcome.
+  const started = services.filter(({ isStopped }) => !isStopped).map(nameOf)
+  const problems = progress.problems.filter(
+    (one) => getTraits(one.kind).blocksTraffic && one.services.some((other) => started.includes(other)),
+  )
+  return { ...progress, problems, outcome: problems.length === 0 ? 'converged' : 'troubled' }
 }
 
 /** @param judged the services that the verdict covers. */

@@ -9,6 +9,9 @@ export const SiteStateSchema = responseStruct(
     url: text('The address of the route, such as `https://shop.example.org/api`.'),
     redirectTo: optional(text('For a name in `skep.http.redirect`: the host name to which it leads.')),
     tasks: int64('Number of tasks that get its requests.'),
+    errorStatus: optional(
+      int64('The status with which the route has answered the last probe of Skep, if that was 5xx.'),
+    ),
     certificate: oneOf(certificateStates, 'The state of its certificate. `off`: the route uses plain HTTP.'),
     expiresAt: optional(time('When the certificate expires.')),
     cause: optional(
@@ -77,7 +80,9 @@ const VisitorsSchema = responseStruct(
     until: time('When the proxies were read.'),
     requests: int64('Requests that have ended, without the probes of Skep.'),
     errors: int64('Those that got 5xx from a task or a proxy, or that could not wait for a new task.'),
-    longestWaitMs: optional(int64('An upper bound for the requests that waited for a new task, if any did.')),
+    longestWaitMs: optional(
+      int64('A lower bound for the longest wait for a new task, if any request waited.'),
+    ),
     warnings: texts('The reasons why counts are missing.'),
   },
   'What the visitors of some sites got.',

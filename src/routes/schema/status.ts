@@ -142,8 +142,11 @@ const problemFields = {
   topic: optional(text('Present if `id` changes while the same trouble lasts. It stays the same meanwhile.')),
   kind: oneOf(problemKinds, 'What is wrong. `service`: the service is not in a settled state.'),
   text: text('The problem in one sentence.'),
-  advice: list(AdviceSchema, 'The ways out. The first one keeps the data.'),
+  advice: list(AdviceSchema, 'The next step, followed by the alternatives. The first one keeps the data.'),
   services: list(text('Name of a service.'), 'The affected services. They may no longer exist.'),
+  blockedBy: optional(
+    text('ID of a problem in the same list to solve first: the cause of this one, or the missing leader.'),
+  ),
   nodeId: optional(text('For `disk-pressure`, the ID of the node.')),
 }
 
@@ -168,7 +171,7 @@ export const SwarmStateSchema = responseStruct(
     summary: text('The state of the swarm in one sentence.'),
     problems: list(
       ProblemSchema,
-      'What needs attention. With `name`, only the problems of those services, and a missing leader.',
+      'What needs attention, each cause before its consequences. With `name`, only the problems of those services, and a missing leader.',
     ),
     acknowledged: list(AcknowledgedProblemSchema, 'The problems that users have accepted.'),
     warnings: list(WarningSchema, 'Risks that break nothing yet. They do not affect `converged`.'),

@@ -125,7 +125,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     await lab.cluster.shortenHeartbeats()
     await lab.hosts.host(docker).losePower()
     await eventually('the advice', async () =>
-      (await lab.laptop.run('skep status')).stdout.includes('skep volume restore data'),
+      (await lab.laptop.run('skep status')).stdout.includes('skep volume restore --lost'),
     )
     assert.match(await lab.run('skep volume restore --lost'), /^Restored data on node-3/m)
     assert.equal(await treeOf(podman, 'data'), tree)

@@ -61,12 +61,14 @@ test("Compose's verbs", async (t) => {
     'a start brings back the deployed release and its replicas, also after a failed one',
     async () => {
       await run('deploy', 2, { TAG: '3', PULL: 'fail' })
-      await run('scale web=5 web=2', 4)
+      await run('scale web=5 web=2')
+      assert.doesNotMatch(await run('restart'), /has failed|attention/)
       await run('stop')
       assert.deepEqual(await ps(' db'), ['shop_db db:1 - stopped -'])
       assert.match(await run('cp . db:/a', 1), /is in no volume/)
       assert.match((await node.skepd.request('GET', '/skep/v1/status')).text, / · 2 stopped"/)
-      assert.match(await run('start', 4), /skep rollback/)
+      await run('start')
+      assert.match(await run('status', 1), /deployment \d+ of shop has failed/)
       assert.deepEqual(await ps(), [
         'shop_db.1 db:1 node-1 running',
         'shop_web.1 web:2 node-1 running 8080:80, 127.0.0.1:8081:81',
@@ -93,7 +95,7 @@ test("Compose's verbs", async (t) => {
     assert.equal(await run('ps --services --filter status=exited'), 'web\n')
     assert.match(await run('ps -aq web'), /^([\da-f]{64}\n){2}$/)
     assert.match(await run('rm', 1), /^- +service +shop_web\n[^]*add --force/)
-    await run('start', 4)
+    await run('start')
   })
 
   await t.test('a scaling asks before replicas share files', async () => {

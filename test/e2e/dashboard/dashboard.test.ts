@@ -243,7 +243,9 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       await stateIs('drained')
       for (const path of ['/services', `/services/${db}`])
         await open(path, `volume data is on ${home}, which is drained`)
-      await open('/', '--label-add skep.scratch=/d db')
+      await open('/', `--availability active ${home}`)
+      await page.getByText('Other ways').click()
+      await page.getByText('--label-add skep.scratch=/d db').waitFor()
       await docker.ok('service update -d --label-add skep.scratch=/d db')
     },
   )

@@ -141,7 +141,7 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
     t.diagnostic(`all were back after ${seconds.toFixed(1)} s`)
     assert.ok(seconds < 30)
     const elsewhere = 'export DOCKER_HOST=tcp://10.201.0.2:2375'
-    assert.match(await lab.run(`${elsewhere}; skep status`, 1), /--label-add skep.scratch=\/d b_db/)
+    assert.match(await lab.run(`${elsewhere}; skep status`, 1), /^ {2}- service b_db is pending/m)
     await lab.run(
       `${elsewhere}; docker service create ${flags} --name new --mount src=new,dst=/d busybox sleep 1000`,
     )
@@ -149,10 +149,8 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
     await isGreen()
     await lab.run('docker stack rm a b && docker service rm new')
     await isGreen()
-    assert.match(
-      await lab.run('skep status'),
-      /the removed stack a has left its data in volume a_rows on node-1/,
-    )
+    assert.doesNotMatch(await lab.run('skep status'), /a_rows/)
+    assert.match(await lab.run('skep volume ls'), /^a_rows +node-1 .*kept for the removed a_/m)
   })
 
   await t.test(

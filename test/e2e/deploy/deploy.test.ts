@@ -152,7 +152,7 @@ test('skep deploy on the simulated engine', async (t) => {
         ),
       )
       const status = await skep({ skepd }, ['status', 'named'])
-      assert.match(status.stdout, /^1 problem [^]*named_old +running[^]*\n +skep rollback named\n/)
+      assert.match(status.stdout, /^1 problem [^]*\n +skep rollback named\n[^]*named_old +running/)
       const { code, stdout, stderr } = await skep({ skepd }, ['rollback', 'named'])
       assert.match(stdout, /named_new is removed\nnamed was deployed/, stderr)
       assert.deepEqual([code, (await skep({ skepd }, ['status', 'named'])).code], [0, 0])

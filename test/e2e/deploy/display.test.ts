@@ -46,7 +46,7 @@ describe('what a deployment shows', { skip, concurrency: true }, () => {
   const failure = (stack: string) => `${stack}_web: exited with code 3 on node-1
   | no such table
   ${stack}_web runs its previous release again
-  To return the whole stack to deployment 1, run 'skep rollback ${stack}'
+  Correct the cause, and run 'skep deploy' again.
 `
 
   for (const [stack, columns, variables] of [

@@ -57,7 +57,10 @@ test(
       text,
       /^.*\nSwarm: .*\n✔ Built .*\n(✔ notes_.*\n){3}\n✔ notes is live at https:\/\/notes\.test in /,
     )
-    assert.match(text, / Add a search box\)\n {2}No request failed\. Visitors waited up to [\d.]+ s\.\n$/)
+    assert.match(
+      text,
+      / Add a search box\)\n {2}No request failed\. The longest wait was at least [\d.]+ s\.\n$/,
+    )
     if (process.env['SKEP_TEST_RECORD']) writeFileSync('docs/deploy.svg', animatedSvg(frames, columns))
   },
 )

@@ -81,7 +81,9 @@ describe('a site and its database', { skip: needs(...siteNeeds, 'apt') }, () => 
     assert.equal(code, 2, stdout + stderr)
     assert.match(stderr, /api\.test answers with 500\. If that is normal, acknowledge the problem/)
     await bed.skep('status', '--acknowledge', (await statusOf('api')).problems[0]?.id ?? '')
-    assert.match(succeeded(await bed.deployCompose('api', compose)), /api is live at/)
+    const accepted = await bed.deployCompose('api', compose)
+    succeeded(accepted)
+    assert.match(accepted.stderr, /api was deployed.*\n +http:\/\/api\.test answers with 500/)
   })
 
   test('half a schema fails each deployment, until a person has dealt with it', async (t) => {

@@ -92,8 +92,8 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   test('a paused update is explained and undone', async () => {
     await ok('docker service update -d --container-label-add skep.sim.start=fail web')
     const paused = await finds('web', /^service web is paused/)
-    assert.match(await follow(paused), /skep.sim.start/)
-    await follow(paused, 1)
+    assert.match(await follow(paused, 1), /skep.sim.start/)
+    await follow(paused)
     await isFine('web')
   })
 
@@ -173,7 +173,16 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await follow(await finds('files', /is stuck/))
     assert.match(await ok('skep volume ls'), /^files +node-2 .*files/m)
 
-    await follow(await finds('', /^node node-3 is down$/), 1)
+    // The node also has the volume of the first test's service.
+    const steps = []
+    for (;;) {
+      const dead = await finds('', /^node node-3 is down$/)
+      steps.push(dead.advice[1]?.command?.join(' '))
+      if (dead.advice[1]?.command?.[1] === 'host') break
+      await follow(dead, 1)
+    }
+    assert.deepEqual(steps, ['skep volume forget db --node node-3', 'skep host rm node-3'])
+    await ok('skep host rm node-3 --yes')
     assert.equal((await cluster.list()).length, 2)
   })
 })

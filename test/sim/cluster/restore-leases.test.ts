@@ -36,9 +36,8 @@ const deeds: Readonly<Record<string, Deed>> = {
   'skep volume ls': () => Promise.resolve(),
   'skep explain db': () => Promise.resolve(),
   'skep backup now': (shop) => shop.requestBackup(),
-  'docker service update': declareScratch,
-  'docker node demote': demote,
-  'docker node rm': remove,
+  'skep backup ls': () => Promise.resolve(),
+  'skep host rm': remove,
 }
 
 const advised = ({ cluster }: FailoverShop) =>

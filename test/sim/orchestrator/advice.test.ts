@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { problemLines } from '../../../src/cli/status/text.js'
+import { stackLabel } from '../../../src/model/stack.js'
 import { commandLinesIn, paste } from '../../lib/clients/paste.js'
-import { database, required, specOf, type World } from './data-world.js'
+import { database, on, required, specOf, type World } from './data-world.js'
 
 const problemsOf = (world: World) => world.problems().open.filter(({ services }) => services.includes('db'))
 
@@ -29,6 +30,74 @@ test("a service's architecture plants no command in the advice", async () => {
 test('a path with a space stays one argument, in the advice and in the error', async () => {
   const { world, db, home } = await database({ sources: ['/srv/my data'], Labels: required })
   await world.settled(world.setNodeState(home, 'down'))
-  assert.deepEqual(commandsOf(world), [['skep', 'volume', 'forget', '/srv/my data'], declareScratch])
+  assert.deepEqual(commandsOf(world), [['skep', 'volume', 'forget', '/srv/my data']])
   assert.match(world.reason(db), /run “skep volume forget '\/srv\/my data'” to start without the data$/)
+})
+
+test('the advice never calls data scratch if it is lost, has a backup, or is declared', async () => {
+  const offersScratch = async (fate: 'down' | 'drain', Labels = {}) => {
+    const { world, home } = await database({ Labels })
+    const drain = () => world.updateNode(home, { spec: { Availability: 'drain' } })
+    await world.settled(fate === 'down' ? world.setNodeState(home, 'down') : drain())
+    assert.equal(problemsOf(world).length, 1)
+    return commandsOf(world).some((words) => words.includes('--label-add'))
+  }
+  assert.equal(await offersScratch('drain'), true)
+  assert.equal(await offersScratch('down'), false)
+  assert.equal(await offersScratch('drain', { 'skep.data': '/0' }), false)
+  assert.equal(await offersScratch('drain', { 'skep.backup': '@daily' }), false)
+})
+
+test('a dead node lists its consequences, and each of its steps leads to the next', async () => {
+  const { world, db, home } = await database()
+  const gone = await world.deploy('gone', {
+    sources: ['archive'],
+    task: on(home),
+    Labels: { [stackLabel]: 'a' },
+  })
+  await world.command((control) => control.removeService({ id: gone }))
+  await world.settled(world.setNodeState(home, 'down'))
+  const lines = () => problemLines(world.problems().open)
+  const [, cause, pinned = '', ...rest] = lines()
+  assert.equal(cause, `! node ${home} is down`)
+  assert.match(pinned, /^ {2}- service crowd is pending: .*no suitable node/)
+  assert.deepEqual(rest.slice(0, -2), [
+    `  - service db is pending: db.1: volume data is on ${home}, which is down`,
+    `  Start ${home}, its engine and its skepd.`,
+    '  If it will not return, give up the data in data, which has no backup.',
+    `      skep volume forget data --node ${home}`,
+  ])
+  for (const name of ['data', 'archive']) {
+    assert.deepEqual(paste(commandLinesIn(lines()))[0], ['skep', 'volume', 'forget', name, '--node', home])
+    await world.command((control) => control.forgetVolume({ name, node: home }))
+  }
+  assert.equal(world.running(db).length, 1)
+  assert.deepEqual(paste(commandLinesIn(lines()))[0], ['skep', 'host', 'rm', home])
+})
+
+test('the consequences of an acknowledged problem get their own steps', async () => {
+  const { world, home } = await database()
+  await world.settled(world.setNodeState(home, 'down'))
+  const [cause = assert.fail()] = world.problems().open
+  assert.equal(problemsOf(world)[0]?.blockedBy, cause.id)
+  await world.command((control) => control.acknowledgeProblem(cause))
+  assert.equal(problemsOf(world)[0]?.blockedBy, undefined)
+})
+
+test('the status of the whole swarm has one step for a problem, and names the status with the others', async () => {
+  const { world, home } = await database()
+  await world.settled(world.updateNode(home, { spec: { Availability: 'drain' } }))
+  assert.deepEqual(problemLines(problemsOf(world), ['db']).slice(2, -2), [
+    '  Use the node again.',
+    `      docker node update --availability active ${home}`,
+    "  For other ways, run 'skep status db'.",
+  ])
+})
+
+test('an update that fits no node does not say to wait', async () => {
+  const { world, db } = await database({ sources: [] })
+  const task = { Resources: { Reservations: { MemoryBytes: 2 ** 50 } } }
+  await world.settled(world.updateService(db, () => specOf('db', { sources: [], task })))
+  assert.match(problemsOf(world)[0]?.text ?? '', /^service db is updating/)
+  assert.deepEqual(commandsOf(world), [['skep', 'explain', 'db']])
 })

@@ -373,8 +373,8 @@ test('a deployment places new data without a constraint, and never moves data th
   assert.deepEqual([world.where('db'), world.store.view.localVolumes.size], ['node003', 2])
 })
 
-test("a removed stack's data is a note, even on a dead node, until its volume is removed", async () => {
-  const { world, db, home, remove } = await stamped({ Labels: { [stackLabel]: 'shop' } })
+test("a removed stack's data is neither a problem nor a warning, even on a dead node", async () => {
+  const { world, db, home } = await stamped({ Labels: { [stackLabel]: 'shop' } })
   await world.command((control) => control.removeService({ id: db }))
   await world.settled(world.setNodeState(home, 'down'))
   const { open, warnings } = world.problems()
@@ -382,9 +382,7 @@ test("a removed stack's data is a note, even on a dead node, until its volume is
     open.filter(({ services }) => services.includes('db')),
     [],
   )
-  assert.match(warnings[0]?.text ?? '', /^the removed stack shop has left its data in volume data on node/)
-  await remove()
-  assert.deepEqual(world.problems().warnings, [])
+  assert.deepEqual(warnings, [])
 })
 
 test('after docker volume rm, a replica takes what the user has unpacked, and not the copy of another', async () => {

@@ -436,7 +436,7 @@ test('a run of a cron job that its node holds back is a problem, and forget give
     })
   })
   const { open } = world.problems()
-  assert.equal(open[0]?.advice.at(-2)?.command?.join(' '), `skep volume forget data --node ${nodeId}`)
+  assert.equal(open[0]?.advice.at(-1)?.command?.join(' '), `skep volume forget data --node ${nodeId}`)
   world.silent.clear()
   await forget(world, 'data', nodeId)
   assert.equal(world.tasks(id).filter(isRunning).length, 1)

@@ -85,7 +85,7 @@ test('scratch ties no replicas together, and an update spreads them again', asyn
 
 test('the status of a waiting service has the label that frees it', async () => {
   const { world, db, home } = await database({ sources: ['a', 'b'], Labels: { 'skep.scratch': '/0' } })
-  await world.settled(world.setNodeState(home, 'down'))
+  await world.settled(world.updateNode(home, { spec: { Availability: 'drain' } }))
   const problem = world.problems().open.find(({ services }) => services.includes('db'))
   assert.equal(
     problem?.advice.at(-1)?.command?.join(' '),

@@ -73,7 +73,9 @@ async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]
   const commands = problemsOf(shop)
     .flatMap(({ advice }) => advice.flatMap(({ command }) => (command ? [command] : [])))
     .filter((command) => !reads.test(command.join(' ')))
-  assert.ok(commands.length >= count, `no way out: ${JSON.stringify(problemsOf(shop))}`)
+  // A stack that has returned by itself needs no command, only a corrected release.
+  const hasReturned = problemsOf(shop).some(({ advice }) => advice[0]?.text.includes("'skep deploy'"))
+  assert.ok(commands.length >= count || hasReturned, `no way out: ${JSON.stringify(problemsOf(shop))}`)
   return commands
 }
 

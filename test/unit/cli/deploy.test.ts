@@ -9,6 +9,7 @@ import { follow, type Followed } from '../../../src/cli/deploy/follow.js'
 import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { ServiceDisplay } from '../../../src/cli/deploy/progress.js'
 import { ProgressView } from '../../../src/cli/progress-view.js'
+import type { SiteResponse } from '../../../src/routes/schema/sites.js'
 import { briefPlan, planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan, SwarmState } from '../../../src/routes/schema/types.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -142,18 +143,23 @@ test('a failure ends with its cause, its log, what runs now, and one command', a
   const failed = (stack: object) => [
     status([service('paused', 'starting')], { status: 'failed', cause }, stack),
   ]
-  assert.deepEqual(await linesOf(failed({ rollbackTo: 1, incidents })), [
+  const advice = [
+    { text: 'Roll the stack back.', command: ['skep', 'rollback', 'shop', '--leave-data', 'web:/d'] },
+    { text: 'Correct the cause.' },
+  ]
+  const problems = [
+    { id: '1', kind: 'no-backup', text: '', advice: [{ text: 'Set a target.' }], services: ['shop_web'] },
+    { id: '2', kind: 'deployment', text: '', advice, services: ['shop_web'] },
+  ]
+  assert.deepEqual(await linesOf(failed({ problems, incidents })), [
     'shop_web   failed        0 of 1    0.0 s',
     '! shop_db: a task died',
     '! shop_web: exited with code 7',
     '  | oops',
     '  Not running: shop_web',
-    "  To return the whole stack to deployment 1, run 'skep rollback shop'",
+    '  Roll the stack back.',
+    '      skep rollback shop --leave-data web:/d',
   ])
-  assert.match(
-    String(await linesOf(failed({ rollbackTo: 1 }), { isRollback: true })),
-    /run 'skep rollback shop --to 1'$/,
-  )
   assert.match(String(await linesOf(failed({}))), /run 'skep status shop'$/)
   const visitors = { until: '', requests: 40, errors: 0, warnings: [] }
   assert.doesNotMatch(String(await linesOf(failed({}), { visitors })), /request/)
@@ -167,12 +173,31 @@ test('a deployment that runs out of time says what it waits for', async () => {
   ])
 })
 
+test('the last line calls no site live that has answered with an error', async () => {
+  const site = { url: 'https://a.test', tasks: 1, certificate: 'valid' } as const
+  const ending = async (...sites: readonly SiteResponse[]) =>
+    (await linesOf([status(converged.map((one) => ({ ...one, sites })))])).slice(1)
+  assert.deepEqual(await ending(site), ['shop is live at https://a.test in 3.1 s'])
+  assert.deepEqual(await ending({ ...site, errorStatus: 500 }), [
+    '! shop was deployed in 3.1 s',
+    '  https://a.test answers with 500',
+  ])
+  assert.deepEqual(await ending({ ...site, errorStatus: 503 }, { ...site, url: 'https://a.test/api' }), [
+    'shop is live at https://a.test/api in 3.1 s',
+    '  https://a.test answers with 503',
+  ])
+})
+
 test('the last line says of visitors only what was measured', async () => {
   const said = async (counts: object) => {
     const visitors = { until: '', requests: 40, errors: 0, warnings: [], ...counts }
     return (await linesOf([status(converged)], { visitors }))[2]
   }
-  assert.equal(await said({ longestWaitMs: 800 }), '  No request failed. Visitors waited up to 0.8 s.')
+  assert.equal(
+    await said({ longestWaitMs: 890 }),
+    '  No request failed. The longest wait was at least 0.8 s.',
+  )
+  assert.equal(await said({ longestWaitMs: 40 }), '  No request failed.')
   assert.equal(await said({ errors: 2 }), '  2 of 40 requests failed.')
   assert.equal(await said({ requests: 0 }), undefined)
   assert.equal(await said({ warnings: ['node-2 does not answer'] }), undefined)

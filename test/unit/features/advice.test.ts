@@ -202,14 +202,9 @@ async function problemsWith(name: string): Promise<readonly Problem[]> {
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => writeTroubles(tx, name))
   const managerStatus = () => ({ reachability: 'unreachable' })
-  return findProblems({
-    parts: managerParts,
-    view: store.view,
-    nowMs: 0,
-    unixMs: 0,
-    hasLeader: false,
-    managerStatus,
-  }).open
+  const facts = { parts: managerParts, view: store.view, nowMs: 0, unixMs: 0, managerStatus }
+  const [noLeader = assert.fail()] = findProblems({ ...facts, hasLeader: false }).open
+  return [noLeader, ...findProblems({ ...facts, hasLeader: true }).open]
 }
 
 /** A name that needs no quotes. It is no plain hostname, so commands name the nodes by ID, as for a hostile name. */
@@ -236,7 +231,7 @@ for (const name of hostileNames) {
     const [plain, hostile] = [await problemsWith(mark), await problemsWith(name)]
     const renamed = (command: readonly string[]) => command.map((word) => word.split(mark).join(name))
 
-    const lines = commandLinesIn(problemLines(hostile))
+    const lines = commandLinesIn(hostile.flatMap((problem) => problemLines([problem])))
     const pasted = paste(lines).filter((words) => !words.includes('--acknowledge'))
     const intended = adviceOf(plain).flatMap(({ command }) => (command ? [renamed(command)] : []))
     assert.deepEqual(sorted(pasted), sorted(intended))

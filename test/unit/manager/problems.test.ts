@@ -33,8 +33,11 @@ test('a node that is down or a manager that is unreachable is a problem, and a r
         managerStatus: () => ({ reachability }),
       }),
     )
-  assert.deepEqual(await of({ status: down }), [['node-down', undefined, 'docker node rm b']])
+  assert.deepEqual(await of({ status: down }), [['node-down', undefined, 'skep host rm b']])
   assert.deepEqual(await of(manager, 'unreachable'), [['manager-unreachable', undefined, undefined]])
+  const stopped = { ...manager, status: { ...down, state: 'disconnected' } } as const
+  assert.deepEqual(await of(stopped, 'unreachable'), [['manager-unreachable', undefined]])
+  assert.deepEqual(await of({ status: down, witness: true }), [['node-down', undefined, 'docker node rm b']])
   const diskPressure = { level: 'full', path: '/d', resource: 'bytes', total: 1e9 } as const
   const full = [['disk-pressure', 'skep prune --dry-run --node b', undefined]]
   assert.deepEqual(await of({ diskPressure }), full)
@@ -123,7 +126,7 @@ test('the advice names logs only if a container has run, and a job if it exits w
   assert.match((await adviceAfter(TaskState.Complete))?.join() ?? '', /^skep logs .*replicated-job/)
 })
 
-test('the advice demotes a manager that is down, unless it is the last one', async () => {
+test('the advice removes a manager that is down, unless it is the last one', async () => {
   const manager = { role: 'manager', spec: { Role: 'manager' } } as const
   const beside = async (other: Partial<Node>) =>
     outline(
@@ -135,7 +138,7 @@ test('the advice demotes a manager that is down, unless it is the last one', asy
         { managerStatus: ({ id }) => ({ reachability: id === 'id-b' ? 'unreachable' : 'reachable' }) },
       ),
     )
-  assert.deepEqual(await beside(manager), [['node-down', undefined, 'docker node demote b']])
+  assert.deepEqual(await beside(manager), [['node-down', undefined, 'skep host rm b']])
   for (const other of [{}, { ...manager, witness: true }] as const)
     assert.deepEqual(await beside(other), [['node-down', undefined]])
 })
@@ -250,7 +253,7 @@ test('a command names a node by its ID if its hostname is ambiguous or dangerous
     const problems = await problemsAfter((tx) =>
       tx.update('nodes', 'id-b', { status: down, description: { Hostname } }),
     )
-    assert.deepEqual(problems[0]?.advice[1]?.command, ['docker', 'node', 'rm', 'id-b'])
+    assert.deepEqual(problems[0]?.advice[1]?.command, ['skep', 'host', 'rm', 'id-b'])
   }
 })
 
@@ -285,10 +288,6 @@ test("a task's reason to wait gives the advice, and its error never does", async
   assert.deepEqual(await adviceFor({ dataWait: { kind: 'down', copy } }), [
     { text: 'Bring the node back.' },
     { text: 'Start without the data.', command: ['skep', 'volume', 'forget', 'data'] },
-    {
-      text: 'If the files in /d are scratch, say so. In a Compose file, add this label to deploy.labels.',
-      command: 'docker service update --detach --label-add skep.scratch=/d db'.split(' '),
-    },
   ])
   for (const state of [TaskState.Pending, TaskState.Preparing])
     assert.deepEqual(

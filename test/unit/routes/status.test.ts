@@ -159,6 +159,26 @@ test("without a leader, the status reports that and shows this manager's last kn
   assert.equal(services.length, 2)
 })
 
+test('without a leader, the status begins with that, and offers no command that needs one', async (t) => {
+  const tested = await swarm(t)
+  tested.swarm.refusal = new SwarmError('Unknown', 'The swarm does not have a leader.')
+  const state = await statusOf(tested)
+  const [noLeader, ...others] = state.problems
+  assert.deepEqual(
+    others.map(({ advice, blockedBy }) => [advice, blockedBy]),
+    [
+      [[], noLeader?.id],
+      [[], noLeader?.id],
+    ],
+  )
+  const lines = statusText(state, false).split('\n').slice(2)
+  assert.deepEqual(lines.slice(0, 2), [
+    '! the swarm has no leader, and accepts no changes',
+    '  - node b is down',
+  ])
+  assert.equal(lines.length, 5)
+})
+
 test("only Skep's own routes show the details of an error", async (t) => {
   const tested = await swarm(t, aNode({ id: 'b' }).status)
   const error = noLeaderError('Unknown')

@@ -3,6 +3,7 @@ import { hasReturned, oldWriterText, sourceCopies } from '../../../manager/data/
 import { activeMoveOf } from '../../../manager/data/moves.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
+  blameDownNode,
   problemId,
   type Advice,
   type Findings,
@@ -142,6 +143,7 @@ function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findi
       },
     ],
     services,
+    ...blameDownNode(view, [nodeId]),
   }
   return { problems: [problem] }
 }

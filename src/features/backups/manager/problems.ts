@@ -25,7 +25,9 @@ import {
 } from './plans.js'
 import { asRunBy, isUnrecorded } from '../../../manager/data/mounts.js'
 import {
+  blameDownNode,
   problemId,
+  type Advice,
   type Problem,
   type ProblemFacts,
   type Warning,
@@ -100,6 +102,10 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
     check: [`check of the repository ${repository}`, argv('skep backup check')] as const,
   }[kind]
   const age = job?.last === undefined ? 'no success yet' : `no success since ${secondOf(job.last.atMs)}`
+  let advice: Advice = { text: 'Remove the cause, and try again.', command }
+  if (awaitsStart(view, plan)) advice = { text: 'Start the service, and try again.', command }
+  else if (job?.run !== undefined)
+    advice = { text: 'Wait for the attempt that is in progress.', command: argv('skep backup ls') }
   return [
     {
       id: problemId('backup', id, job?.dueSinceMs),
@@ -107,8 +113,9 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
       // A replica that does not run writes nothing, so an acknowledgement may last.
       kind: awaitsStart(view, plan) ? 'no-backup' : 'backup',
       text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
-      advice: [{ text: 'Remove the cause, and try again.', command }],
+      advice: [advice],
       services: kind === 'data' ? [serviceNameIn(id)] : [],
+      ...blameDownNode(view, plan.kind === 'data' ? plan.copies.map(({ nodeId }) => nodeId) : []),
     },
   ]
 }

@@ -1,6 +1,7 @@
 import { uncertaintyOf } from '../../../manager/policy/cluster-volumes.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Advice, type Problem } from '../../../manager/problems/problem.js'
+import type { NodeRef } from '../../../model/objects.js'
 import { argv } from '../../../model/shell.js'
 import type { View } from '../../../store/schema.js'
 
@@ -35,12 +36,20 @@ export function unconfirmedVolumeProblems(view: View): readonly Problem[] {
           ]
         : [
             { text: 'Start the node, or repair its plugin. Skep retries by itself.' },
-            {
-              text: 'If the node will not return, switch it off and remove it.',
-              command: argv('docker node rm --force', nodeArgument(view, failed)),
-            },
+            removalAdvice(view, failed),
           ]
     const id = problemId('cluster-volume', volume.id, 'confirm', failed?.nodeId)
     return { id, kind: 'cluster-volume', text: `cluster volume ${Name} ${text}`, advice, services: [] }
   })
+}
+
+function removalAdvice(view: View, node: NodeRef): Advice {
+  const name = nodeArgument(view, node)
+  const goal = 'If the node will not return, switch it off and'
+  if (view.nodes.get(node.nodeId)?.spec.Role === 'manager')
+    return {
+      text: `${goal} demote it, so that you can remove it.`,
+      command: argv('docker node demote', name),
+    }
+  return { text: `${goal} remove it.`, command: argv('docker node rm --force', name) }
 }

@@ -57,7 +57,7 @@ export const urlsOf = ({ spec: { Labels } }: Service): readonly string[] =>
 export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>
   workingUrls.includes(url) || outage?.answer?.url === url
 
-/** Stores which routes have worked, and the outage, unless the service has changed since it was `probed`. */
+/** Stores which routes have worked or failed, and the outage, unless the service has changed since it was `probed`. */
 export function recordAnswers(
   tx: Tx,
   probed: Service,
@@ -70,5 +70,8 @@ export function recordAnswers(
   const proven = new Set([...known, ...answers.filter(works).map(({ url }) => url)])
   const workingUrls = urlsOf(service).filter((url) => proven.has(url))
   if (!isDeepStrictEqual(workingUrls, known)) tx.update('services', id, { workingUrls })
+  const errorAnswers = answers.filter(isError).map(({ url, status = 0 }) => ({ url, status }))
+  if (!isDeepStrictEqual(errorAnswers, service.errorAnswers ?? []))
+    tx.update('services', id, { errorAnswers })
   if (outage !== probed.outage) tx.update('services', id, { outage })
 }

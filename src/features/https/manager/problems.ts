@@ -71,9 +71,12 @@ export function siteStates(
         : tls.mode === 'auto'
           ? issuedState(view.certificates.get(host) ?? {}, unixMs)
           : { certificate: 'off' }
+    const url = urlOf(route, spec.Labels)
+    const errorStatus = service.errorAnswers?.find((answer) => answer.url === url)?.status
     return {
       host,
-      url: urlOf(route, spec.Labels),
+      url,
+      ...(errorStatus !== undefined && { errorStatus }),
       tasks: served.filter((one) => isSamePrefix(one, route)).length,
       ...(redirectTo !== undefined && { redirectTo, tasks: 0 }),
       ...state,

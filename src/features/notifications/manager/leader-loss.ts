@@ -2,7 +2,7 @@ import type { Env } from '../../../env/env.js'
 import type { IoEnv } from '../../../env/io.js'
 import { WorkQueue } from '../../../env/work-queue.js'
 import type { LeaderWatch, WatchingNode } from '../../../manager/part.js'
-import { noLeader } from '../../../manager/problems/nodes.js'
+import { noLeaderProblem } from '../../../manager/problems/nodes.js'
 import { problemId } from '../../../manager/problems/problem.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { hostnameOf } from '../../../model/objects.js'
@@ -10,6 +10,7 @@ import type { View } from '../../../store/store.js'
 import { lastsMs, postBackoff, postNotification, remindAfterMs } from './post.js'
 
 const key = 'leader'
+const noLeader = noLeaderProblem()
 
 /**
  * Announces the one problem that no leader can: that there is none. The store accepts no writes then, so each manager

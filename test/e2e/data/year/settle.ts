@@ -146,8 +146,9 @@ class Administrator {
       const command = advice.find((one) => one.command?.startsWith(word))?.command
       if (command !== undefined) return { command, lost }
     }
-    // An update that has met a full disk stays paused, as in Docker. The second advice undoes it.
-    const first = advice[/^service \S+ is paused: .*no space left/.test(problem.text) ? 1 : 0]
+    // An update that has met a full disk stays paused, as in Docker.
+    const undo = advice.find((one) => one.command?.startsWith('docker service rollback'))
+    const first = /^service \S+ is paused: .*no space left/.test(problem.text) ? undo : advice[0]
     const [, command = first?.command, node] =
       /^Run '(docker [^']+)' on (node-\d)/.exec(first?.text ?? '') ?? []
     if (command === undefined || onlyShows.test(command)) return undefined

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { noVisits, probeCall, visitsCall } from '../../../../src/features/https/calls.js'
 import { outageLoop } from '../../../../src/features/https/manager/outage-loop.js'
-import { outageProblems } from '../../../../src/features/https/manager/problems.js'
+import { outageProblems, siteStates } from '../../../../src/features/https/manager/problems.js'
 import { siteCheck } from '../../../../src/features/https/manager/site-check.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { existingCluster } from '../../../../src/model/cluster-of.js'
@@ -222,4 +222,14 @@ test('a site that is scaled to zero has no outage', async (t) => {
   await check(60, 500)
   await store.update((tx) => tx.remove('tasks', 'web'))
   assert.equal(await after(20, { status: 500 }), undefined)
+})
+
+test('the state of a site has the error of its last probe, until it works', async (t) => {
+  const { store, web, check } = await aSite(t, 500)
+  const errorStatus = () => siteStates({ view: store.view, unixMs: 0 }, web())[0]?.errorStatus
+  assert.equal(errorStatus(), 500)
+  await check(1, 503)
+  assert.equal(errorStatus(), 503)
+  await check(1, 200)
+  assert.equal(errorStatus(), undefined)
 })

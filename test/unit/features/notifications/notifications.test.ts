@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Web } from '../../../../src/env/web.js'
 import { withHiddenUrl } from '../../../../src/model/notify-url.js'
 import { postNotification } from '../../../../src/features/notifications/manager/post.js'
-import { noLeader } from '../../../../src/manager/problems/nodes.js'
+import { noLeaderProblem } from '../../../../src/manager/problems/nodes.js'
 import { aCluster } from '../../../lib/fakes/builders.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
@@ -11,7 +11,7 @@ const labelled = (url: string) => ({ Labels: { 'skep.notify': url } })
 const cluster = aCluster(withHiddenUrl(labelled('https://me:KEY@chat.example.org/hooks/KEY?KEY')))
 const post = (request: Web['request'], texts: readonly string[] = []) => {
   const env = new SimulatedEnv()
-  const begun = texts.map((text) => ({ ...noLeader, text, advice: [] }))
+  const begun = texts.map((text) => ({ ...noLeaderProblem(), text, advice: [] }))
   return postNotification(env, { ...env.web, request }, cluster, { id: '1', begun, ended: [] })
 }
 
@@ -62,7 +62,7 @@ test('a notification has no control characters, in its text or in its problems',
 test('a notification quotes a command, and leaves out one that its escapes would change', async () => {
   const env = new SimulatedEnv()
   const begun = ['/my data', '/my\ndata'].map((path) => ({
-    ...noLeader,
+    ...noLeaderProblem(),
     text: 'lost',
     advice: [{ text: 'Forget it.', command: ['skep', 'volume', 'forget', path] }],
   }))

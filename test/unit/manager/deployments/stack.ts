@@ -17,6 +17,7 @@ import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { ApiCaller } from '../../../../src/model/access.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { TaskStatus } from '../../../../src/model/objects.js'
+import { pickNextStep } from '../../../../src/model/problem-kinds.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stack.js'
 import { isDesired } from '../../../../src/model/task-predicates.js'
@@ -174,12 +175,18 @@ export async function openStack(
       const { id, version } = named(spec.Name ?? '')
       return written(control().updateService({ id, version, spec, rollback, registryAuthFrom: 'spec' }))
     },
-    /** Does what the first advice of the only problem says. */
+    /** Does what the next step of the only problem says. The last good release serves as the correction. */
     followAdvice: () => {
       const [problem, ...others] = problems()
       assert.deepEqual(others, [])
-      const [command, ...leaveData] = problem?.advice[0]?.command?.join(' ').split(' --leave-data ') ?? []
-      assert.equal(command, 'skep rollback shop')
+      const { text = '', command } = pickNextStep(problem?.advice ?? []).at(-1) ?? {}
+      if (command === undefined) {
+        assert.match(text, /'skep deploy' again/)
+        const good = history().find(({ number }) => number === attempt().lastGood) ?? assert.fail()
+        return deploy(good.services, good.dependencies)
+      }
+      const [words, ...leaveData] = command.join(' ').split(' --leave-data ')
+      assert.equal(words, 'skep rollback shop')
       return rollBack(leaveData)
     },
   }

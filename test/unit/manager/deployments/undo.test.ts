@@ -343,12 +343,12 @@ for (const action of ['scale', 'stop', 'start', 'restart'] as const)
     }
   })
 
-test('a failed rollback is tried again, and the advice names the release that it has left', async (t) => {
+test('a failed rollback is tried again, as the advice says', async (t) => {
   const shop = await openShop(t)
   for (const tag of [1, 2]) await shop.deploy([service(`web:${tag}`)])
   shop.h.behaviours.set('web:1', { refuses: 'failed' })
   assert.equal(await shop.rollBack(), 'failed rolled-back web')
-  assert.deepEqual(shop.problems()[0]?.advice[0]?.command, ['skep', 'rollback', 'shop', '--to', '2'])
+  assert.deepEqual(shop.problems()[0]?.advice, [{ text: 'Correct the cause, and repeat the rollback.' }])
   shop.h.behaviours.delete('web:1')
   assert.deepEqual([await shop.rollBack(), shop.running()], ['done', ['web:1']])
 })
@@ -390,10 +390,13 @@ test('the advised rollback leaves no problem about a volume that a failed releas
   const shop = await openShop(t, { 'web:500': { localMounts: [0] } })
   const Mounts = [{ Type: 'volume', Source: 'files', Target: '/data' }]
   const Labels = { ...site.Labels, 'skep.data': 'all' }
-  await shop.deploy([service('web:1', site)])
-  await shop.deploy([service('web:500', { Labels, TaskTemplate: { ContainerSpec: { Mounts } } })])
+  await shop.deploy([service('db:1'), service('web:1', site)])
+  await shop.deploy([
+    service('db:2'),
+    service('web:500', { Labels, TaskTemplate: { ContainerSpec: { Mounts } } }),
+  ])
   await shop.h.run(10_000)
-  const [advice] = shop.problems().find(({ kind }) => kind === 'deployment')?.advice ?? []
+  const [, advice] = shop.problems().find(({ kind }) => kind === 'deployment')?.advice ?? []
   assert.equal(advice?.command?.join(' '), 'skep rollback shop --leave-data web:/data')
   assert.deepEqual([await shop.rollBack(['web:/data']), shop.problems()], ['done', []])
 })

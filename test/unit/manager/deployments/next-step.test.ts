@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { openStack, service } from './stack.js'
+
+const crashes = { endsAfterMs: 100, endState: TaskState.Failed } as const
+const rollsBack = { UpdateConfig: { FailureAction: 'rollback' } } as const
+const deployAgain = "Correct the cause, and run 'skep deploy' again."
+
+type Shop = Awaited<ReturnType<typeof openStack>>
+
+const listAdvice = (shop: Shop) =>
+  shop.problems().flatMap(({ advice }) => advice.map(({ text, command }) => command?.join(' ') ?? text))
+
+async function openShop(t: TestContext): Promise<Shop> {
+  const shop = await openStack(t, { 'web:2': crashes })
+  assert.equal(await shop.deploy([service('db:1'), service('web:1')]), 'done')
+  return shop
+}
+
+test('a stack that has returned by itself gets no advice to roll back', async (t) => {
+  const shop = await openShop(t)
+  await shop.deploy([service('db:1'), service('web:2', rollsBack)])
+  await shop.h.run(60_000)
+  assert.deepEqual(listAdvice(shop), [deployAgain])
+  assert.deepEqual([await shop.deploy([service('db:1'), service('web:3')]), shop.problems()], ['done', []])
+})
+
+test('a rollback is the alternative while another service keeps its new release', async (t) => {
+  const shop = await openShop(t)
+  await shop.deploy([service('db:2'), service('web:2', rollsBack)])
+  await shop.h.run(60_000)
+  assert.deepEqual(listAdvice(shop), [deployAgain, 'skep rollback shop'])
+  assert.match(shop.problems()[0]?.advice[1]?.text ?? '', /^Or return the rest of the stack/)
+  assert.deepEqual([await shop.followAdvice(), shop.running()], ['done', ['db:1', 'web:1']])
+})
+
+test('no advice returns to a previous release that fails too', async (t) => {
+  for (const db of ['db:1', 'db:2']) {
+    const shop = await openShop(t)
+    shop.h.behaviours.set('web:1', crashes)
+    await shop.deploy([service(db), service('web:2', rollsBack)], [], [], { overlapsUpdates: false })
+    await shop.h.run(120_000)
+    assert.deepEqual(listAdvice(shop), ['skep logs --tail 50 web', deployAgain])
+  }
+})
+
+test('a failing service is listed before the services that depend on it', async (t) => {
+  const shop = await openStack(t)
+  const dependency = {
+    serviceName: 'app',
+    dependsOn: 'db',
+    condition: 'started',
+    required: true,
+    restart: false,
+  } as const
+  await shop.deploy([service('app:1'), service('db:1')], [dependency])
+  for (const name of ['app', 'db']) {
+    shop.h.behaviours.set(`${name}:1`, crashes)
+    await shop.h.report(shop.h.running(shop.named(name).id)[0]?.id ?? '', TaskState.Failed)
+  }
+  await shop.h.run(60_000)
+  assert.deepEqual(
+    shop.problems().map(({ services }) => services),
+    [['db'], ['app']],
+  )
+})
