@@ -3,7 +3,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { ownValue } from '../../../env/own.js'
 import { publishedText } from '../../../model/host-ports.js'
 import type { Route } from '../../../model/labels/http.js'
+import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { targetOf } from '../../../model/local-volumes.js'
+import { networkLabelsOf, publishAddrLabel } from '../../../model/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { hasRoute, routesOf } from '../../../model/sites.js'
 import { canonical, ServiceSpecSchema } from '../../../model/spec/index.js'
@@ -67,11 +69,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
   const Constraints = editConstraints(edit)
   const result = canonical(ServiceSpecSchema, {
     ...target,
-    Labels: editLabels({
-      target: target.Labels ?? {},
-      before: edit.before.Labels ?? {},
-      after: edit.after.Labels ?? {},
-    }),
+    Labels: editLabels(edit),
     ...(target.EndpointSpec && {
       EndpointSpec: {
         ...target.EndpointSpec,
@@ -138,15 +136,15 @@ function editConstraints({ target, before, after }: Edit<Spec>): string[] {
 }
 
 const isSiteLabel = (name: string) => name.startsWith('skep.http')
-const publishAddrLabel = 'skep.publish-addr'
 
 /** Applies changed labels, but none that could let more clients reach the previous release. */
-function editLabels({ target, before, after }: Edit<Labels>): Labels {
+function editLabels(edit: Edit<Spec>): Labels {
+  const [target = {}, before = {}, after = {}] = [edit.target.Labels, edit.before.Labels, edit.after.Labels]
   const labels = new Map(Object.entries(target))
   for (const name of Object.keys({ ...before, ...after })) {
     const value = ownValue(after, name)
     if (value === ownValue(before, name) || isSiteLabel(name)) continue
-    if (name === publishAddrLabel && labels.has(name)) continue
+    if (name === publishAddrLabel && opensAddress(edit.target, after)) continue
     if (value === undefined) labels.delete(name)
     else labels.set(name, value)
   }
@@ -158,6 +156,20 @@ function editLabels({ target, before, after }: Edit<Labels>): Labels {
     if (kept.length === 0) for (const name of Object.keys(target).filter(isSiteLabel)) labels.delete(name)
   }
   return Object.fromEntries(labels)
+}
+
+/** Whether `labels` would publish a port of the spec at a further address. Compares addresses and subnets as text. */
+function opensAddress(spec: Spec, labels: Labels): boolean {
+  const current = publishAddrsOfPorts(networkLabelsOf(spec.Labels).publishAddr)
+  const next = publishAddrsOfPorts(networkLabelsOf(labels).publishAddr)
+  for (const { PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' } of spec.EndpointSpec?.Ports ?? []) {
+    const allowed = current(PublishedPort, TargetPort, Protocol)
+    const wanted = next(PublishedPort, TargetPort, Protocol)
+    // An empty list means all addresses.
+    if (allowed.length === 0) continue
+    if (wanted.length === 0 || wanted.some((address) => !allowed.includes(address))) return true
+  }
+  return false
 }
 
 function formatRoute({ host, path, port, scheme }: Route): string {

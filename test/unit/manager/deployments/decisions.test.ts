@@ -43,7 +43,7 @@ async function openShop(t: TestContext, { behaviours, UpdateConfig }: Failure) {
     for (const id of ['old', 'new']) tx.create('secrets', { id, spec: { Name: id } })
   })
   const web = (tag: number): ServiceSpec => ({
-    Labels: { 'skep.http': 'shop.test:80,admin.test:80' },
+    Labels: { 'skep.http': 'shop.test:80,admin.test:80', 'skep.publish-addr': '127.0.0.1,10.0.0.1' },
     EndpointSpec: { Ports: [{ PublishedPort: 9000, TargetPort: 9000 }] },
     UpdateConfig,
     TaskTemplate: {
@@ -158,7 +158,7 @@ const edits: Readonly<
       })),
     breaks: (spec) => spec.Labels?.['skep.http'],
   },
-  'a new address for the ports': {
+  'a removed address of the ports': {
     decide: (shop) => editLabels(shop, { 'skep.publish-addr': '127.0.0.1' }),
     breaks: (spec) => spec.Labels?.['skep.publish-addr'] !== '127.0.0.1',
   },
@@ -249,9 +249,10 @@ test('an edit during a failed update opens the previous release to nobody', asyn
   const shop = await openShop(t, failures['a crash with failure_action: rollback'])
   await shop.release(2)
   await shop.h.run(1000)
-  await editLabels(shop, { 'skep.http': 'shop.test:80,new.test:80' })
+  await editLabels(shop, { 'skep.http': 'shop.test:80,new.test:80', 'skep.publish-addr': '0.0.0.0' })
   await shop.h.run(40_000)
-  assert.equal(shop.named('web').spec.Labels?.['skep.http'], 'shop.test:80')
+  const { Labels = {} } = shop.named('web').spec
+  assert.deepEqual([Labels['skep.http'], Labels['skep.publish-addr']], ['shop.test:80', '127.0.0.1,10.0.0.1'])
 })
 
 test('a start during the deployment outlasts its failure, and a start afterwards stays', async (t) => {
