@@ -1,6 +1,6 @@
 import { get } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { connectInside } from '../../src/features/https/worker/proxy-link.js'
+import { connectInside } from '../../src/worker/dataplane/ports/namespace-sockets.js'
 import { cpuMsOfCgroup, limitCpu } from '../../test/lib/hosts/cgroups.js'
 import type { Machine } from '../../test/lib/hosts/machine.js'
 import { needs } from '../../test/lib/needs.js'

@@ -1,6 +1,6 @@
 // Skep and Compose each have one host, and take turns to deploy one replica with a volume.
 import { join } from 'node:path'
-import { connectInside } from '../../src/features/https/worker/proxy-link.js'
+import { connectInside } from '../../src/worker/dataplane/ports/namespace-sockets.js'
 import { siteImage } from '../../test/lib/labs/site-bed.js'
 import { openStream, type StreamKind } from '../../test/lib/labs/site-streams.js'
 import type { TestCluster } from '../../test/lib/cluster/cluster.js'

@@ -1,7 +1,7 @@
 import { Agent, get } from 'node:http'
 import { setTimeout } from 'node:timers/promises'
 import { groupBy } from '../../src/env/group-by.js'
-import { connectInside } from '../../src/features/https/worker/proxy-link.js'
+import { connectInside } from '../../src/worker/dataplane/ports/namespace-sockets.js'
 import type { Host } from '../../test/lib/hosts/host.js'
 import type { Machine } from '../../test/lib/hosts/machine.js'
 import { siteName } from './orchestrator.js'

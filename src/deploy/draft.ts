@@ -5,7 +5,7 @@ import type { ConfigSpec, SecretSpec, ServiceSpec } from '../model/spec/index.js
 import type { DeployPlan } from '../routes/schema/types.js'
 import { call } from '../routes/call.js'
 import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
-import { withLocalDataLabels, withProtectedStart } from '../compose/stack/local-data.js'
+import { withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { Stack } from '../compose/stack/stack.js'
 import { toComposeService, withStartFirst } from '../compose/stack/update-order.js'
 import type { ServiceNote } from '../compose/service-note.js'
@@ -87,7 +87,7 @@ export function draftedStack(
     configs,
     homes,
     composeServices: services.map(toComposeService),
-    services: ordered.map(withLocalDataLabels).map(withProtectedStart),
+    services: ordered.map(withLocalDataLabels),
   }
 }
 

@@ -11,6 +11,10 @@ export const outcomes = ['running', 'converged', 'troubled', 'failed'] as const
 export const stages = ['started', 'serving', 'watched'] as const
 export type Stage = (typeof stages)[number]
 
+/** How far one replica has come, from worst to best. */
+export const replicaStages = ['failed', 'pending', ...stages] as const
+export type ReplicaStage = (typeof replicaStages)[number]
+
 /** Converts a deployment's stored state to an outcome, ignoring certificates and open problems. */
 export function outcomeOf(state: Attempt['state']): (typeof outcomes)[number] {
   return ({ running: 'running', done: 'converged', failed: 'failed', superseded: 'failed' } as const)[state]

@@ -158,6 +158,11 @@ export interface CertificateState {
 /** How long a deployment waits for a site or a proxy that runs, but does not serve. It may only be slow. */
 export const slowStartMs = 60_000
 
+/** Whether an HTTP status says that the application is not up, by its own word or by that of a web server before it. */
+export function isUnavailable(status: number | undefined): boolean {
+  return status === 502 || status === 503 || status === 504
+}
+
 /** A site keeps answering with 5xx. */
 export interface SiteOutage {
   /** When the leader declared it, in cluster time. */

@@ -1,7 +1,7 @@
 /**
  * The causes of a task's failure on which advice depends: its node could not get the `image`, the engine could not
  * `start` the container's process, the kernel killed the container for lack of `memory`, or the container was `lost` in
- * a reboot or removed. A task that is `unhealthy` may not have ended, because `skep.start.protect` keeps it starting.
+ * a reboot or removed. A task that is `unhealthy` may not have ended, because `skep deploy` lets it finish its start.
  */
 export const taskFailures = ['image', 'start', 'memory', 'lost', 'unhealthy'] as const
 export type TaskFailure = (typeof taskFailures)[number]

@@ -62,13 +62,29 @@ export function mustListen({ rollout }: Pick<Task, 'rollout'>): boolean {
   return rollout?.predecessor?.kind === 'listening'
 }
 
-/**
- * Whether the task is running and accepts connections. If it replaces a task that never listened on a port, running is
- * enough, because the new task is not expected to listen either.
- */
-export function isServing(task: Pick<Task, 'status' | 'rollout'>): boolean {
-  if (mustListen(task) && portFaultOf(task) !== undefined) return false
-  return isRunning(task) && (!isOpeningPorts(task) || task.rollout?.predecessor?.kind === 'portless')
+/** Whether the task's node reports when it is healthy. The leader's clock decides for other tasks, as in Docker. */
+export function isMonitored({ origin }: Pick<Task, 'origin'>): boolean {
+  return origin?.monitorMs !== undefined
+}
+
+/** Whether the task's node has yet to report that it is healthy, or that it has failed. */
+export function isUndecided(task: Pick<Task, 'origin' | 'verdict'>): boolean {
+  return isMonitored(task) && task.verdict === undefined
+}
+
+/** Whether the task is ready: it has passed its health check, if it has one, and listens if anybody expects it to. */
+export function isServing(
+  task: Pick<Task, 'status' | 'rollout' | 'origin' | 'endpoint' | 'serviceAnnotations'>,
+): boolean {
+  const { portWait } = task.status
+  if (!isRunning(task)) return false
+  if (portWait === undefined) return true
+  if (isMonitored(task)) {
+    if (mustListen(task) || hasDialledPorts(task)) return false
+    if (isPortless(task)) return true
+  }
+  if (portWait.kind === 'starting') return task.rollout?.predecessor?.kind === 'portless'
+  return !mustListen(task) || portWait.fault === undefined
 }
 
 /**

@@ -22,7 +22,7 @@ import {
   unknownState,
   type ServiceState,
 } from '../manager/orchestrator/status/service-state.js'
-import { stabilityOf } from '../manager/orchestrator/status/stability.js'
+import { findStage } from '../manager/orchestrator/status/stage.js'
 import { currentRevision } from '../manager/policy/revisions.js'
 import { counted } from '../model/units.js'
 import type { View } from '../store/store.js'
@@ -107,9 +107,9 @@ export function describeServices(
   const { view, nowMs } = facts
   const describeFully = (service: Service) => {
     const state = serviceState(view, service, nowMs)
-    // Compute stability only if the request names a service or stack: it is too slow for a whole swarm.
-    const stability = isNamed && {
-      stability: stabilityOf(view, service, state, nowMs),
+    // Count the verdicts only if the request names a service or stack: it is too slow for a whole swarm.
+    const progress = isNamed && {
+      stage: findStage(view, service, nowMs),
       outcome: outcomeOf(judgeService(view, service, nowMs).state),
     }
     const dataMounts = isNamed ? dataTargets(service.spec) : []
@@ -117,7 +117,7 @@ export function describeServices(
     const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
     return {
       ...describe(view, service, shownState(service, state)),
-      ...stability,
+      ...progress,
       ...((isNamed || state.state === 'failing') && describeFirstFailure(view, service)),
       ...(dataMounts.length > 0 && { dataMounts }),
       ...(cron && { cron }),
@@ -133,7 +133,7 @@ export function describeServices(
         return {
           ...identify(view, service),
           ...unknownState,
-          ...(isNamed && { stability: 'given-up' }),
+          ...(isNamed && { stage: 'failed' }),
         }
       }
     })

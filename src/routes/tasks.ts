@@ -7,7 +7,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import { runsAsDesired } from '../model/task-predicates.js'
 import { TaskState, taskStateName } from '../model/task-state.js'
 import { isTaskDirty } from '../manager/orchestrator/dirty.js'
-import { isOnTrial } from '../manager/orchestrator/status/stability.js'
+import { awaitsFirstTask } from '../manager/orchestrator/status/stage.js'
 import type { View } from '../store/store.js'
 import type { RouteContext } from './context.js'
 import { hidesPause } from './convert/service.js'
@@ -65,7 +65,9 @@ function encoder(view: View): (task: Task) => Buffer {
  */
 function asProgress(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
   const services = new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
-  const onTrial = new Set([...services].filter((one) => isOnTrial(view, one, nowMs)).map(({ id }) => id))
+  const onTrial = new Set(
+    [...services].filter((one) => awaitsFirstTask(view, one, nowMs)).map(({ id }) => id),
+  )
   return tasks.map((task) =>
     onTrial.has(task.serviceId ?? '') && runsAsDesired(task)
       ? { ...task, status: { ...task.status, state: TaskState.Starting } }

@@ -46,6 +46,7 @@ const PortWaitSchema = Type.Union([
       Type.Object({
         text: Type.String({ maxLength: maxStatusTextLength }),
         listensElsewhere: Type.Optional(Type.Literal(true)),
+        isUnavailable: Type.Optional(Type.Literal(true)),
       }),
     ),
   }),
@@ -119,6 +120,7 @@ const TaskReportSchema = Type.Unsafe<TaskReport>(
         protections: Type.Optional(Type.Array(Type.String({ maxLength: 12 }), { maxItems: maxProtections })),
       }),
     ),
+    isHealthy: Type.Optional(Type.Literal(true)),
     isolated: Type.Optional(Type.Literal(true)),
     failure: Type.Optional(Type.Enum(taskFailures)),
   }),
@@ -134,7 +136,12 @@ export const TaskAssignmentSchema = Type.Unsafe<AssignedTask>(
     nodeId: Type.Optional(Type.String()),
     serviceAnnotations: Type.Object({ name: Type.String(), labels: opaque() }),
     desiredState: TaskStateSchema,
-    origin: Type.Optional(Type.Object({ fromCompose: Type.Optional(Type.Literal(true)) })),
+    origin: Type.Optional(
+      Type.Object({
+        fromCompose: Type.Optional(Type.Literal(true)),
+        monitorMs: Type.Optional(Type.Number()),
+      }),
+    ),
     rollout: Type.Optional(
       Type.Object({ predecessor: Type.Optional(Type.Object({ port: Type.Optional(Type.Integer()) })) }),
     ),

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import { protectStartLabel } from '../../src/model/protected-start.js'
 import type { HostEngine } from '../../src/worker/engine/index.js'
 import {
   TaskError,
@@ -281,14 +280,13 @@ export function executorSuite(
       await controller.remove(never)
     })
 
-    it('reports an unhealthy container once, and keeps waiting for it, if its start is protected', async () => {
+    it('reports an unhealthy container once, and keeps waiting for it, if it is from a Compose file', async () => {
       const task = aTask(bed.behaviours.lateHealthy)
-      const serviceAnnotations = { ...task.serviceAnnotations, labels: { [protectStartLabel]: 'true' } }
-      const controller = executor.controller({ ...task, serviceAnnotations }, dependencies())
+      const controller = executor.controller({ ...task, origin: { fromCompose: true } }, dependencies())
       await controller.prepare(never)
       await assert.rejects(controller.start(never), {
         temporary: true,
-        message: /^the container is unhealthy/,
+        message: /^its health check has not passed yet/,
       })
       await controller.start(never)
       const { body } = await inspect(await idOf(controller))

@@ -128,7 +128,7 @@ type Cause = NonNullable<Report['cause']>
 
 /** Returns the end of the log, a hint for some causes, and what runs now. */
 function causeLines(cause: Cause, { services, returned = [], released = [] }: Report): readonly string[] {
-  const { kind, serviceName, exitCode, lastLines = [], logError } = cause
+  const { kind, serviceName, lastLines = [], logError } = cause
   const lines = lastLines.map((line) => `| ${line}`)
   if (logError !== undefined) lines.push(`Skep cannot read its log: ${logError}`)
   if (kind === 'exiting')
@@ -136,10 +136,6 @@ function causeLines(cause: Cause, { services, returned = [], released = [] }: Re
       'If this service is meant to end, declare that in one of two ways:',
       '- Remove its `restart`, its ports and its routes, and let no service wait for it to be healthy.',
       `- Give it \`deploy: { mode: replicated-job }\`, and run 'skep down ${serviceName}' before you deploy again.`,
-    )
-  if (kind === 'unhealthy' && exitCode === undefined && !returned.includes(serviceName))
-    lines.push(
-      'If it is only slow, let it finish its start, and deploy again. A start_period in its healthcheck allows for that',
     )
   const stopped = stoppedServices(services)
   for (const one of returned)

@@ -122,7 +122,7 @@ export class ServiceDisplay {
 function rowOf(name: string, report: Report): Row {
   const service = report.services.find(({ serviceName }) => serviceName === name)
   if (service === undefined) return { mark: 'failed', state: 'removed' }
-  const { state, stability, outcome, running, desired, reason, cron, lastChange } = service
+  const { state, stage, outcome, running, desired, reason, cron, lastChange } = service
   if (cron !== undefined)
     return { mark: 'done', state: 'scheduled', reason: `next run ${timeText(cron.nextRunAt)}` }
   const count = `${outcome === 'converged' ? desired : running} of ${desired}`
@@ -145,7 +145,7 @@ function rowOf(name: string, report: Report): Row {
   }
   if (state === 'stopped') return { state: 'stopping' }
   if (isUndone && state === 'updating') return { state: 'reverting', count, reason }
-  if (state === 'converged' || stability === 'monitoring' || stability === 'stable') {
+  if (state === 'converged' || stage === 'serving' || stage === 'watched') {
     // Any other service that runs may be a migration, which has yet to end.
     const serves = service.hasHealthCheck || service.sites || (report.reached ?? 'started') !== 'started'
     if (state === 'failing') return { state: up, count, reason: `restarted after ${reason}` }

@@ -1,6 +1,5 @@
 import { localMountsIn, type LocalMount } from '../../model/local-volumes.js'
 import { dataMountsIn, declaredKind, withDeclared } from '../../model/mount-kinds.js'
-import { protectStartLabel } from '../../model/protected-start.js'
 import { protectedMounts } from '../../model/service-data.js'
 import { isGlobal } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -8,11 +7,6 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 /** Whether the service stores data that outlives its tasks, on a node or elsewhere. */
 export function hasData(spec: ServiceSpec): boolean {
   return protectedMounts(spec).length > 0
-}
-
-/** Lets a service with data take its time to start, as in Compose. The label in the Compose file takes precedence. */
-export function withProtectedStart(spec: ServiceSpec): ServiceSpec {
-  return hasData(spec) ? { ...spec, Labels: { [protectStartLabel]: 'true', ...spec.Labels } } : spec
 }
 
 /**

@@ -7,7 +7,7 @@ import { isOneOff } from '../../model/one-off.js'
 import { stackOf } from '../../model/stack.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
-import { hasReached } from '../orchestrator/status/stability.js'
+import { hasReached } from '../orchestrator/status/stage.js'
 import {
   attemptsOf,
   deployedServices,

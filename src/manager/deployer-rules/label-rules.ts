@@ -135,7 +135,6 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.sim.pull': free,
   'skep.sim.start': free,
   'skep.sim.stop': free,
-  'skep.start.protect': free,
   'skep.update.deadline': free,
   'skep.update.errors': free,
   'skep.volume-copies': free,

@@ -1,11 +1,11 @@
 import type { DeploymentCause } from '../../model/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 
-/** A deployment with its stable services: all of them, or one if another has failed. */
+/** A deployment with some of its healthy services. */
 export interface StableDeployment {
   readonly deployment: Deployment
   readonly services: readonly Service[]
-  /** How long this leader has been asking the checks about it. */
+  /** How long this leader has been asking the checks about them without success. */
   readonly checkedForMs: number
 }
 

@@ -8,13 +8,7 @@ import type { View } from '../../store/schema.js'
 import { hasNamedRelease, returnsToProven } from '../orchestrator/dirty.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { deployedServices, type Attempted } from '../policy/deployments.js'
-import {
-  hasUndoneItself,
-  judgeService,
-  untilCommit,
-  whyFailed,
-  type ReleaseVerdict,
-} from './service-verdict.js'
+import { hasUndoneItself, judgeService, running, whyFailed, type ReleaseVerdict } from './service-verdict.js'
 
 /**
  * Judges a running deployment by the store. `done` still needs the checks of the features.
@@ -26,7 +20,7 @@ export function judgeDeployment(
   nowMs: number,
   until: Stage = 'watched',
 ): ReleaseVerdict {
-  const { services: listed, startedAtMs } = deployment.attempt
+  const { services: listed } = deployment.attempt
   const services = new Map(deployedServices(view, deployment).map((one) => [one.spec.Name, one]))
   // A stop during an automatic rollback must not hide that the release has failed.
   const undone = [...services.values()].find((one) => one.isStopped && hasUndoneItself(view, one))
@@ -41,7 +35,7 @@ export function judgeDeployment(
         !service.isStopped &&
         (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service))
       )
-        return judgeService(view, service, nowMs, stageOf(service), startedAtMs)
+        return judgeService(view, service, nowMs, stageOf(service))
       const kind = service === undefined ? 'removed' : service.isStopped ? 'stopped' : 'changed'
       return {
         state: 'superseded',
@@ -54,7 +48,7 @@ export function judgeDeployment(
     hasUndoneItself(view, one) && judgeService(view, one, nowMs).state === 'running'
   const culprit = verdict.state === 'failed' ? services.get(verdict.cause.serviceName) : undefined
   const hasReturned = culprit !== undefined && hasUndoneItself(view, culprit) && !isPaused(culprit)
-  if (hasReturned && [...services.values()].some(isReturning)) return untilCommit
+  if (hasReturned && [...services.values()].some(isReturning)) return running
   const cause = verdict.state === 'done' ? memoryCause(view, deployment) : undefined
   return cause === undefined ? verdict : { state: 'failed', cause }
 }
@@ -66,15 +60,13 @@ export function judgeRepair(view: View, deployment: Attempted, nowMs: number): R
   if (
     services.some(({ spec, isStopped }) => isStopped && spec.Name === deployment.attempt.cause?.serviceName)
   )
-    return untilCommit
+    return running
   return worstOf(services.map((service) => judgeService(view, service, nowMs)))
 }
 
 export function worstOf(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
-  const [soonest] = verdicts
-    .filter((one) => one.state === 'running')
-    .sort((a, b) => a.recheckMs - b.recheckMs)
-  return verdicts.find((one) => 'cause' in one) ?? soonest ?? { state: 'done' }
+  const unfinished = verdicts.find(({ state }) => state === 'running')
+  return verdicts.find((one) => 'cause' in one) ?? unfinished ?? { state: 'done' }
 }
 
 /**

@@ -48,20 +48,19 @@ export function effectOfSpec(view: View, service: Service, spec: WithName<Servic
 
 /**
  * Returns the tasks to replace now (see `Task.requested.retry`): those of slots that are down and would stay down, as
- * `docker compose up` does, and those that a paused update waits to restart. The runs of a cron job are left alone.
+ * `docker compose up` does, and those that wait for a restart in a back-off or a paused update. The runs of a cron job are left alone.
  */
 export function planRetry(view: View, service: Service): readonly Task[] {
   if (service.cron !== undefined || service.isComplete) return []
   // A program that is not declared to end may be a server that has quit. So it starts again, even if it counts as done.
   const isDown = (task: Task) =>
     !isDesired(task) && !(mustComplete(view, service) && hasDoneItsWork(view, service, task))
+  const isDelayed = (task: Task) =>
+    awaitsRestart(task) && (isPaused(service) || task.restart?.backoffMs !== undefined)
   return slotsToKeep(view, service)
     .filter((slot) => slot.filling.length === 1 && !needsUpdate(view, withoutUpdateStatus(service), slot))
     .flatMap(({ filling }) => filling)
-    .filter(
-      (task) =>
-        task.requested?.retry !== true && (isDown(task) || (isPaused(service) && awaitsRestart(task))),
-    )
+    .filter((task) => task.requested?.retry !== true && (isDown(task) || isDelayed(task)))
 }
 
 function withoutUpdateStatus(service: Service): Service {

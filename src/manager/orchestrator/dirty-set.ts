@@ -10,7 +10,6 @@ import {
   isMarkedForRemoval,
   isRunning,
   isServing,
-  portFaultOf,
   standsBy,
 } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
@@ -134,6 +133,7 @@ export class DirtySet {
 
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
     if (isDead(after) !== isDead(before) || after.requested?.retry !== before.requested?.retry) return true
+    if (after.status.isHealthy !== before.status.isHealthy) return true
     if (after.assignment?.insteadOf !== before.assignment?.insteadOf) return true
     if (!isDeepStrictEqual(after.rollout?.overlap, before.rollout?.overlap)) return true
     if (after.rollout?.role !== before.rollout?.role) return true
@@ -145,8 +145,6 @@ export class DirtySet {
     if (isServing(after) && !isServing(before)) {
       return this.#underWay.has(serviceId) || this.#sharesSlot(after)
     }
-    // A port fault starts the update's deadline.
-    if (portFaultOf(after) !== portFaultOf(before)) return this.#underWay.has(serviceId)
     return this.#isKeptOut(before, after, serviceId)
   }
 

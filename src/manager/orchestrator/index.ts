@@ -10,4 +10,4 @@ export {
   type ServiceState,
 } from './status/service-state.js'
 export { slotFacts, waitingReason, type SlotState } from './status/slot-state.js'
-export { stabilityOf } from './status/stability.js'
+export { hasGivenUp } from './status/stage.js'

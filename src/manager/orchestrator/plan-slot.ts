@@ -6,6 +6,8 @@ import {
   endedByItself,
   isDead,
   isLive,
+  isMarkedForRemoval,
+  isMonitored,
   isServing,
   lacksAddress,
   mayRun,
@@ -14,10 +16,9 @@ import {
   servesAsDesired,
   standsBy,
   stopTimeoutSeconds,
-  isMarkedForRemoval,
 } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
-import { awaitsVerdict } from '../../model/update-state.js'
+import { awaitsVerdict, isPaused } from '../../model/update-state.js'
 import { candidateOf, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { isPrepared } from '../policy/successors.js'
 import { isInvalidNode, belongsOn, meetsConstraints } from './node.js'
@@ -149,6 +150,11 @@ function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
   if (isServing(candidate) && !servesAsDesired(holder) && !hasLostNode(candidate, view))
     return commit(candidate)
 
+  // Another service has halted the update. This task may be migrating a database, so it finishes its start.
+  const isHalted = isPaused(service) && service.updateStatus?.cause === undefined
+  if (isHalted && isStarting(candidate, service) && !hasLostNode(candidate, view))
+    return isServing(candidate) ? commit(candidate) : []
+
   const release = targetOf(service, holder)
   const mustLeave = isLeaving(holder, nodeOf)
   const needsUpdate = !isHeldBack(service) && isOutdated(holder, service, view)
@@ -168,6 +174,12 @@ function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
   return runsAsDesired(holder)
     ? succeedRunning(candidate, holder, view)
     : succeedIdle(candidate, holder, view)
+}
+
+/** Whether a task of a deployment's newest release has begun its start, and has not ended. */
+function isStarting(task: Task, service: Release): boolean {
+  const hasBegun = task.status.state >= TaskState.Starting && !isDead(task)
+  return hasBegun && isMonitored(task) && task.specVersion === service.specVersion
 }
 
 /** Decides when a candidate takes over from a holder that runs. */

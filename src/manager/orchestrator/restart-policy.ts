@@ -5,10 +5,12 @@ import {
   endedByItself,
   hasCompleted,
   hasDialledPorts,
+  hasFailed,
   hasHealthCheck,
   isAssigned,
   isDead,
   isDesired,
+  isMonitored,
   newestTask,
   runsOnlyOnce,
 } from '../../model/task-predicates.js'
@@ -78,6 +80,40 @@ export function followsRound(tasks: readonly Task[], { restart, specVersion }: T
   return last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
 }
 
+/** A release has failed once a slot has had this many failures in a row. */
+export const maxFailures = 3
+
+/** Whether the task counts as a failure of its slot: by its verdict, or because it has crashed soon after it was healthy. */
+export function isFailure(task: Task): boolean {
+  if (task.verdict !== 'healthy') return task.verdict === 'failed'
+  return isMonitored(task) && hasFailed(task) && task.status.failure !== 'lost' && lifetimeMs(task) < stableMs
+}
+
+/** Counts the failures in a row in a task's slot, including its own. */
+export function countFailures(task: Task): number {
+  const earlier = task.restart?.failures ?? 0
+  if (isFailure(task)) return earlier + 1
+  return task.verdict === 'healthy' ? 0 : earlier
+}
+
+/** Behaviour: moby restartmanager/restartmanager.go. */
+const engineBackoff = { firstMs: 100, maxMs: 60_000, resetAfterMs: 10_000 }
+/** A task that has ended without a verdict may only wait for another service, and should notice soon that it is up. */
+const maxUndecidedBackoffMs = 3200
+
+/** Returns the delay with which Compose would restart the task. Undefined if its restart policy sets the delay. */
+function nextBackoffMs(task: Task): number | undefined {
+  if (!task.origin?.fromCompose || task.spec.RestartPolicy?.Delay !== undefined) return undefined
+  const lastMs = task.restart?.backoffMs
+  if (lastMs === undefined || lifetimeMs(task) >= engineBackoff.resetAfterMs) return engineBackoff.firstMs
+  return Math.min(2 * lastMs, task.verdict === undefined ? maxUndecidedBackoffMs : engineBackoff.maxMs)
+}
+
+/** Returns how long an ended task lasted, from the moment when it was allowed to start. */
+export function lifetimeMs(ended: Task): number {
+  return Math.max(0, statusTimeMs(ended) - (ended.notBeforeMs ?? createdClusterMs(ended)))
+}
+
 export interface NextRestart {
   readonly restart: TaskRestart
   readonly delayMs: number
@@ -86,7 +122,7 @@ export interface NextRestart {
 /**
  * Returns the restart counters and the delay for the task that replaces `task`.
  *
- * The delay is that of the restart policy. If the spec has changed, there is none, so a rollback repairs the service
+ * The delay is that of the restart policy, or the back-off. If the spec has changed, there is none, so a rollback repairs the service
  * immediately.
  * @param ranMs how long the task was RUNNING; undefined if unknown.
  */
@@ -106,7 +142,9 @@ export function nextRestart(
     ? !hasEndedRound(task, ranMs)
     : isDead(task) && task.status.failure !== 'lost' && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
-  const delayMs = sameSpec ? rules.delayMs : 0
+  const backoffMs = sameSpec ? nextBackoffMs(task) : undefined
+  const delayMs = sameSpec ? (backoffMs ?? rules.delayMs) : 0
+  const failures = sameSpec ? countFailures(task) : 0
   const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
   const counted = windowMs > 0 && maxAttempts > 0
   const timesMs = counted ? [...(before?.timesMs ?? []).filter((ms) => ms > nowMs - windowMs), nowMs] : []
@@ -115,6 +153,8 @@ export function nextRestart(
     restart: {
       attempts: (before?.attempts ?? 0) + 1,
       quickFailures,
+      ...(failures > 0 && { failures }),
+      ...(backoffMs !== undefined && { backoffMs }),
       ...(endedByItself(task) && { firstFailureId: (quick && before?.firstFailureId) || task.id }),
       ...(counted ? { timesMs } : {}),
       // `failedUpdate` ensures that a slot counts as a failure only once per rolling update. Reset it when the spec

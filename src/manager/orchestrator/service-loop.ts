@@ -10,17 +10,12 @@ import {
   isMarkedForRemoval,
   isRunning,
   runsAsDesired,
-  runsOnlyOnce,
 } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { isRollingBack, isUpdating } from '../../model/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
-import { mustComplete } from '../policy/completion.js'
-import { keepRevision } from '../policy/revisions.js'
-import { predecessorOf } from '../policy/successors.js'
 import { type Change, type Store, type Tx, type TimedView, timedViewOf } from '../../store/store.js'
-import { hasDoneItsWork } from './completion.js'
 import { lacksDependency } from './dependencies/related.js'
 import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
 import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
@@ -34,8 +29,9 @@ import type { SlotId } from './task.js'
 import { mayStopAnother } from './update/budget.js'
 import { canaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
-import { afterUpdateFailure, isExcused, isUpdateFailure } from './update/failure.js'
+import { countFailedSlot, isOnTrial } from './update/failure.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
+import { failsSlot, judgeTask } from './update/verdict.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import type { Work } from '../loop/work.js'
 import { awaitsDependents, planStop } from './stop.js'
@@ -266,16 +262,16 @@ class ServiceLoop implements Loop {
   #reconcileSlot(tx: Tx, write: TaskWriter, key: string): void {
     const { serviceId, slotId } = parseSlotKey(key)
     this.#marks.slots.forget(key)
-    const tasks = tx.tasks.by('slot', key)
     const found = tx.services.get(serviceId)
     if (found === undefined) {
-      if (tasks.some((task) => !isMarkedForRemoval(task))) this.#marks.services.add(serviceId)
+      if (!tx.tasks.by('slot', key).every(isMarkedForRemoval)) this.#marks.services.add(serviceId)
       return
     }
     if (isJob(found.spec) || runsNoTasks(found)) return
-    const { service, failed } = this.#countFailures(tx, found, key, tasks)
+    const { service, failed } = this.#storeVerdicts(tx, found, key)
     // Its rollback may have stopped it.
     if (runsNoTasks(service)) return
+    const tasks = tx.tasks.by('slot', key)
     const rollout = this.#rollouts.get(serviceId)
     const view: SlotView = {
       ...this.#viewOf(tx, service),
@@ -325,26 +321,25 @@ class ServiceLoop implements Loop {
     if (rollout !== undefined) this.#marks.rollouts.add(serviceId)
   }
 
-  /** Counts newly failed tasks against the rolling update in progress, which may pause it or roll it back. */
-  #countFailures(tx: Tx, service: Service, key: string, tasks: readonly Task[]) {
+  /**
+   * Judges a slot's undecided tasks. If that fails the slot, it counts against the update, once.
+   * @returns the service afterwards, and the IDs of the tasks that have failed the slot.
+   */
+  #storeVerdicts(tx: Tx, found: Service, key: string) {
     const failed = new Set<string>()
-    let current = service
-    for (const task of tasks) {
-      const isDone = hasDoneItsWork(tx, current, task)
-      // A task that exits with 0 while its predecessor still serves can never replace it. That counts as a failure.
-      // So does an early exit with Docker's `on-failure`, which servers have too.
-      const mayEnd = (task.origin?.fromCompose ?? runsOnlyOnce(task)) && predecessorOf(tx, task) === undefined
-      if (isDone && (mayEnd || mustComplete(tx, current))) continue
-      if (!isUpdateFailure(current, task, isDone ? 0 : this.#marks.ranMs(task)) || !isDue(task, tx.clusterMs))
-        continue
-      if (isExcused(tx, current, task)) continue
+    let service = found
+    for (const known of tx.tasks.by('slot', key)) {
+      if (!isLive(known) || !isDue(known, tx.clusterMs)) continue
+      const verdict = known.verdict ?? judgeTask(tx, service, known, this.#marks.ranMs(known))
+      const task = verdict === known.verdict ? known : tx.update('tasks', known.id, { verdict })
+      const hasNews = task !== known || isDead(task)
+      if (!hasNews || !failsSlot(tx, service, task) || !isOnTrial(tx, service)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
-      const patch = afterUpdateFailure(tx, current, task)
-      if (patch.spec !== undefined) keepRevision(tx, current, 'failure')
-      current = tx.update('services', service.id, patch)
+      countFailedSlot(tx, service, task)
+      service = tx.services.get(service.id) ?? service
     }
-    return { service: current, failed }
+    return { service, failed }
   }
 
   /** Performs the next step of a service's rollout, and returns the number of changes made to the store. */
@@ -408,8 +403,8 @@ function keepsReleases({ good, held }: Service): boolean {
 }
 
 /**
- * Whether a slot needs reconciling: it has several tasks, or its task has ended, must be retried, is waiting to start, or
- * is on a node that is down, drained or removed.
+ * Whether a slot needs reconciling: it has several tasks, or its task has ended, must be retried or judged, is waiting to
+ * start, or is on a node that is down, drained or removed.
  */
 function needsAttention(filling: readonly Task[], tx: Tx): boolean {
   if (filling.length > 1 || filling.some(isCandidate)) return true
@@ -417,6 +412,7 @@ function needsAttention(filling: readonly Task[], tx: Tx): boolean {
     if (task.requested?.retry === true) return true
     if (!isLive(task)) return false
     if (isDead(task) || task.desiredState === TaskState.Ready) return true
+    if (task.status.isHealthy && task.verdict === undefined) return true
     return task.nodeId !== undefined && isInvalidNode(tx.nodes.get(task.nodeId))
   })
 }

@@ -5,6 +5,7 @@ import { fieldGroup } from '../../model/field-group.js'
 import type { Cluster, Release, Service, Task, TaskRestart, TaskRollout } from '../../model/objects.js'
 import type { NewObject } from '../../store/action.js'
 import { TaskState } from '../../model/task-state.js'
+import { updateRules } from './spec.js'
 
 /** Identifies a replica of a service: by slot number, or by node for a global service. */
 export type SlotId = { readonly slot: number } | { readonly nodeId: string }
@@ -39,6 +40,7 @@ export function newTask(
   const logDriver = template.LogDriver ?? cluster?.spec.TaskDefaults?.LogDriver
   const origin = fieldGroup({
     fromCompose: service.compose && true,
+    monitorMs: service.compose && updateRules(service).monitorMs,
     logLimitBytes: logLimitBytes(cluster?.spec.Labels),
   })
   const rollout = fieldGroup({ role, returnsTo, predecessor })

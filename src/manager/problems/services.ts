@@ -17,7 +17,7 @@ import {
   slotFacts,
   slotsOf,
   slotStates,
-  stabilityOf,
+  hasGivenUp,
   type ServiceState,
   type SlotState,
 } from '../orchestrator/index.js'
@@ -186,7 +186,7 @@ function usualAdvice(
       if (service.cron?.run !== undefined) return causes
       if (service.cron !== undefined)
         return [{ text: 'Run it again.', command: argv('skep run', name) }, ...causes]
-      if (stabilityOf(view, service, state, nowMs) !== 'given-up') return causes
+      if (!hasGivenUp(view, service, nowMs)) return causes
       return [
         {
           text: 'Start it again.',

@@ -258,12 +258,6 @@ export const labelTable = {
     isInternal: true,
     doc: "Set by `skep deploy`: [where the project's folders are on the node](deployments.md#deploy-from-several-machines)",
   },
-  'skep.start.protect': {
-    ...forWorkers,
-    value: oneOf('true', 'false'),
-    default: 'false',
-    doc: '[Skep does not stop a task that is still starting](deployments.md#the-first-start-of-a-database)',
-  },
   'skep.update.deadline': {
     ...ofService,
     value: duration('1s'),

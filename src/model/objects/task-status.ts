@@ -24,11 +24,10 @@ export interface TaskReport {
   readonly ports?: readonly PortConfig[]
   /** Set while the container runs, but does not accept connections. */
   readonly portWait?: PortWait
-  /**
-   * The first routed or published TCP port that was open at the last successful check. An unhealthy task in a
-   * protected start has it too.
-   */
+  /** The first routed or published TCP port that was open at the last successful check. */
   readonly mainPort?: number
+  /** Set once the task has been ready for its whole `TaskOrigin.monitorMs`. It stays after the task has ended. */
+  readonly isHealthy?: true
   /**
    * Set if the container started before overlay networking worked on its node, or has lost an interface. It then
    * cannot reach other nodes.
@@ -110,6 +109,8 @@ export interface PortFault {
   readonly text: string
   /** Set if the container listens on another port or address. Otherwise, it may still be starting. */
   readonly listensElsewhere?: true
+  /** Set if a site accepts connections, but answers that it is unavailable. */
+  readonly isUnavailable?: true
 }
 
 export interface MountStamp {
@@ -117,7 +118,7 @@ export interface MountStamp {
   readonly index: number
   readonly stamp: Stamp
   /**
-   * Tracks the first start in a database's folder, for `skep.start.protect`. `begun`: it was empty when the task started.
+   * Tracks the first start in a database's folder, under `skep deploy`. `begun`: it was empty when the task started.
    * `failed`: the task then wrote files, and failed before it accepted connections.
    */
   readonly init?: 'begun' | 'failed'

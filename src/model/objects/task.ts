@@ -35,6 +35,8 @@ export interface Task extends Meta {
   readonly migrated?: FormerContainer
   /** Set if the task replaces one that ended. */
   readonly restart?: TaskRestart
+  /** Absent while the task is undecided. It never changes. `orchestrator/update/verdict.ts` has the rule. */
+  readonly verdict?: TaskVerdict
   readonly rollout?: TaskRollout
   readonly assignment?: TaskAssignment
   readonly data?: TaskData
@@ -43,6 +45,8 @@ export interface Task extends Meta {
   readonly lastLines?: readonly string[]
 }
 
+export type TaskVerdict = 'healthy' | 'failed'
+
 /** The groups whose fields are written one by one. `Tx.update` merges them, and removes a group that becomes empty. */
 export const taskGroups = ['rollout', 'assignment', 'data', 'requested'] as const
 
@@ -50,6 +54,8 @@ export const taskGroups = ['rollout', 'assignment', 'data', 'requested'] as cons
 export interface TaskOrigin {
   /** Set if the task has the defaults of `compose-service.ts`. */
   readonly fromCompose?: true
+  /** How long its node must see the task ready before it reports `isHealthy`. Absent if the leader's clock decides. */
+  readonly monitorMs?: number
   /** The swarm's `skep.logs.limit`, if set. 0 means no limit. */
   readonly logLimitBytes?: number
 }
@@ -139,6 +145,10 @@ export interface TaskRestart {
   readonly timesMs?: readonly number[]
   /** How many tasks in a row ended shortly after starting. */
   readonly quickFailures: number
+  /** How many tasks in a row count against the release (see `isFailure`). */
+  readonly failures?: number
+  /** The delay before this task, if the engine's back-off has chosen it. */
+  readonly backoffMs?: number
   /** The first task that ended in this series of restarts. */
   readonly firstFailureId?: string
   /** True if an earlier task of this slot already counted as a failure of the current update. */

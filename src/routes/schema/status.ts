@@ -1,6 +1,5 @@
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
-import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
 import { problemKinds } from '../../model/problem-kinds.js'
 import { nodeRef } from './objects.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
@@ -8,7 +7,7 @@ import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 import { SiteStateSchema } from './sites.js'
-import { outcomes } from '../../model/deployment.js'
+import { outcomes, replicaStages } from '../../model/deployment.js'
 
 const FirstFailureSchema = responseStruct(
   'FirstFailure',
@@ -60,13 +59,12 @@ export const ServiceStateSchema = responseStruct(
     running: int64('Number of running replicas. For a job, number of completed tasks.'),
     desired: int64('Number of replicas that should run. For a job, number of tasks to complete.'),
     hasHealthCheck: optional(flag('The spec has a health check, so each running replica has passed it.')),
-    stability: optional(
+    stage: optional(
       oneOf(
-        stabilityNames,
-        'Only with `name`. The worst replica decides. `stable`: it has completed, or has run for the monitor period. ' +
-          '`monitoring`: it runs, but not yet for that long. `starting`: it does not run with the current spec yet. ' +
-          '`restarting`: its task has ended, and the next one has not started. `given-up`: it has ended before its work was done, and its ' +
-          'restart policy does not start it again.',
+        replicaStages,
+        'Only with `name`. How far the worst replica has come with the current spec. `pending`: its container has not started. ' +
+          '`started`: it is not ready yet. `serving`: it is ready. `watched`: it has been ready for the monitor period, or has completed. ' +
+          '`failed`: it has crashed three times, or is not restarted.',
       ),
     ),
     outcome: optional(

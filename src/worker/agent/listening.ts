@@ -27,8 +27,9 @@ export class ListeningWatch {
   /**
    * Starts the watch. Does nothing if it is already waiting, or if the executor cannot list sockets.
    * @param fault the last known fault, which stands until the first check.
+   * @param isFirstStart see `Controller.listening`.
    */
-  start(controller: Controller, fault?: PortFault): void {
+  start(controller: Controller, fault?: PortFault, isFirstStart = false): void {
     if (this.#isWaiting || controller.listening === undefined) return
     this.stop()
     const abort = new AbortController()
@@ -54,7 +55,7 @@ export class ListeningWatch {
       cancelTimer()
       abort.abort(new Error('the agent no longer waits for the container to listen'))
     }
-    controller.listening(abort.signal, onFault).then(end, (error: unknown) => {
+    controller.listening(abort.signal, onFault, isFirstStart).then(end, (error: unknown) => {
       if (abort.signal.aborted) return
       this.#env.log.warn(
         { err: error },

@@ -10,10 +10,17 @@ import { measurable, type Counters, type Meter } from '../executor/meter.js'
 import { errorText } from '../../model/errors.js'
 import type { ContainerStatus, PortWait, TaskReport } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
-import { hasDialledPorts, isDesired, portFaultOf } from '../../model/task-predicates.js'
+import {
+  hasDialledPorts,
+  isDesired,
+  isMonitored,
+  isServing,
+  portFaultOf,
+} from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataGuard } from '../data/guard.js'
+import { HealthTimer } from './health-timer.js'
 import { ListeningWatch } from './listening.js'
 import { failedState, isTransientState, isSameStep, nextStep, type Step } from './next-step.js'
 
@@ -86,6 +93,7 @@ export class TaskManager {
   #isAttached = false
   readonly #attachment = new Condition()
   readonly #listening: ListeningWatch
+  readonly #health: HealthTimer
   #data: DataGuard | undefined
   /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
   #isAdopted: boolean
@@ -98,6 +106,11 @@ export class TaskManager {
     this.#status = status
     this.#isAdopted = status.state >= TaskState.Preparing
     this.#listening = new ListeningWatch(env, (portWait) => this.#reportServing(portWait))
+    this.#health = new HealthTimer(env, {
+      isRunning: async () =>
+        ((await this.#controller?.containerStatus().catch(() => undefined))?.pid ?? 0) > 0,
+      onHealthy: () => this.#amend({ isHealthy: true }, this.#status.timestampMs),
+    })
   }
 
   get task(): AssignedTask {
@@ -236,6 +249,7 @@ export class TaskManager {
   async #halt(reason: string): Promise<void> {
     this.#closed = true
     this.#listening.stop()
+    this.#health.stop()
     this.#data?.stop()
     this.#abort.abort(new Error(reason))
     this.#wake()
@@ -317,6 +331,7 @@ export class TaskManager {
         this.#status.portWait !== undefined || (this.#isAdopted && hasDialledPorts(this.#task))
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
+      if (step.action === 'wait') this.#timeHealth()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
       if (step.action === 'start' && isInteractive(this.#task)) await this.#awaitClient(signal)
       if (this.#data !== undefined) {
@@ -405,9 +420,20 @@ export class TaskManager {
    */
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
+    const isFirstStart = isMonitored(this.#task) && !this.#status.isHealthy
     if (isInNetwork && this.#controller !== undefined)
-      this.#listening.start(this.#controller, portFaultOf(this))
+      this.#listening.start(this.#controller, portFaultOf(this), isFirstStart)
     else this.#reportServing(undefined)
+  }
+
+  /** Runs the monitor period while the task is ready. Any interruption starts the period again. */
+  #timeHealth(): void {
+    const monitorMs = this.#task.origin?.monitorMs
+    if (monitorMs === undefined) return
+    const status = this.#status
+    const isReady = isServing({ ...this.#task, status }) && status.err === undefined
+    if (isReady && !status.isHealthy && !this.#closed) this.#health.start(monitorMs)
+    else this.#health.stop()
   }
 
   /** Sets `isolated` in the task's status if its container started before this node had overlay networking. */
@@ -467,7 +493,6 @@ export class TaskManager {
       this.#amend({
         err: text,
         ...(error.failure && { failure: error.failure }),
-        ...this.#mainPort(),
         data: error instanceof DataError ? { fault: error.fault } : {},
       })
     await this.#backOff()
@@ -504,7 +529,7 @@ export class TaskManager {
     this.#record({ ...status, ...changes }, timestampMs)
   }
 
-  /** Replaces the status, but keeps `isolated`, the kinds of mounts, the stamps and a running proxy's protections. */
+  /** Replaces the status, but keeps `isolated`, `isHealthy`, the kinds of mounts, the stamps and a running proxy's protections. */
   #record(next: Omit<TaskReport, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     const { data: nextData, proxy: nextProxy, ...status } = next
     if (status.state > TaskState.Running) this.#listening.stop()
@@ -515,6 +540,7 @@ export class TaskManager {
     this.#status = {
       timestampMs,
       ...(this.#status.isolated === true && { isolated: true }),
+      ...(this.#status.isHealthy && { isHealthy: true }),
       ...status,
       ...(data && { data }),
       ...(proxy && { proxy }),
@@ -529,6 +555,7 @@ export class TaskManager {
       isTransientState(status.state, this.#task.desiredState)
     this.#host.onStatus(this.#task.id, this.#status, isTransient)
     this.#statusChange.notify()
+    this.#timeHealth()
   }
 }
 

@@ -16,7 +16,6 @@ import {
   type TaskData,
   type TaskReport,
 } from '../../model/objects.js'
-import { protectsStart } from '../../model/protected-start.js'
 import { TaskState } from '../../model/task-state.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from './inspector.js'
@@ -360,7 +359,7 @@ export class DataGuard {
 
   async #firstStamps(found: readonly InspectedData[]): Promise<Stamps> {
     const blank = new Set<number>()
-    if (protectsStart(this.#task.serviceAnnotations.labels))
+    if (this.#task.origin?.fromCompose)
       for (const { mount, data } of this.#data(found))
         if (!mount.isReadOnly && isDatabaseFolder(mount.target) && (await this.#inspector.isBlank(data)))
           blank.add(mount.index)

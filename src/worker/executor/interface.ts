@@ -168,8 +168,13 @@ export interface Controller {
    * Until then, ports that open later become reachable too. If this method is not implemented, a running container is
    * assumed to be listening.
    * @param onFault gets the reason why the container is not ready, or undefined if there is none.
+   * @param isFirstStart whether the task has yet to be healthy. A site without a health check must then answer, too.
    */
-  listening?(signal: AbortSignal, onFault: (fault: PortFault | undefined) => void): Promise<void>
+  listening?(
+    signal: AbortSignal,
+    onFault: (fault: PortFault | undefined) => void,
+    isFirstStart?: boolean,
+  ): Promise<void>
   /** Whether other containers can connect to any port. Unlike `listening`, it takes no health check as proof. */
   listensNow?(signal: AbortSignal): Promise<boolean>
   /** Present if the task runs a proxy. */

@@ -1,5 +1,4 @@
 import { errorText } from '../../model/errors.js'
-import { protectStartLabel } from '../../model/protected-start.js'
 import { byteText } from '../../model/units.js'
 import { TaskError } from './interface.js'
 import { printable } from '../../model/printable.js'
@@ -57,12 +56,12 @@ export function unhealthyError(exitCode: number, lastCheck = ''): TaskError {
   return exitError(exitCode, cause, 'unhealthy') ?? new TaskError(cause, { exitCode, failure: 'unhealthy' })
 }
 
-/** Tells the user why a task with a protected start is still starting. The agent then repeats the step. */
-export function notHealthyYet(lastCheck = '', isListening = false): TaskError {
-  const state = isListening
-    ? 'listens, but is unhealthy'
-    : `is unhealthy, and keeps running because of ${protectStartLabel}`
-  return new TaskError(`the container ${state}${lastCheck}`, { temporary: true, failure: 'unhealthy' })
+/** Reports a starting container whose health check has given up. The agent then repeats the step, and so waits on. */
+export function notHealthyYet(lastCheck = ''): TaskError {
+  return new TaskError(`its health check has not passed yet${lastCheck}`, {
+    temporary: true,
+    failure: 'unhealthy',
+  })
 }
 
 export function startError(text: string, options: { cause?: unknown; temporary?: boolean } = {}): TaskError {

@@ -420,7 +420,7 @@ secrets: { conf: { file: ./conf } }
   assert.equal(code, 0, stderr)
   assert.match(
     stdout,
-    /^~ {3}service {3}shop_web +Labels\[skep.container-name\]: \+ shop-web-1\n +Labels\[skep.start.protect\]: \+ true\n +Labels\[skep.volume-copies\]: \+ one$/m,
+    /^~ {3}service {3}shop_web +Labels\[skep.container-name\]: \+ shop-web-1\n +Labels\[skep.volume-copies\]: \+ one$/m,
   )
   assert.equal(await tasks(), before)
   // The reverse also works: the docker CLI still recognizes the stack.

@@ -12,7 +12,7 @@ import {
   type TaskStatus,
 } from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec, WithName } from '../../../src/model/spec/index.js'
-import { isOpeningPorts } from '../../../src/model/task-predicates.js'
+import { isOpeningPorts, isServing } from '../../../src/model/task-predicates.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { LoopRunner, type LoopFactory } from '../../../src/manager/loop/loop.js'
 import { type Proposer, Store, type Tx } from '../../../src/store/store.js'
@@ -93,6 +93,8 @@ export class Harness {
   #index = 0
   #term = 0
   #ids = 0
+  /** When the monitor period of each ready task ends, by its node's clock. */
+  readonly #healthyAtMs = new Map<string, number>()
   readonly #disruptions = new Disruptions()
   readonly #options: Options
 
@@ -453,6 +455,7 @@ export class Harness {
   /** Schedules the next step that the fake allocator, scheduler or agent takes for a task. */
   #planNextStep(task: Task): void {
     if (this.#options.agents === false) return
+    this.#planHealthReport(task)
     const next = this.#nextStep(task)
     if (next === undefined) return
     const term = this.#term
@@ -501,6 +504,31 @@ export class Harness {
           if (this.store.view.tasks.get(task.id) !== undefined && term === this.#term) throw error
         })
     })
+  }
+
+  /** Reports a task as healthy after its monitor period, as soon as its node can. */
+  #planHealthReport(task: Task): void {
+    const monitorMs = task.origin?.monitorMs
+    if (monitorMs === undefined || !isServing(task) || task.status.isHealthy) return
+    const dueMs = this.#healthyAtMs.get(task.id) ?? this.env.monotonicMs() + monitorMs
+    this.#healthyAtMs.set(task.id, dueMs)
+    const term = this.#term
+    const report = (): unknown => {
+      const now = this.store.view.tasks.get(task.id)
+      if (term !== this.#term || now === undefined || !isServing(now)) return undefined
+      if (this.#nextStep({ ...now, desiredState: TaskState.Shutdown }) === undefined)
+        return this.env.after(500, report)
+      return this.store
+        .update((tx) => {
+          const { status } = tx.tasks.get(task.id) ?? {}
+          if (status?.state === TaskState.Running && !status.isHealthy)
+            tx.update('tasks', task.id, { status: { ...status, isHealthy: true } })
+        })
+        .catch((error: unknown) => {
+          if (term === this.#term) throw error
+        })
+    }
+    this.env.after(Math.max(0, dueMs - this.env.monotonicMs()), report)
   }
 
   #nextStep(

@@ -20,17 +20,17 @@ const web = { name: 'shop_web', services: ['shop_web'] }
 const shop = { ...web, name: 'shop', deploymentId: 'shop.2' }
 
 type ServiceState = SwarmState['services'][number]
-type Stability = NonNullable<ServiceState['stability']>
+type Stage = NonNullable<ServiceState['stage']>
 
-function service(state: ServiceState['state'], stability: Stability, more: object = {}) {
+function service(state: ServiceState['state'], stage: Stage, more: object = {}) {
   const running = state === 'converged' ? 1 : 0
   return {
     serviceId: 's1',
     serviceName: 'shop_web',
     revision: 2,
     state,
-    stability,
-    outcome: stability === 'stable' ? ('converged' as const) : ('running' as const),
+    stage,
+    outcome: stage === 'watched' ? ('converged' as const) : ('running' as const),
     reason: '',
     running,
     desired: 1,
@@ -67,12 +67,12 @@ async function linesOf(
 }
 
 const unseen = () => new ServiceDisplay(new SimulatedEnv(), { write: () => true }, [])
-const pending = [service('pending', 'starting', { reason: 'no node has enough memory' })]
-const converged = [service('converged', 'stable')]
+const pending = [service('pending', 'pending', { reason: 'no node has enough memory' })]
+const converged = [service('converged', 'watched')]
 const steps = [
   status(pending),
-  status([service('pending', 'starting')], { reached: 'started' }),
-  status([service('converged', 'monitoring')], { reached: 'serving' }),
+  status([service('pending', 'pending')], { reached: 'started' }),
+  status([service('converged', 'serving')], { reached: 'serving' }),
   status(converged),
 ]
 
@@ -80,11 +80,11 @@ test('a log gets each state once, and the reason for a wait only if it lasts', a
   const [env, lines] = [new SimulatedEnv(), new Array<string>()]
   const display = new ServiceDisplay(env, { write: (text) => lines.push(text) }, web.services)
   for (const [services, ms] of [
-    [[service('pending', 'starting', { reason: 'tasks are about to be created' })], 100],
+    [[service('pending', 'pending', { reason: 'tasks are about to be created' })], 100],
     [pending, 60_000],
-    [[service('failing', 'restarting', { reason: 'a crash' })], 1000],
-    [[service('failing', 'monitoring', { reason: 'a crash', running: 1 })], 5000],
-    [[service('failing', 'stable', { reason: 'a crash', running: 1 })], 5000],
+    [[service('failing', 'pending', { reason: 'a crash' })], 1000],
+    [[service('failing', 'serving', { reason: 'a crash', running: 1 })], 5000],
+    [[service('failing', 'watched', { reason: 'a crash', running: 1 })], 5000],
   ] as const) {
     display.update(web.services, { outcome: 'running', services, problems: [], warnings: [] })
     await env.advanceAsync(ms)
@@ -141,7 +141,7 @@ test('a failure ends with its cause, its log, what runs now, and one command', a
   const cause = { kind: 'crashed', serviceName: 'shop_web', text: 'exited with code 7', lastLines: ['oops'] }
   const incidents = [{ kind: 'died', serviceName: 'shop_db', text: 'a task died' }]
   const failed = (stack: object) => [
-    status([service('paused', 'starting')], { status: 'failed', cause }, stack),
+    status([service('paused', 'pending')], { status: 'failed', cause }, stack),
   ]
   const advice = [
     { text: 'Roll the stack back.', command: ['skep', 'rollback', 'shop', '--leave-data', 'web:/d'] },
@@ -270,7 +270,7 @@ test('a deployment keeps waiting through a restart of the daemon and an election
 test('a deployment prints a URL only if it is done, and the site has tasks', async () => {
   const endOf = async (sent: string, tasks: number) => {
     const sites = ['http://api.b.test', 'http://b.test'].map((url) => ({ url, tasks, certificate: 'off' }))
-    const report = status([service('converged', 'stable', { sites })], {
+    const report = status([service('converged', 'watched', { sites })], {
       status: sent,
       message: 'Add a cart',
     })

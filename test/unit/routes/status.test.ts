@@ -230,7 +230,7 @@ test('the status text shows the last change below the reason', () => {
           running: 1,
           desired: 3,
           revision: 2,
-          stability: 'stable',
+          stage: 'watched',
           lastChange: {
             revision: 12,
             setAt: '2026-12-01T10:00:00Z',

@@ -20,8 +20,7 @@ const minRequests = 10
  */
 const [usualPolls, mixedPolls] = [4, 4]
 
-export const isUnavailable = (answer: { readonly status?: number } | undefined): boolean =>
-  answer?.status === 503
+const isUnavailable = (answer: { readonly status?: number } | undefined): boolean => answer?.status === 503
 
 /** The problem ID of an outage. Deployments do not change it, so an acknowledged maintenance page stays acknowledged. */
 export const outageId = ({ id, outage }: Service): string => problemId('outage', id, outage?.sinceMs)

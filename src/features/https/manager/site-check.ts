@@ -1,21 +1,19 @@
-import { mapLimit } from '../../../env/map-limit.js'
 import type { DeploymentCheck, CheckFailure } from '../../../manager/deployments/check.js'
 import type { ManagerContext } from '../../../manager/part.js'
 import { hasChanged } from '../../../manager/policy/deployments.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import type { Deployment, Service } from '../../../model/objects.js'
-import { isSite, routesOf, slowStartMs, urlOf, type SiteOutage } from '../../../model/sites.js'
-import { covers, isUnavailable, newOutage, outageId, warmUpMs } from './outage.js'
+import { isSite, isUnavailable, routesOf, urlOf, type SiteOutage } from '../../../model/sites.js'
+import { covers, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordAnswers, works, type RouteAnswer } from './probe.js'
 import { siteStates } from './problems.js'
 
-const sitesAtOnce = 2
-/** How long a new release may answer with errors where the old one worked. Its visitors get those errors too. */
-const regressionMs = 15_000
+/** How long a site may answer only with errors before its release has failed. Its visitors get those errors too. */
+const errorsMs = 15_000
 
 /**
  * Objects to a deployment while a route does not reach its tasks, or answers with 5xx. It tries the unchanged sites
- * too, because a change of their database can break them.
+ * too, because a change of their database can break them. A site that is unavailable has not failed, and may take any time.
  */
 export function siteCheck({
   env,
@@ -58,16 +56,16 @@ export function siteCheck({
       )
       const first = bad.find((one) => !(isError(one) && covers(outage, one) && isExcused))
       const hasWorked = first !== undefined && service.workingUrls?.includes(first.url) === true
-      const isRegression = hasWorked && first.fault === undefined && hasChanged(deployment, spec.Name)
-      const patienceMs = isRegression ? regressionMs : slowStartMs
-      const isFinal = checkedForMs >= (isUnavailable(first) ? warmUpMs : patienceMs)
-      const isBlamed = isFinal && first !== undefined && first.fault === undefined
+      const hasErrors = first !== undefined && first.fault === undefined && !isUnavailable(first.status)
+      const isFinal = hasErrors && checkedForMs >= errorsMs
+      // A maintenance page fails no deployment. But it becomes a problem, so that a person can acknowledge it.
+      const isOutage = isFinal || (first?.status === 503 && checkedForMs >= warmUpMs)
       const blamed = (nowMs: number): SiteOutage => ({
         ...(outage && covers(outage, first) ? outage : newOutage(nowMs, first)),
         followsDeployment: true,
       })
       const kept = bad.length > 0 ? outage : undefined
-      await store.update((tx) => recordAnswers(tx, service, answers, isBlamed ? blamed(tx.clusterMs) : kept))
+      await store.update((tx) => recordAnswers(tx, service, answers, isOutage ? blamed(tx.clusterMs) : kept))
       if (first === undefined) return undefined
       const hint = isFinal && !hasWorked ? '. If that is normal, acknowledge the problem' : ''
       return objection(
@@ -77,9 +75,11 @@ export function siteCheck({
         isFinal,
       )
     }
-    const sites = services.filter(({ spec }) => isSite(spec.Labels))
-    const objections = (await Promise.all(mapLimit(sites, sitesAtOnce, check))).flatMap((one) => one ?? [])
-    return objections.find(({ isFinal }) => isFinal) ?? objections[0]
+    for (const service of services.filter(({ spec }) => isSite(spec.Labels))) {
+      const objection = await check(service)
+      if (objection !== undefined) return objection
+    }
+    return undefined
   }
 }
 

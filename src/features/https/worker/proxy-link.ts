@@ -1,7 +1,6 @@
-import { closeSync } from 'node:fs'
 import { chmod, mkdir, rename, writeFile } from 'node:fs/promises'
 import { get, type IncomingMessage, type Server } from 'node:http'
-import { Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { createdShape } from '../../../client/responses.js'
@@ -14,8 +13,8 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { wrongState } from '../../../model/errors.js'
 import { challengePort, proxyFolder, proxyNetwork } from '../../../model/sites.js'
 import type { LocalEndpoint } from '../../../worker/dataplane/local-endpoint.js'
-import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../../../worker/dataplane/netlink/constants.js'
 import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
+import { connectInside, openSocket } from '../../../worker/dataplane/ports/namespace-sockets.js'
 import type { EngineApi } from '../../../worker/engine/api.js'
 import type { FileMount, ProxyContainer, ProxyLink } from '../../../worker/executor/interface.js'
 import { challengeServer } from './challenge-server.js'
@@ -175,25 +174,6 @@ export class TraefikLink implements ProxyLink {
     return challengeServer(() => this.#written?.thumbprint ?? '')
       .on('error', (error) => this.#env.log.warn({ err: error }, 'cannot answer ACME challenges'))
       .listen({ fd })
-  }
-}
-
-/** Connects to an IPv4 address from a network namespace. @throws {SystemCallError} */
-export function connectInside(sandbox: string, address: string, port: number): Socket {
-  // Node.js itself must connect. On a socket that is connected already, the reply to a TLS hello can arrive before an
-  // HTTP request takes the socket. Node.js 24 then fails the request with "socket hang up".
-  return new Socket({ fd: openSocket(sandbox) }).connect(port, address)
-}
-
-/** Opens a TCP socket in a network namespace. @throws {SystemCallError} */
-function openSocket(sandbox: string, prepare?: (fd: number) => void): number {
-  const fd = libc.inNamespace(sandbox, () => libc.socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0))
-  try {
-    prepare?.(fd)
-    return fd
-  } catch (error) {
-    closeSync(fd)
-    throw error
   }
 }
 

@@ -159,8 +159,9 @@ export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
   for (const task of slotsOf(tx, service).flatMap((tasks) => fillingTasks(service, tasks))) {
     const { id, restart, specVersion } = task
     if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })
-    if (specVersion === service.specVersion && hasFailed(task) && !isLive(task))
-      tx.update('tasks', id, { requested: { retry: true } })
+    // An unhealthy task may run on after its verdict.
+    const isStuck = isLive(task) ? task.verdict === 'failed' : hasFailed(task)
+    if (specVersion === service.specVersion && isStuck) tx.update('tasks', id, { requested: { retry: true } })
   }
   return { updateStatus: { state: 'updating', startedAtMs: tx.nowMs, message: 'update in progress' } }
 }

@@ -12,11 +12,12 @@ import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { argv, inline } from '../../../model/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
+import { isActiveTask } from '../../../model/task-predicates.js'
 import { isPaused, isRollback } from '../../../model/update-state.js'
 import type { Tx } from '../../../store/store.js'
 import { planRetry, effectOfSpec } from '../../orchestrator/index.js'
 import { slotsOf } from '../../orchestrator/status/service-state.js'
-import { isLeftBehind } from '../../orchestrator/status/stability.js'
+import { isLeftBehind } from '../../orchestrator/status/stage.js'
 import { restartRules } from '../../orchestrator/spec.js'
 import { mustComplete } from '../../policy/completion.js'
 import { currentRevision } from '../../policy/revisions.js'
@@ -320,6 +321,9 @@ function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
   if (service.isComplete && !mustComplete(tx, service))
     return retrySlots(tx, tx.update('services', service.id, { isComplete: undefined }))
   const tasks = planRetry(tx, service)
+  // Each deployment gives a slot all its tries.
+  for (const { id, restart } of tx.tasks.by('service', service.id).filter(isActiveTask))
+    if (restart?.failures) tx.update('tasks', id, { restart: { ...restart, failures: 0 } })
   const isUnfinished = isPaused(service) || slotsOf(tx, service).some((own) => isLeftBehind(service, own))
   if (isUnfinished || isRollback(service)) tx.update('services', service.id, resumeUpdate(tx, service))
   if (service.isStopped) resumeService(tx, service)

@@ -108,6 +108,8 @@ export function endpointRow(
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const answers = !isOpeningPorts(task) && portFaultOf(task) === undefined && status.proxy?.frozen !== true
   const serving = isWanted && isRunning(task) && answers
+  // A task whose health check has given up gets connections if no other task serves, as under Compose.
+  const failsOpen = isRunning(task) || status.failure === 'unhealthy'
   const staleSinceMs = isProxy(labels) ? awaySinceMs(node) : undefined
   return {
     id,
@@ -117,7 +119,7 @@ export function endpointRow(
     // For a standalone container, the DNS names are already in the attachment's aliases.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
-    ...(isWanted && !serving && { phase: isRunning(task) ? 'started' : 'starting' }),
+    ...(isWanted && !serving && { phase: failsOpen ? 'started' : 'starting' }),
     ...(!isDesired(task) && isOutOfService(node) && { isGivenUp: true }),
     ...(parent && releaseDifferences(task, attachment, parent.service, parent.row)),
     ...(isProxy(labels) && { isProxy: true }),
@@ -158,8 +160,8 @@ function publishedPorts({ endpoint: own }: Task, { endpoint }: Service): readonl
 function takesOverSoon(task: Task): boolean {
   const { state, err } = task.status
   // A server without any open port may only be slow to start.
-  const isTroubled =
-    Boolean(err) || portFaultOf(task)?.listensElsewhere === true || (task.restart?.quickFailures ?? 0) > 0
+  const { listensElsewhere, isUnavailable } = portFaultOf(task) ?? {}
+  const isTroubled = err || listensElsewhere || isUnavailable || task.restart?.quickFailures
   return mustListen(task) && state >= TaskState.Ready && !isTroubled
 }
 

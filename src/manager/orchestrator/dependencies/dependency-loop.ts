@@ -10,7 +10,7 @@ import { openDeployment, type Attempted } from '../../policy/deployments.js'
 import { hasNamedRelease } from '../dirty.js'
 import { isSettled, serviceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
-import { hasReached, hasStarted } from '../status/stability.js'
+import { hasReached, hasStarted } from '../status/stage.js'
 
 /**
  * Unblocks a service once its `depends_on` conditions are met. This loop only keeps `Service.waitsFor` up to date; the

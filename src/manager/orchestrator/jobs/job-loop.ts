@@ -2,12 +2,13 @@ import { isLostNode } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { fallbackOf, runsNoTasks } from '../../../model/releases.js'
 import { isJob, modeOf } from '../../../model/service-mode.js'
-import { isDead, isDesired } from '../../../model/task-predicates.js'
+import { hasFailed, isDead, isDesired } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/store.js'
 import { isInvalidNode, mayChangeEligibility, type NodeOf } from '../node.js'
 import { historyLimit, limitFor } from '../reaper/plan.js'
+import { judgeTask } from '../update/verdict.js'
 import { TaskWriter } from '../write.js'
 import { finishRun, followSchedule } from './cron.js'
 import { planJob, type JobSlot } from './plan.js'
@@ -69,6 +70,11 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
     const service = tx.services.get(id)
     // The service loop ends the tasks of removed and stopped jobs.
     if (service === undefined || runsNoTasks(service)) return 0
+    for (const task of tx.tasks.by('service', id)) {
+      if (!hasFailed(task) || !isDesired(task) || task.verdict !== undefined) continue
+      const verdict = judgeTask(tx, service, task)
+      if (verdict !== undefined) tx.update('tasks', task.id, { verdict })
+    }
     const tasks = tx.tasks.by('service', id)
     const nodeOf: NodeOf = (nodeId) => tx.nodes.get(nodeId)
     const nodes = globalJobs.has(id) ? tx.nodes.list() : []

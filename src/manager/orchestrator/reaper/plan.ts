@@ -1,7 +1,6 @@
 import { confinedLabel } from '../../../model/access.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import type { Service, Task } from '../../../model/objects.js'
-import { protectsStart } from '../../../model/protected-start.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
@@ -19,11 +18,11 @@ export function historyLimit(view: Pick<View, 'clusters'>): number {
 }
 
 /**
- * Returns the history limit for one service. With a protected start, the last ended task stays beside the current one,
- * because `skep deploy` must see that it failed.
+ * Returns the history limit for one service. In a deployed stack, the last ended task stays beside the current one,
+ * because `skep deploy` shows why it failed.
  */
-export function limitFor({ spec }: Service, limit: number): number {
-  return limit >= 0 && protectsStart(spec.Labels) ? Math.max(limit, 2) : limit
+export function limitFor({ compose }: Service, limit: number): number {
+  return limit >= 0 && compose !== undefined ? Math.max(limit, 2) : limit
 }
 
 /** Whether the task can be deleted regardless of the history limit. */

@@ -4,7 +4,7 @@ import { localDigestOf } from '../../../model/local-images.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
 import { outageText } from '../../../model/sites.js'
-import { isActiveTask, isDesired, isRunning, isServing, portFaultOf } from '../../../model/task-predicates.js'
+import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/task-predicates.js'
 import { counted } from '../../../model/units.js'
 import {
   awaitsVerdict,
@@ -170,11 +170,12 @@ function judge(
     const text = undone ? `${undone}, but the previous release fails too: ${plainMessage}` : plainMessage
     return { state: 'paused', reason: withTrouble(text, now === stalledBy ? undefined : now) }
   }
+  const closedPort = closedPortText(view, service)
   const trouble =
     failing?.reason ??
     imageWaitText(view, service) ??
     slots.find(({ state }) => state === 'waiting')?.reason ??
-    portFaultText(view, service) ??
+    closedPort ??
     blockedReasons[0] ??
     service.waitsFor
   const underWay = (text: string): Judgement => ({ state: 'updating', reason: withTrouble(text, trouble) })
@@ -191,19 +192,22 @@ function judge(
   if (desired === 0 && isGlobal(service.spec))
     return { state: 'pending', reason: 'no active node meets its constraints' }
   if (desired === 0) return { state: 'stopped', reason: '' }
-  if (running === desired && recovering === undefined) return settled(view, service, slots)
+  if (running === desired && recovering === undefined && closedPort === undefined)
+    return settled(view, service, slots)
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }
   if (exited !== undefined) return { state: 'exited', reason: exited.reason }
   if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`)
   return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
 }
 
-/** Describes a new task that holds up an update, because connections do not reach it. */
-function portFaultText(view: View, { id }: Service): string | undefined {
+/** Describes a task that has had time to start, and is not ready because connections do not reach it. */
+function closedPortText(view: View, { id }: Service): string | undefined {
   const task = view.tasks
     .by('service', id)
-    .find((one) => isActiveTask(one) && portFaultOf(one) && !isServing(one))
-  return task && waitingReason(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) })
+    .find((one) => isActiveTask(one) && one.status.portWait?.kind === 'timed-out' && !isServing(one))
+  if (task === undefined) return undefined
+  const reason = waitingReason(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) })
+  return `${reason}; if that is intended, give the service a health check`
 }
 
 function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judgement {

@@ -11,7 +11,6 @@ import {
   isActiveTask,
   isDesired,
   isLive,
-  isOpeningPorts,
   isRunning,
   newestTask,
   portFaultOf,
@@ -21,7 +20,7 @@ import { TaskState, taskStateName } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
-import { followsRound, isUnstable, mayHaveEndedRound } from '../restart-policy.js'
+import { followsRound, isUnstable, lifetimeMs, mayHaveEndedRound } from '../restart-policy.js'
 import { fillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
@@ -117,17 +116,13 @@ const recoveryMarginMs = 5000
  * failed task's lifetime to the required uptime.
  */
 function hasRecovered(running: Task, failed: Task, { service, nowMs }: SlotFacts): boolean {
+  if (running.verdict === 'healthy' && failed.verdict !== 'healthy') return true
   const repeats = (running.restart?.quickFailures ?? 0) - 1
   const [lastedMs, monitorMs] = [lifetimeMs(failed), monitorPeriodMs(service.spec.UpdateConfig)]
   // A lifetime includes the start of the container, for which this allows another monitor period.
   const afterFirstMs = lastedMs < 2 * monitorMs ? lastedMs + monitorMs : 0
   const neededMs = repeats < 1 ? afterFirstMs : repeats * (lastedMs + recoveryMarginMs)
   return neededMs === 0 || !isUnstable(running, nowMs) || nowMs - statusTimeMs(running) >= neededMs
-}
-
-/** Returns how long an ended task lasted, from the moment when it was allowed to start. */
-export function lifetimeMs(ended: Task): number {
-  return Math.max(0, statusTimeMs(ended) - (ended.notBeforeMs ?? createdClusterMs(ended)))
 }
 
 /** Says why a running task has not been replaced yet. @param tasks all tasks of its slot. */
@@ -177,7 +172,7 @@ export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>)
   const onNode = node === undefined ? '' : ` on ${hostnameOf(node)}`
   const fault = portFaultOf(task)
   if (fault !== undefined) return `${nameOf(task)}${onNode} ${fault.text}`
-  if (isOpeningPorts(task)) return `${nameOf(task)} accepts no connections${onNode}`
+  if (task.status.portWait !== undefined) return `${nameOf(task)} accepts no connections${onNode}`
   const stateName = taskStateName(state)
   // The message repeats the state, unless the node reports its progress with the image.
   const progress = state === TaskState.Preparing && message && message !== stateName ? ` (${message})` : ''

@@ -4,10 +4,9 @@ import { servesAsDesired } from '../../../model/task-predicates.js'
 import { awaitsVerdict } from '../../../model/update-state.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
-import { keepRevision } from '../../policy/revisions.js'
 import { isTaskDirty } from '../dirty.js'
 import { updateRules } from '../spec.js'
-import { stopUpdate } from './failure.js'
+import { failUpdate } from './failure.js'
 
 export interface CanaryVerdict {
   /** `in doubt`: the canary has more errors than the old version, but not significantly more. A person must decide. */
@@ -32,14 +31,9 @@ export function applyVerdict(tx: Tx, service: Service, { kind, reason }: CanaryV
     return
   }
   const text = `its canary ${kind === 'failed' ? 'failed' : 'stays in doubt'}: ${reason}`
-  const failed = { ...status, cause: { kind: 'canary', serviceName: service.spec.Name, text } } as const
-  if (kind === 'in doubt') {
-    const message = `update paused because ${text}`
-    tx.update('services', id, { updateStatus: { ...failed, state: 'paused', message } })
-    return
-  }
+  const cause = { kind: 'canary', serviceName: service.spec.Name, text } as const
   const why = `because ${reason}`
-  const patch = stopUpdate(tx, service, failed, why, { rollbackReason: why })
-  if (patch.spec !== undefined) keepRevision(tx, service, 'failure')
-  tx.update('services', id, patch)
+  if (kind === 'failed') return failUpdate(tx, service, cause, { reason: why, rollbackReason: why })
+  const message = `update paused because ${text}`
+  tx.update('services', id, { updateStatus: { ...status, cause, state: 'paused', message } })
 }

@@ -21,11 +21,10 @@ import { holderOf, mayHaveStarted, releaseOfSlot } from '../../policy/holder.js'
 import { hasDoneItsWork } from '../completion.js'
 import { sameButPlacement } from '../../policy/same-spec.js'
 import { hasUnfinishedUpdate, isTaskDirty } from '../dirty.js'
-import { isUnstable } from '../restart-policy.js'
+import { countFailures, isUnstable, lifetimeMs } from '../restart-policy.js'
 import { fillingTasks } from '../slot.js'
 import { slotsOf } from '../status/service-state.js'
-import { lifetimeMs } from '../status/slot-state.js'
-import { watchedSinceMs } from '../status/stability.js'
+import { isHealthy } from '../status/stage.js'
 
 /**
  * Returns the last release that has worked, for a write that replaces the service's spec. A job has none, because each
@@ -47,13 +46,9 @@ export function lastGoodRelease(
   if (service.isStopped && good === undefined) return undefined
   const tasks = view.tasks.by('service', id)
   const skipsMonitor = isSuperseded && isUpdating(service) && !hasFailures(service)
-  const hasWorked = isUnfinished(
-    view,
-    service,
-    nowMs + (skipsMonitor ? monitorPeriodMs(spec.UpdateConfig) : 0),
-  )
+  const hasWorked = isUnfinished(view, service, nowMs, skipsMonitor)
     ? good?.specVersion === specVersion
-    : tasks.some((task) => showsSuccess(view, service, task))
+    : tasks.some((task) => showsSuccess(view, service, task, nowMs))
   if (hasWorked) return current
   const onData = newestOnData(service, tasks)
   return good && onData ? { ...good, versionOnData: onData.specVersion } : good
@@ -115,13 +110,14 @@ function storedRelease({ spec, specVersion, registryAuth }: Release): Release {
  * Whether the service's release has yet to work in some slot. An update that was paused by a passing fault is finished
  * once all slots run it stably.
  * @param nowMs cluster time.
+ * @param skipsMonitor whether a task only needs to serve.
  */
-export function isUnfinished(view: View, service: Service, nowMs: number): boolean {
+export function isUnfinished(view: View, service: Service, nowMs: number, skipsMonitor = false): boolean {
   if (isJob(service.spec) || (fallbackOf(service) === undefined && !hasUnfinishedUpdate(view, service)))
     return false
   const works = (task: Task) =>
     !isTaskDirty(service, task, view.nodes.get(task.nodeId)) &&
-    (isStable(service, task, nowMs) || hasDoneItsWork(view, service, task))
+    (isStable(service, task, nowMs, skipsMonitor) || hasDoneItsWork(view, service, task))
   const tasks = slotsOf(view, service).flatMap((slot) => fillingTasks(service, slot))
   return lacksVerdict(service) || tasks.length === 0 || !tasks.every(works)
 }
@@ -140,17 +136,17 @@ export function hasFaultPassed(view: View, service: Service, nowMs: number): boo
 
 const hasFailures = ({ updateStatus }: Service) => (updateStatus?.rollout?.failures ?? 0) > 0
 
-const isStable = (service: Service, task: Task, nowMs: number) =>
-  isServing(task) &&
-  !isUnstable(task, nowMs) &&
-  nowMs - watchedSinceMs(service, task) >= monitorPeriodMs(service.spec.UpdateConfig)
+const isStable = (service: Service, task: Task, nowMs: number, skipsMonitor = false) =>
+  isServing(task) && !isUnstable(task, nowMs) && (skipsMonitor || isHealthy(service, task, nowMs))
 
 /** Whether a task shows that its service has worked, even if it is down now. */
-function showsSuccess(view: View, service: Service, task: Task): boolean {
+function showsSuccess(view: View, service: Service, task: Task, nowMs: number): boolean {
   const { status, restart: { attempts = 0, quickFailures = 0 } = {} } = task
   // The history may hold tasks of earlier releases.
   if (!sameButPlacement(task.spec, service.spec.TaskTemplate ?? {})) return false
-  if (isRunning(task) || attempts > quickFailures || hasDoneItsWork(view, service, task)) return true
+  if (attempts > quickFailures || hasDoneItsWork(view, service, task)) return true
+  if (task.verdict !== undefined) return task.verdict === 'healthy'
+  if (isRunning(task)) return countFailures(task) === 0 || isHealthy(service, task, nowMs)
   const hasRun = isDead(task) && !neverStarted(taskStateName(status.state), status.failure)
   return hasRun && lifetimeMs(task) >= monitorPeriodMs(service.spec.UpdateConfig)
 }

@@ -2,12 +2,12 @@ import { fieldGroup } from '../../../model/field-group.js'
 import { createdClusterMs, type Service, type Task, type UpdateStatus } from '../../../model/objects.js'
 import { isHeldBack, isUnproven } from '../../../model/releases.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { isLive, servesAsDesired, standsBy } from '../../../model/task-predicates.js'
+import { isLive, isUndecided, servesAsDesired, standsBy } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { awaitsVerdict, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { isUnstable } from '../restart-policy.js'
 import { isReconnecting, parseSlotKey, keyOfSlot, type SlotContext } from '../slot.js'
-import { updateRules } from '../spec.js'
+import { statusTimeMs, updateRules } from '../spec.js'
 import type { SlotId } from '../task.js'
 import { isAdded, isUnplaceable } from './budget.js'
 import {
@@ -21,7 +21,7 @@ import {
   type RolloutSlot,
   type SlotUpdate,
 } from './slot-update.js'
-import { extraWatchMs, watchedSinceMs } from '../status/stability.js'
+import { extraWatchMs } from '../status/stage.js'
 
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
@@ -114,7 +114,9 @@ export class Rollout {
   #stalledSinceMs = Infinity
   /** When the tasks of the `#leaving` slots are evicted, unless the drain makes progress first. */
   #evictAtMs = Infinity
-  /** When the monitor period of the latest new task began. */
+  /** Keys of the updated slots whose task has no verdict yet. */
+  readonly #undecided = new Set<string>()
+  /** When the latest new task started. */
   #lastStartMs = -Infinity
   /** When the first new task has lasted for its `extraWatchMs`. The other slots and the monitor period wait for that. */
   #provenAtMs: number | undefined
@@ -249,7 +251,8 @@ export class Rollout {
     const nothing = { updates, more: false }
     if (this.#isHeldBack) return { ...nothing, done: true }
     if (!isUpdating(service)) return { ...nothing, done: true, hasWorked: service.updateStatus === undefined }
-    // The update is not complete until every new task has run for the `--update-monitor` period.
+    // The update is not complete until every new task has its verdict, and has run for the monitor period.
+    if (this.#undecided.size > 0 && !view.isProven) return { ...nothing, done: false }
     const stableAtMs = Math.max(this.#lastStartMs, this.#provenAtMs ?? -Infinity) + monitorMs
     if (nowMs < stableAtMs && !view.isProven) return { ...nothing, done: false, recheckAtMs: stableAtMs }
     this.#total = 0
@@ -366,6 +369,9 @@ export class Rollout {
     }
     this.#doneAtMs.delete(key)
     this.#hasServed ||= ['settling', 'done'].includes(progress.kind) && !this.#failedAtMs.has(key)
+    const isWatched = progress.kind === 'settling' && !this.#failedAtMs.has(key)
+    if (isWatched && tasks.filter(isLive).some(isUndecided)) this.#undecided.add(key)
+    else this.#undecided.delete(key)
     if (progress.kind === 'settling') {
       const known = this.#firstDoneAtMs.get(key)
       if (known === undefined) this.#noteStarts(tasks, view)
@@ -384,11 +390,11 @@ export class Rollout {
   #noteStarts(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
     for (const task of tasks) {
       if (task.specVersion !== service.specVersion || !servesAsDesired(task)) continue
-      this.#lastStartMs = Math.max(this.#lastStartMs, watchedSinceMs(service, task))
+      this.#lastStartMs = Math.max(this.#lastStartMs, statusTimeMs(task))
       if (isUpdating(service))
         this.#provenAtMs = Math.min(
           this.#provenAtMs ?? Infinity,
-          watchedSinceMs(service, task) + extraWatchMs(service, task),
+          statusTimeMs(task) + extraWatchMs(service, task),
         )
     }
   }

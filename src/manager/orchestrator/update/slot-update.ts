@@ -2,14 +2,19 @@ import { createdClusterMs, type Predecessor, type Task } from '../../../model/ob
 import { isHeldBack, isUnproven } from '../../../model/releases.js'
 import {
   endedByItself,
+  hasDialledPorts,
+  hasHealthCheck,
   hasPlacementError,
   isLive,
+  isMonitored,
   isPortless,
   isServing,
+  isUndecided,
   mustListen,
   runsAsDesired,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
+import { isRollback } from '../../../model/update-state.js'
 import { candidateOf, holderOf } from '../../policy/holder.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsRound, movedRestart } from '../restart-policy.js'
@@ -97,7 +102,9 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 /** Describes a task to its successor, if it accepts connections or was meant to. */
 function listeningOf(task: Task): Predecessor | undefined {
   if (!isServing(task)) return mustListen(task) ? task.rollout?.predecessor : undefined
-  if (isPortless(task)) return undefined
+  // The node does not look for the ports of such a task.
+  const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !hasDialledPorts(task)
+  if (isPortless(task) || isUnchecked) return undefined
   const { mainPort: port } = task.status
   return { kind: 'listening', ...(port !== undefined && { port }) }
 }
@@ -141,6 +148,8 @@ export function progressOf(
     (task) => task.status.state === TaskState.Failed && isUnproven(service, task),
   )
   const proofMs = hasFailed || followsCrash ? monitorMs : 0
+  const mustProve = hasFailed && isPaced && !isRollback(service) && isUndecided(updated)
+  if (mustProve && isServing(updated)) return { kind: 'busy' }
   if (isServing(updated))
     return {
       kind: 'settling',

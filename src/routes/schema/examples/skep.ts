@@ -203,7 +203,7 @@ export const skepExamples: Examples = {
           reason: '',
           running: 3,
           desired: 3,
-          stability: 'stable',
+          stage: 'watched',
           outcome: 'converged',
         },
       ],

@@ -1,6 +1,5 @@
 import { awaitsVolumes } from '../../../model/assigned-task.js'
 import { mayComplete } from '../../../model/compose-service.js'
-import { protectsStart } from '../../../model/protected-start.js'
 import type { ContainerInspect, ImageInspect } from '../../../client/responses.js'
 import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import { abortable } from '../../../env/abortable.js'
@@ -56,7 +55,7 @@ import type { HealthRunner } from './health-runner.js'
 import type { ImageCache } from './image-cache.js'
 import type { Images } from './images.js'
 import { ranBeforeBoot, wasInterrupted, type HostLife } from './interruptions.js'
-import { hasServerSocket, openExposedPort, untilListening } from './listening.js'
+import { hasServerSocket, untilListening } from './listening.js'
 import type { LogLimits } from './log-limits.js'
 import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
@@ -67,6 +66,7 @@ import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { awaitedPorts, dialledPorts, isTcp, numberOf } from './port-check.js'
+import { untilSiteAnswers } from './site-probe.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */
@@ -105,7 +105,7 @@ export class DockerController implements Controller {
   #task: AssignedTask
   /** The container's state after the last life cycle step. Cached to save an inspect call for each status report. */
   #outcome: ContainerInspect | undefined
-  /** True once `start` has reported an unhealthy container that `skep.start.protect` keeps running. */
+  /** True once `start` has reported an unhealthy container that may still finish its start. */
   #awaitsRecovery = false
   /**
    * The image's name, if an earlier `prepare` got only as far as the pull. The next one skips the pull, because the
@@ -292,14 +292,9 @@ export class DockerController implements Controller {
       await this.shutdown(signal)
       throw startError('the engine ran the container without its networks')
     }
-    if (isUnhealthy(started) && protectsStart(this.#task.serviceAnnotations.labels)) {
+    if (isUnhealthy(started) && this.#task.origin?.fromCompose) {
       this.#awaitsRecovery = true
-      const dialled = dialledPorts(this.#task, this.#host.networks.endpoints(this.#task.id)).filter(isTcp)
-      this.#mainPort = openExposedPort(
-        this.#sandboxOf(started),
-        dialled.map(({ port }) => `${numberOf(port)}/tcp`),
-      )
-      throw notHealthyYet(lastCheckOf(started), this.#mainPort !== undefined)
+      throw notHealthyYet(lastCheckOf(started))
     }
     this.#outcome = started
     if (this.proxy !== undefined && started.State.Running)
@@ -378,11 +373,19 @@ export class DockerController implements Controller {
     }
   }
 
-  async listening(signal: AbortSignal, onFault: (fault: PortFault | undefined) => void): Promise<void> {
+  async listening(
+    signal: AbortSignal,
+    onFault: (fault: PortFault | undefined) => void,
+    isFirstStart = false,
+  ): Promise<void> {
     const container = this.#outcome ?? (await this.#engineStep(signal, () => this.#mustInspect(signal)))
     let isConfirmed = false
     try {
       isConfirmed = await this.#checkPorts(container, signal, onFault)
+      if (isConfirmed && isFirstStart && !hasHealthCheck(container)) {
+        const site = { task: this.#task, sandbox: this.#sandboxOf(container) }
+        isConfirmed = await untilSiteAnswers(this.#host.env, site, signal, onFault)
+      }
     } finally {
       // A task whose ports cannot be checked serves anyway. But if the check has failed because the container has
       // ended, the task must never serve, or it would displace its predecessor.

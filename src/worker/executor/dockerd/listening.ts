@@ -65,14 +65,6 @@ export function hasServerSocket(sandbox: string): boolean {
   return checkPorts([], listeningSockets(sandbox, true), { isHealthy: false, isLate: true }).isReady
 }
 
-/** Returns an exposed TCP port on which others can reach a container. @param exposed ports such as `5432/tcp`. */
-export function openExposedPort(sandbox: string, exposed: readonly string[]): number | undefined {
-  const sockets = exposed.length > 0 && existsSync(sandbox) ? listeningSockets(sandbox, false) : []
-  return sockets
-    .flatMap((socket) => (isOnLoopback(socket) ? [] : numberOf(socket.port)))
-    .find((port) => exposed.includes(`${port}/tcp`))
-}
-
 /** Checks the ports until all are open, or the namespace is gone. */
 async function watchPorts(
   env: Env,

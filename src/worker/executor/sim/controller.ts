@@ -1,5 +1,4 @@
 import { awaitsVolumes } from '../../../model/assigned-task.js'
-import { protectsStart } from '../../../model/protected-start.js'
 import type { SimContainer } from '../../engine/sim/container.js'
 import { simLogs } from '../../engine/sim/logs.js'
 import type { SimWorld } from '../../engine/sim/world.js'
@@ -33,7 +32,7 @@ export class SimController implements Controller {
   readonly #dependencies: Dependencies
   #task: AssignedTask
   #container: SimContainer | undefined
-  /** True once `start` has reported an unhealthy container that `skep.start.protect` keeps running. */
+  /** True once `start` has reported an unhealthy container that may still finish its start. */
   #awaitsRecovery = false
 
   constructor(world: SimWorld, task: AssignedTask, dependencies: Dependencies) {
@@ -93,7 +92,7 @@ export class SimController implements Controller {
         (container.health === 'unhealthy' && !this.#awaitsRecovery),
     )
     if (container.state === 'running' && container.health === 'healthy') return
-    if (container.state === 'running' && protectsStart(this.#task.serviceAnnotations.labels)) {
+    if (container.state === 'running' && this.#task.origin?.fromCompose) {
       this.#awaitsRecovery = true
       throw notHealthyYet()
     }

@@ -4,7 +4,7 @@ import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { guardedControl } from '../../../../src/manager/access/index.js'
 import { siteProblems } from '../../../../src/features/https/manager/problems.js'
 import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
-import { stopUpdate } from '../../../../src/manager/orchestrator/update/failure.js'
+import { planFailure } from '../../../../src/manager/orchestrator/update/failure.js'
 import { predefinedNetworkLabel, type Service } from '../../../../src/model/objects.js'
 import { proxyNetwork, type Guard } from '../../../../src/model/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -332,15 +332,17 @@ test('a guard lasts as long as a task has it, and admits nobody without its secr
   assert.deepEqual(guards(), [undefined, undefined])
 })
 
+const cause = { kind: 'crashed', serviceName: 'web', text: 'it crashed' } as const
+
 test('an automatic rollback keeps the guards of both releases, and pauses if they do not fit', () => {
   const { view } = new Fixture().store
   const fail = (previousSpec: ServiceSpec) => {
     const spec = { ...labelled(allow), UpdateConfig: { FailureAction: 'rollback' } }
-    return stopUpdate(
+    return planFailure(
       view,
       aService({ id: 'web', spec, previousSpec: { Name: 'web', ...previousSpec } }),
-      { state: 'updating', message: '' },
-      'for a test',
+      cause,
+      { reason: 'for a test' },
     )
   }
   assert.deepEqual(fail(labelled(auth)).spec, labelled({ ...auth, ...allow }))
@@ -360,7 +362,7 @@ test('an automatic rollback pauses if a public service would get a protected rou
   const afterAdding = (route: string) => {
     const spec = { ...at(`a.test/admin:80,${route}:80`), UpdateConfig: { FailureAction: 'rollback' } }
     const service = aService({ id: 'web', spec, previousSpec: at('a.test/admin:80') })
-    return stopUpdate(f.store.view, service, { state: 'updating', message: '' }, '').updateStatus.state
+    return planFailure(f.store.view, service, cause, { reason: '' }).updateStatus?.state
   }
   assert.equal(afterAdding('a.test/administration'), 'paused')
   for (const route of ['a.test/admin/more', 'b.test/admin'])
@@ -420,7 +422,7 @@ for (const [guard, first, second, expected] of rollbacks)
       },
       'a failed update': (f, web) => {
         const failed = { ...web, previousSpec: { ...release('1', first), Name: 'shop_web' } }
-        return Promise.resolve(stopUpdate(f.store.view, failed, { state: 'updating', message: '' }, '').spec)
+        return Promise.resolve(planFailure(f.store.view, failed, cause, { reason: '' }).spec)
       },
     }
     for (const [way, rollBack] of Object.entries(ways)) {

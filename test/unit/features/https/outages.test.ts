@@ -159,24 +159,24 @@ test('errors that replace the usual successes are a problem, although the root w
 
 test('a deployment fails if a working site keeps failing, and its repair ends the problem at once', async (t) => {
   const { check, problem } = await aSite(t)
-  assert.equal(await check(59, 500), 'waits: https://a.test answers with 500')
+  assert.equal(await check(14, 500), 'waits: https://a.test answers with 500')
   assert.equal(problem(), undefined)
   assert.equal(
-    await check(60, 502),
-    'fails: https://a.test does not reach it: the proxy on n answers with 502',
+    await check(3600, 502),
+    'waits: https://a.test does not reach it: the proxy on n answers with 502',
   )
-  assert.equal(await check(60, 500), 'fails: https://a.test answers with 500')
+  assert.equal(await check(15, 500), 'fails: https://a.test answers with 500')
   assert.equal(problem()?.text, failing)
   assert.match(await check(0, 500), /^waits/)
   assert.deepEqual([await check(0, 404), problem()], ['passes', undefined])
 })
 
-test('a new release of a working site fails sooner, unless it may be starting', async (t) => {
+test('a new release of a working site fails after 15 s of errors, but never while it is unavailable', async (t) => {
   const { check } = await aSite(t)
   for (const [seconds, status] of [
     [14, 500],
-    [59, 502],
-    [179, 503],
+    [3600, 502],
+    [3600, 503],
   ] as const)
     assert.match(await check(seconds, status, true), /^waits/)
   assert.equal(await check(15, 500, true), 'fails: https://a.test answers with 500')
@@ -184,9 +184,9 @@ test('a new release of a working site fails sooner, unless it may be starting', 
 
 test('a new site that answers only with 5xx fails its deployment, unless it has a health check', async (t) => {
   const broken = await aSite(t, 500)
-  assert.match(await broken.check(59, 500, true), /^waits/)
+  assert.match(await broken.check(14, 500, true), /^waits/)
   assert.match(
-    await broken.check(60, 500, true),
+    await broken.check(15, 500, true),
     /^fails: .* 500. If that is normal, acknowledge the problem$/,
   )
   await broken.acknowledge()
@@ -208,8 +208,7 @@ test('an earlier outage fails only a deployment that changes the site, and those
 
 test('an accepted maintenance page passes deployments, and hides no other error', async (t) => {
   const { acknowledge, after, check, problem } = await aSite(t)
-  assert.match(await check(179, 503), /^waits/)
-  assert.match(await check(180, 503), /^fails/)
+  assert.match(await check(180, 503), /^waits/)
   const id = await acknowledge()
   await after(600, { status: 503, bad: 100 })
   assert.deepEqual([await check(0, 503), problem()?.id], ['passes', id])

@@ -60,7 +60,6 @@ const allowed: Labels = {
   'skep.sim.pull': '1s',
   'skep.sim.start': '1s',
   'skep.sim.stop': '1s',
-  'skep.start.protect': 'true',
   'skep.data': 'all',
   'skep.scratch': 'all',
   'skep.update.deadline': '1m',

@@ -56,6 +56,11 @@ for (const [kind, error, text, exitCode] of [
       }
       if (reaction !== 'ends') await shop.deploy([service('web:1', spec)])
       await shop.begin([service('web:2', spec)], [], [], { rollsBack: reaction === 'returns' })
+      const tries = reaction === 'ends' || exitCode === undefined ? 1 : 3
+      for (let earlier = 1; earlier < tries; earlier++) {
+        await shop.h.run(1000)
+        await endTask(shop, 'web', reportOf(error))
+      }
       await shop.h.run(1000)
       const { id: taskId, nodeId } = shop.h.tasks(shop.named('web').id).find(isDesired) ?? assert.fail()
       await endTask(shop, 'web', reportOf(error))

@@ -4,7 +4,6 @@ import { byText } from '../../../../src/env/order.js'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { TaskStatus } from '../../../../src/model/objects.js'
-import { protectStartLabel } from '../../../../src/model/protected-start.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { ms, type Behaviour } from '../../../sim/orchestrator/harness.js'
@@ -12,7 +11,6 @@ import { fails, once, passesEarly, succeeds } from '../orchestrator/shop.js'
 import { openStack, service } from './stack.js'
 
 const site = { Labels: { 'skep.http': 'shop.test:80' } }
-const withData = { Labels: { [protectStartLabel]: 'true' } }
 const crashesAfter = (endsAfterMs: number): Behaviour => ({ endsAfterMs, endState: TaskState.Failed })
 const needs = {
   serviceName: 'app',
@@ -85,11 +83,14 @@ for (const [image, behaviour] of Object.entries({
 test('a service that fails after its own update returns only until the verdict', async (t) => {
   const shop = await openShop(t, {
     'web:2': crashesAfter(20_000),
-    'slow:2': { startMs: 90_000 },
     'slow:3': fails,
   })
   await shop.deploy([service('web:1'), service('slow:1')])
-  await shop.begin([service('web:2'), service('slow:2')])
+  const slowly = {
+    Mode: { Replicated: { Replicas: 2 } },
+    UpdateConfig: { Parallelism: 1, Delay: 90_000 * ms },
+  }
+  await shop.begin([service('web:2'), service('slow:2', slowly)])
   await shop.h.run(10_000)
   shop.h.behaviours.set('web:2', fails)
   assert.equal(await shop.verdict(), 'failed rolled-back web')
@@ -163,10 +164,10 @@ test('a reboot fails neither a release nor its return', async (t) => {
     await shop.h.reboot()
     return [await shop.verdict(), ...shop.running()]
   }
-  await shop.deploy([service('db:1', withData)])
-  await shop.begin([service('db:2', withData)])
+  await shop.deploy([service('db:1')])
+  await shop.begin([service('db:2')])
   assert.deepEqual(await rebootAndJudge(), ['done', 'db:2'])
-  await shop.begin([service('db:crash', withData)])
+  await shop.begin([service('db:crash')])
   assert.deepEqual(await rebootAndJudge(), ['failed rolled-back db', 'db:2'])
 })
 
@@ -209,7 +210,7 @@ test('the status says so if the previous release fails too', async (t) => {
   assert.match(shop.attempt().cause?.text ?? '', /; its previous release fails too$/)
 })
 
-for (const startMs of [100, 40_000])
+for (const startMs of [100, 20_000])
   test(`a site with errors returns after ${startMs} ms, although another service has failed first`, async (t) => {
     const shop = await openShop(t, { 'worker:2': fails, 'web:500': { startMs } })
     await shop.deploy([service('api:1', site), service('web:1', site), service('worker:1')])
@@ -254,63 +255,12 @@ test('the default adds no wait to a good release', async (t) => {
   await shop.h.until('the verdict', () => shop.attempt().state === 'done', 7000)
 })
 
-test('an unhealthy task with data runs on while it may be upgrading, and returns once it has crashed', async (t) => {
-  const shop = await openShop(t, { 'db:2': { startMs: 600_000 } })
-  await shop.deploy([service('db:1', withData)])
-  await shop.begin([service('db:2', withData)])
-  await shop.h.run(3000)
-  await shop.report('db', { failure: 'unhealthy' })
-  assert.equal(await shop.verdict(), 'failed unhealthy db')
-  await shop.h.run(300_000)
-  assert.deepEqual(
-    shop.tasksOf('db:2').map(({ desiredState }) => desiredState),
-    [TaskState.Running],
-  )
-  await shop.report('db', { state: TaskState.Failed })
-  await shop.h.until('the old release', () => shop.running().includes('db:1'))
-})
-
-test('a slow upgrade that has paused its update stays after a reboot, once it has worked', async (t) => {
-  const shop = await openShop(t, { 'db:2': { startMs: 120_000 } })
-  const Labels = { ...withData.Labels, 'skep.update.deadline': '1m' }
-  await shop.deploy([service('db:1', { Labels })])
-  assert.equal(await shop.deploy([service('db:2', { Labels })]), 'failed paused db')
-  await shop.h.run(600_000)
-  await shop.report('db', { state: TaskState.Failed, failure: 'lost' })
-  await shop.h.run(200_000)
-  assert.deepEqual(shop.running(), ['db:2'])
-})
-
-test("an unhealthy task with data returns if it has opened its clients' port", async (t) => {
-  const shop = await openShop(t, { 'web:2': { startMs: 600_000 } })
-  await shop.deploy([service('web:1', withData)])
-  await shop.begin([service('web:2', withData)])
-  await shop.h.run(3000)
-  await shop.report('web', { failure: 'unhealthy', mainPort: 80 })
-  assert.deepEqual([await shop.verdict(), shop.running()], ['failed rolled-back web', ['web:1']])
-})
-
-test('each site that answers with errors returns, unless it may be upgrading its data', async (t) => {
+test('all sites that answer with errors return together', async (t) => {
   const shop = await openShop(t)
-  const statuses = { files: 500, upgrading: 503, unreached: undefined, web: 500 }
-  const release = (tag: number) =>
-    Object.keys(statuses).map((name) =>
-      service(`${name}:${tag}`, { Labels: { ...site.Labels, ...withData.Labels } }),
-    )
+  const release = (tag: number) => [service(`files:${tag}`, site), service(`web:${tag}`, site)]
   await shop.deploy(release(1))
-  await shop.begin(release(500))
-  await shop.h.write((tx) => {
-    for (const [name, status] of Object.entries(statuses))
-      tx.update('services', shop.named(name).id, {
-        outage:
-          status === undefined
-            ? undefined
-            : { sinceMs: tx.clusterMs, answer: { url: name, status }, followsDeployment: true },
-      })
-  })
-  assert.match(await shop.verdict(), /^failed rolled-back/)
-  await shop.h.run(10_000)
-  assert.deepEqual(shop.running(), ['files:1', 'unreached:500', 'upgrading:500', 'web:1'])
+  assert.match(await shop.deploy(release(500)), /^failed rolled-back/)
+  assert.deepEqual(shop.running(), ['files:1', 'web:1'])
 })
 
 test('a rollback goes to the last working deployment, and a second one goes nowhere', async (t) => {
@@ -362,16 +312,10 @@ test('a site that is scaled before its result returns to the release before', as
   assert.deepEqual([await shop.verdict(), shop.running()], ['failed rolled-back web', ['web:1', 'web:1']])
 })
 
-for (const [kind, more, next] of [
-  ['with data', withData, 'web:crash'],
-  ['without data', site, 'web:crash'],
-  ['without data', site, 'other/web:500'],
-] as const)
-  test(`a site ${kind} skips a release with errors when it returns from ${next}`, async (t) => {
+for (const next of ['web:crash', 'other/web:500'])
+  test(`a site skips a release with errors when it returns from ${next}`, async (t) => {
     const shop = await openShop(t, { 'web:crash': fails })
-    const web = (image: string) => [
-      service(image, { Name: 'web', Labels: { ...site.Labels, ...more.Labels } }),
-    ]
+    const web = (image: string) => [service(image, { Name: 'web', ...site })]
     await shop.deploy(web('web:1'))
     await shop.begin(web('web:500'))
     await shop.h.until('an objection', () => shop.attempt().cause !== undefined)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { ms } from '../../../sim/orchestrator/harness.js'
-import { fails, once, passesEarly, succeeds } from '../orchestrator/shop.js'
+import { fails, once, succeeds } from '../orchestrator/shop.js'
 import { endTask, openStack, service } from './stack.js'
 
 type Stack = Awaited<ReturnType<typeof openStack>>
@@ -30,14 +30,14 @@ test('a deployment is done as soon as its monitor period ends, also under a new 
   assert.deepEqual([attempt().state, problems()], ['done', []])
 })
 
-test('a service that crashes every 3 s never converges, fails at its second crash, and may heal by itself', async (t) => {
+test('a service that crashes every 3 s never converges, fails at its third crash, and may heal by itself', async (t) => {
   const { h, begin, attempt, problems, verdict } = await openStack(t, { 'web:1': { endsAfterMs: 3000 } })
   await begin([service('web:1')])
   for (let passedMs = 0; passedMs < 90_000; passedMs += 250) {
     assert.equal(problems().length, 1)
-    if (passedMs === 11_000) assert.equal(attempt().state, 'running')
+    if (passedMs === 9000) assert.equal(attempt().state, 'running')
     if (passedMs === 7000) await h.changeLeader()
-    if (passedMs === 11_500) assert.equal(attempt().state, 'failed')
+    if (passedMs === 10_500) assert.equal(attempt().state, 'failed')
     await h.run(250)
   }
   h.behaviours.clear()
@@ -59,16 +59,18 @@ for (const endsAfterMs of [200, 3000]) {
 }
 
 test('a deployment does not wait for restarts that cannot help', async (t) => {
-  const shop = await openStack(t, { 'web:1': succeeds, 'app:1': { startMs: 60_000 } })
+  const shop = await openStack(t, { 'web:1': succeeds })
   const EndpointSpec = { Ports: [{ TargetPort: 80, PublishMode: 'host' }] }
   assert.equal(await shop.deploy([service('web:1', { EndpointSpec })]), 'failed exiting web')
+  assert.equal(shop.h.tasks(shop.named('web').id).length, 1)
+})
+
+test('a deployment tries three times to get its image', async (t) => {
+  const shop = await openStack(t, { 'app:1': { pullMs: 60_000 } })
   await shop.begin([service('app:1')])
-  for (const [err, kind] of [
-    ['connection refused', undefined],
-    ['unauthorized', 'image-denied'],
-  ] as const) {
-    await endTask(shop, 'app', { state: TaskState.Rejected, err, failure: 'image' })
-    await shop.h.run(6000)
+  for (const kind of [undefined, undefined, 'image-denied']) {
+    await endTask(shop, 'app', { state: TaskState.Rejected, err: 'unauthorized', failure: 'image' })
+    await shop.h.run(1000)
     assert.equal(shop.attempt().cause?.kind, kind)
   }
 })
@@ -79,19 +81,6 @@ test('the last crash of a bad release does not count against a repair with a slo
   await shop.h.run(1000)
   await Promise.all([shop.begin([service('web:2')]), endTask(shop, 'web', { state: TaskState.Failed })])
   assert.equal(await shop.verdict(), 'done')
-})
-
-test('a protected task that stays unhealthy fails its deployment, runs on, and may still recover', async (t) => {
-  const shop = await openStack(t, { 'db:1': { startMs: 50_000 } })
-  await shop.begin([service('db:1')])
-  await shop.h.run(1000)
-  await endTask(shop, 'db', { failure: 'unhealthy' })
-  const taskIds = () => shop.h.live(shop.named('db').id).map(({ id }) => id)
-  const first = taskIds()
-  await shop.h.run(29_000)
-  assert.equal(shop.attempt().state, 'running')
-  assert.equal(await shop.verdict(), 'failed unhealthy db')
-  assert.deepEqual([await shop.deploy([service('db:1')]), taskIds()], ['done', first])
 })
 
 test('an unhealthy task does not count against its repair', async (t) => {
@@ -298,15 +287,6 @@ test("a failed deployment's problem ends with its cause, although another servic
   )
 })
 
-test("a deployment waits for the engine's first health check only for an automatic rollback", async (t) => {
-  const shop = await openStack(t, { 'web:2': passesEarly, 'web:3': { ...passesEarly, endsAfterMs: 20_000 } })
-  await shop.deploy([service('web:1')])
-  await shop.begin([service('web:2')])
-  await shop.h.until('the verdict', () => shop.attempt().state === 'done', 7000)
-  const verdict = await shop.deploy([service('web:3', { UpdateConfig: { FailureAction: 'rollback' } })])
-  assert.deepEqual([verdict, shop.running()], ['failed rolled-back web', ['web:2']])
-})
-
 test('two services that swap their host ports run on and wait, until one is stopped and started', async (t) => {
   const { h, deploy, begin, running, operate } = await openStack(t)
   const on = (image: string, PublishedPort: number) =>
@@ -332,18 +312,3 @@ test('crashes after the monitor period reach only the status, and a longer perio
   await deploy([service('web:3')])
   assert.match(await deploy([service('web:4', { UpdateConfig: { Monitor: 20_000 * ms } })]), /^failed/)
 })
-
-for (const who of ['leader', 'node']) {
-  test(`a ${who} that comes back gives no success before it knows of a crash`, async (t) => {
-    const shop = await openStack(t)
-    const { h, begin, running, verdict } = shop
-    await begin([service('web:1', once)])
-    await h.until('web', () => running().length === 1)
-    await h.run(4800)
-    const status = { state: 'ready', message: '', addr: '', sinceMs: h.store.clock.nowMs() } as const
-    await (who === 'leader' ? h.changeLeader() : h.updateNode('node001', { status }))
-    await h.run(1000)
-    await endTask(shop, 'web', { state: TaskState.Failed })
-    assert.match(await verdict(), /^failed/)
-  })
-}

@@ -8,7 +8,6 @@ import { openDeployment } from '../../../../src/manager/policy/deployments.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { Stage } from '../../../../src/model/deployment.js'
 import type { Task } from '../../../../src/model/objects.js'
-import { protectStartLabel } from '../../../../src/model/protected-start.js'
 import {
   hasCompleted,
   hasFailed,
@@ -64,7 +63,7 @@ function hasReached({ h: { store } }: Stack, stage: Stage): boolean {
   return judgeDeployment(store.view, deployment, store.clock.nowMs(), stage).state === 'done'
 }
 
-test("each level of depends_on starts at once, and the watch ends a monitor period after the last container's start", async (t) => {
+test('each level of depends_on starts at once, and the watch ends a monitor period after the last task is ready', async (t) => {
   const shop = await openStack(t, programs)
   for (const tag of [1, 2]) {
     await shop.begin(release(tag), chain)
@@ -80,7 +79,7 @@ test("each level of depends_on starts at once, and the watch ends a monitor peri
     assert.equal(isRunning(newest(shop, 'web')), false)
     assertFollows(await timeOf(shop, () => hasReached(shop, 'serving')), statusTimeMs(newest(shop, 'web')))
     assert.equal(await shop.verdict(), 'done')
-    assertFollows(shop.h.env.nowMs(), startedAtMs(newest(shop, 'web')) + monitorMs, 10)
+    assertFollows(shop.h.store.clock.nowMs(), statusTimeMs(newest(shop, 'web')) + monitorMs, 20)
   }
 })
 
@@ -219,24 +218,16 @@ test('a dependency stops as soon as its dependents have, and removed tasks go at
 })
 
 const crashes: Behaviour = { endsAfterMs: 100 }
-const withData = { Labels: { [protectStartLabel]: 'true' } }
-const withCheck = { TaskTemplate: { ContainerSpec: { Healthcheck: { Test: ['CMD', 'true'] } } } }
-const crashCount = (shop: Stack) => tasksOf(shop, 'web').filter(hasFailed).length
+const crashCount = (shop: Stack) => newest(shop, shop.attempt().cause?.serviceName ?? '').restart?.attempts
 
 for (const [others, behaviour, spec, count] of [
-  ['are up', {}, {}, 2],
-  ['with data are healthy', {}, { ...withData, ...withCheck }, 2],
-  ['crash too', crashes, {}, 2],
-  ['have been healthy since its last start', { startMs: 7000 }, {}, 3],
-  ['have listened since its last start', { listenMs: 7000 }, {}, 3],
-  [
-    'have completed since its last start',
-    { ...succeeds, endsAfterMs: 7000 },
-    { Mode: { ReplicatedJob: {} } },
-    3,
-  ],
+  ['are up', {}, {}, 3],
+  ['crash too', crashes, {}, 3],
+  ['have passed their health check', { startMs: 3000 }, {}, 8],
+  ['listen', { listenMs: 3000 }, port, 8],
+  ['have completed', { ...succeeds, endsAfterMs: 3000 }, { Mode: { ReplicatedJob: {} } }, 8],
 ] as const)
-  test(`a first deployment fails at a repeated crash, once the other services ${others}`, async (t) => {
+  test(`a first deployment fails at the third crash after the other services ${others}`, async (t) => {
     const shop = await openStack(t, { 'web:1': crashes, 'db:1': behaviour })
     assert.match(await shop.deploy([service('web:1'), service('db:1', spec)]), /^failed crashed/)
     assert.equal(crashCount(shop), count)
@@ -244,14 +235,14 @@ for (const [others, behaviour, spec, count] of [
     assertFollows(shop.h.store.clock.nowMs(), lastMs)
   })
 
-for (const [when, behaviour, spec] of [
-  ['listens', { listenMs: 22_000 }, {}],
-  ['that listens at once has initialized', {}, withData],
+for (const [when, behaviour, spec, dependencies, forMs] of [
+  ['listens, without depends_on', { listenMs: 22_000 }, port, [], 22_000],
+  ['that listens at once has loaded its data', {}, {}, [waitsFor('web', 'db', 'started')], 15_000],
 ] as const)
-  test(`a service may crash until a slow database ${when}, without depends_on`, async (t) => {
+  test(`a service may crash until a slow database ${when}`, async (t) => {
     const shop = await openStack(t, { 'web:1': crashes, 'db:1': behaviour })
-    await shop.begin([service('web:1'), service('db:1', spec)])
-    await shop.h.run(22_000)
+    await shop.begin([service('web:1'), service('db:1', spec)], dependencies)
+    await shop.h.run(forMs)
     shop.h.behaviours.delete('web:1')
     assert.equal(await shop.verdict(), 'done')
   })

@@ -222,37 +222,27 @@ test('an awaited service that keeps failing gets a new task at the next deployme
 test('a service is stable when it has stayed up for the monitor period', async () => {
   const shop = await Shop.open({})
   await shop.deploy('1', '1')
-  assert.deepEqual(await shop.stabilities('db', 4500), ['starting', 'monitoring'])
-  assert.deepEqual(await shop.stabilities('db', 2000), ['monitoring', 'stable'])
+  assert.deepEqual(await shop.stages('db', 4500), ['pending', 'serving'])
+  assert.deepEqual(await shop.stages('db', 2000), ['serving', 'watched'])
   await shop.deploy('2', '1', { UpdateConfig: { Order: 'start-first' } })
-  assert.deepEqual(await shop.stabilities('db', 7000), ['starting', 'monitoring', 'stable'])
+  assert.deepEqual(await shop.stages('db', 7000), ['pending', 'serving', 'watched'])
   await shop.h.stop()
 })
 
 test('a service that fails at once and restarts is never stable', async () => {
   const shop = await Shop.open({ 'db:1': fails })
   await shop.deploy('1', '1', { TaskTemplate: { RestartPolicy: { Condition: 'any' } } })
-  const seen = new Set(await shop.stabilities('db', 20_000))
-  assert.deepEqual(seen, new Set(['starting', 'monitoring', 'restarting']))
-  await shop.h.stop()
-})
-
-test('after a failure, a task is stable when it has outlasted its predecessor', async () => {
-  const shop = await Shop.open({ 'db:1': { endsAfterMs: 8000 } })
-  await shop.deploy('1', '1')
-  await shop.h.run(9000)
-  assert.equal((await shop.stabilities('db', 30_000)).includes('stable'), false)
-  shop.h.behaviours.delete('db:1')
-  assert.equal((await shop.stabilities('db', 40_000)).at(-1), 'stable')
+  const seen = new Set(await shop.stages('db', 20_000))
+  assert.deepEqual(seen, new Set(['pending', 'started', 'serving', 'failed']))
   await shop.h.stop()
 })
 
 test('a service whose failed task is not restarted is given-up until a deployment replaces the task', async () => {
   const shop = await Shop.open({ 'db:1': fails, 'db:2': succeeds }, { condition: 'completed' })
   await shop.deploy('1', '1', once)
-  assert.equal((await shop.stabilities('db', 2000)).at(-1), 'given-up')
+  assert.equal((await shop.stages('db', 2000)).at(-1), 'failed')
   await shop.deploy('2', '1', once)
-  assert.deepEqual(await shop.stabilities('db', 2000), ['starting', 'monitoring', 'stable'])
+  assert.deepEqual(await shop.stages('db', 2000), ['pending', 'started', 'watched'])
   await shop.h.stop()
 })
 
@@ -289,9 +279,9 @@ test('a task is not stable while its node has no session', async () => {
   await shop.deploy('1', '1')
   await shop.until('db', 'db:1')
   await shop.h.setNodeState('node001', 'unknown')
-  assert.deepEqual(await shop.stabilities('db', 10_000), ['monitoring'])
+  assert.deepEqual(await shop.stages('db', 10_000), ['started'])
   await shop.h.setNodeState('node001', 'ready')
-  assert.deepEqual(await shop.stabilities('db', 1000), ['stable'])
+  assert.deepEqual(await shop.stages('db', 1000), ['watched'])
   await shop.h.stop()
 })
 

@@ -27,7 +27,7 @@ for (const [how, state] of Object.entries({ failed: TaskState.Failed, exited: Ta
     assert.equal(shop.state('db').running, 2)
     assert.deepEqual(await deploy(), [`update db: ${startsOne}`])
     assert.deepEqual(await deploy(), [])
-    assert.deepEqual(await shop.stabilities('db', 10_000), ['starting', 'monitoring', 'stable'])
+    assert.deepEqual(await shop.stages('db', 10_000), ['pending', 'serving', 'watched'])
     assert.deepEqual(
       shop.runningIds('db').filter((id) => others.includes(id)),
       others,
@@ -63,7 +63,7 @@ test('a new leader starts the replica that a deployment has marked', async () =>
   shop.h.loops = []
   await shop.h.changeLeader()
   await shop.deploy('1', '1', once, once)
-  assert.deepEqual(await shop.stabilities('db', 1000), ['starting'])
+  assert.deepEqual(await shop.stages('db', 1000), ['pending'])
   assert.deepEqual(await shop.deploy('1', '1', once, once), [])
   shop.h.loops = loops
   await shop.h.changeLeader()

@@ -6,7 +6,7 @@ import { changeService } from '../../../../src/manager/control/services/update.j
 import { dataSearchLoop } from '../../../../src/manager/data/search-loop.js'
 import { judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
-import { isOnTrial } from '../../../../src/manager/orchestrator/status/stability.js'
+import { awaitsFirstTask } from '../../../../src/manager/orchestrator/status/stage.js'
 import { leaderFacts } from '../../../../src/manager/problems/problem.js'
 import { serviceProblems } from '../../../../src/manager/problems/services.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -560,7 +560,7 @@ test("a crash before the engine's first health check fails the update, and spare
 
 test("only the first replica waits for the engine's first health check", async (t) => {
   const { h, id, ...s } = await start(t, 3)
-  const now = () => [s.serving().join(), isOnTrial(h.store.view, h.service(id), h.store.clock.nowMs())]
+  const now = () => [s.serving().join(), awaitsFirstTask(h.store.view, h.service(id), h.store.clock.nowMs())]
   h.behaviours.set('app:2', passesEarly)
   await s.release('app:2')
   await h.changeLeader()

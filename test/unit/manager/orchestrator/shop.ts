@@ -6,7 +6,8 @@ import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { serviceState, stabilityOf } from '../../../../src/manager/orchestrator/index.js'
+import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { findStage } from '../../../../src/manager/orchestrator/status/stage.js'
 import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { fakeLogs } from '../../../lib/fakes/logs.js'
 import { Harness, type Behaviour } from '../../../sim/orchestrator/harness.js'
@@ -94,12 +95,12 @@ export class Shop {
     return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
   }
 
-  /** Returns the sequence of stability values that a service has during `forMs`. */
-  async stabilities(name: string, forMs: number): Promise<readonly string[]> {
+  /** Returns the sequence of stages that a service has during `forMs`. */
+  async stages(name: string, forMs: number): Promise<readonly string[]> {
     const seen: string[] = []
     for (let passedMs = 0; passedMs < forMs; passedMs += 250) {
       const { view, clock } = this.h.store
-      const now = stabilityOf(view, this.h.service(this.id(name)), this.state(name), clock.nowMs())
+      const now = findStage(view, this.h.service(this.id(name)), clock.nowMs())
       if (now !== seen.at(-1)) seen.push(now)
       await this.h.run(250)
     }

@@ -104,13 +104,11 @@ test('each task that starts extends the deadline for those that wait', async () 
 })
 
 /** Updates a service with a published port and no deadline to `app:2`, whose tasks report `portFault`. */
-async function updatedToDeaf(
-  portFault: PortFault,
-  { didListen = true, FailureAction = 'rollback', Ports = [{ TargetPort: 80 }] } = {},
-) {
+async function updatedToDeaf(portFault: PortFault, { didListen = true } = {}) {
+  const Ports = [{ TargetPort: 80 }]
   const h = new Harness()
   await h.addNodes(1)
-  const UpdateConfig = { Order: 'start-first', FailureAction }
+  const UpdateConfig = { Order: 'start-first', FailureAction: 'rollback' }
   const id = await h.createService(replicated('web', 1, { UpdateConfig, EndpointSpec: { Ports } }))
   const images = () => h.running(id).map(({ spec }) => spec.ContainerSpec?.Image)
   const report = async (image: string) => {
@@ -134,41 +132,24 @@ async function updatedToDeaf(
   return { h, images, state: () => serviceState(h.store.view, h.service(id), h.store.clock.nowMs()) }
 }
 
-test('an update keeps the old task, and fails by itself, if connections do not reach the new one', async () => {
-  for (const [portFault, minutes] of [
-    [{ text: 'listens on 8080, not on 80', listensElsewhere: true }, 1],
-    [{ text: 'does not listen on port 80' }, 4],
+test('an update keeps the old task and waits, if connections do not reach the new one', async () => {
+  for (const portFault of [
+    { text: 'listens on 8080, not on 80', listensElsewhere: true },
+    { text: 'does not listen on port 80' },
   ] as const) {
-    const { h, images, state } = await updatedToDeaf(portFault)
-    await h.run((minutes - 0.2) * minuteMs)
-    assert.deepEqual(new Set(images()), new Set(['app:1', 'app:2']))
-    assert.equal(state().reason.split('; ')[1], `web.1 on node001 ${portFault.text}`)
+    const { h, state } = await updatedToDeaf(portFault)
+    await h.run(60 * minuteMs)
+    assert.deepEqual(state().reason.split('; ').slice(1), [
+      `web.1 on node001 ${portFault.text}`,
+      'if that is intended, give the service a health check',
+    ])
     const shown = h.store.view.tasks.list().map((task) => {
       const { Spec, Status } = JSON.parse(encodeTask(task, () => undefined).toString()) as TaskResponse
       return `${Spec.ContainerSpec?.Image} ${Status.State}`
     })
     assert.deepEqual(shown.sort(), ['app:1 running', 'app:2 starting'])
-    await h.run(0.5 * minuteMs)
-    assert.deepEqual(images(), ['app:1'])
-    assert.equal(
-      state().reason,
-      `the update to revision 2 failed and was rolled back after ${minutes}m without progress: web.1 on node001 ${portFault.text}. If it only starts slowly, give the service a health check`,
-    )
     await h.stop()
   }
-})
-
-test('a server for peers that retreats to localhost is told the cause once, and the way out', async () => {
-  const { h, state } = await updatedToDeaf(
-    { text: 'listens on 127.0.0.1:80 only', listensElsewhere: true },
-    { FailureAction: 'pause', Ports: [] },
-  )
-  await h.run(2 * minuteMs)
-  assert.equal(
-    state().reason,
-    'update paused after 1m without progress: web.1 on node001 listens on 127.0.0.1:80 only. If that is intended, give the service a health check',
-  )
-  await h.stop()
 })
 
 test('a service that never listened on its published port can be updated', async () => {

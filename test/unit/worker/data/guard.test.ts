@@ -277,7 +277,7 @@ test('an init has failed only if the task has written the first files, and has f
       { ...right, hasFiles: hadFiles },
       {
         spec: { ContainerSpec: { Image: 'db', Mounts } },
-        serviceAnnotations: { name: 'db', labels: { 'skep.start.protect': 'true' } },
+        origin: { fromCompose: true },
         networks: [{ network: aNetwork({ id: 'n' }), addresses: ['10.0.0.2/24'], aliases: [] }],
       },
       { listenMs, exit: { code: 3, afterMs } },
@@ -355,12 +355,12 @@ test('a reboot fails an init only if the task had written files, and did not lis
 })
 
 test('a first start that a user ends is no failed init', async () => {
-  const serviceAnnotations = { name: 'db', labels: { 'skep.start.protect': 'true' } }
+  const origin = { fromCompose: true } as const
   const Mounts = [{ Source: '/nfs' }, { Source: '/srv/db', Target: '/var/lib/mysql' }]
   const spec = { ContainerSpec: { Image: 'db', Mounts } }
   const { env, disk, task, manager } = setUp(
     { ...right, hasFiles: false },
-    { spec, serviceAnnotations },
+    { spec, origin },
     { startMs: 1e9 },
   )
   await runFor(env, 1000)

@@ -1,0 +1,37 @@
+import type { Service } from '../../model/objects.js'
+import { isRollback, isUpdating } from '../../model/update-state.js'
+import type { Tx, View } from '../../store/store.js'
+import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
+import { isTaskDirty } from '../orchestrator/dirty.js'
+import { fillingTasks } from '../orchestrator/slot.js'
+import { slotsOf } from '../orchestrator/status/service-state.js'
+import { deployedServices, hasChanged, type Attempted, rollbackTarget } from '../policy/deployments.js'
+
+/**
+ * Pauses the updates of a failed deployment's other services.
+ * @returns false if the deployment goes on: no working version needs protection, or the culprit is optional, or was
+ *   broken before.
+ */
+export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
+  const { attempt, dependencies, number } = deployment
+  const uses = dependencies.filter(({ dependsOn }) => dependsOn === culprit)
+  const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
+  if (rollbackTarget(tx, deployment) === undefined || isOptional || !hasChanged(deployment, culprit))
+    return false
+  const message = `update paused because ${culprit} failed in deployment ${number}`
+  for (const service of deployedServices(tx, deployment)) {
+    if (attempt.byDeployer && obstacleToDeployer(tx, service.spec) !== undefined) continue
+    if (service.spec.Name !== culprit && hasSlotsToAdmit(tx, service))
+      tx.update('services', service.id, {
+        updateStatus: { ...service.updateStatus, state: 'paused', message },
+      })
+  }
+  return true
+}
+
+function hasSlotsToAdmit(view: View, service: Service): boolean {
+  if (!isUpdating(service) || isRollback(service)) return false
+  return slotsOf(view, service).some((tasks) =>
+    fillingTasks(service, tasks).every((task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))),
+  )
+}

@@ -1,0 +1,115 @@
+// Gives each task its verdict, once. Everything else only counts verdicts. See DESIGN.md.
+import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
+import { isOneOff } from '../../../model/one-off.js'
+import { stackOf } from '../../../model/stack.js'
+import {
+  hasHealthCheck,
+  hasPlacementError,
+  isActiveTask,
+  isCandidate,
+  isDead,
+  isMonitored,
+  isServing,
+  mustListen,
+  runsOnlyOnce,
+  standsBy,
+} from '../../../model/task-predicates.js'
+import { TaskState } from '../../../model/task-state.js'
+import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/update-state.js'
+import type { View } from '../../../store/schema.js'
+import { mustComplete } from '../../policy/completion.js'
+import { hasChanged, openDeployment } from '../../policy/deployments.js'
+import { wouldGiveBack } from '../../policy/holder.js'
+import { predecessorOf } from '../../policy/successors.js'
+import { hasDoneItsWork } from '../completion.js'
+import { relatedServices } from '../dependencies/related.js'
+import { hasNamedRelease, isTaskDirty } from '../dirty.js'
+import { countFailures, hasEndedRound, isFailure, maxFailures, shouldRestart } from '../restart-policy.js'
+import { updateRules } from '../spec.js'
+import { extraWatchMs } from '../status/stage.js'
+
+/**
+ * Returns the verdict on a task, or undefined while it is undecided. A task that ends undecided says nothing about its
+ * release.
+ * @param ranMs how long an ended task was RUNNING; undefined if it never was, or if that is unknown.
+ */
+export function judgeTask(view: View, service: Service, task: Task, ranMs?: number): TaskVerdict | undefined {
+  const { state, failure } = task.status
+  if (!isDead(task)) {
+    if (failure === 'unhealthy') return isDockerUpdate(view, service) ? 'failed' : undefined
+    return task.status.isHealthy && isServing(task) && !mustComplete(view, service) ? 'healthy' : undefined
+  }
+  if (state === TaskState.Orphaned) return undefined
+  if (hasSucceeded(view, service, task, ranMs)) return 'healthy'
+  // Docker counts a reboot as a failure. With a canary, the error rate decides instead.
+  if (isDockerUpdate(view, service))
+    return failure === 'lost' && isJudgedByTraffic(service) ? undefined : 'failed'
+  if (failure === 'lost') return undefined
+  const mayNeedAnother = state === TaskState.Failed && failure !== 'start' && shouldRestart(task)
+  return mayNeedAnother && isAnotherStarting(view, service) ? undefined : 'failed'
+}
+
+/** Whether a task that has its verdict fails its slot, because it was the last try. */
+export function failsSlot(view: View, service: Service, task: Task): boolean {
+  // A change of the placement gives a release a new version, and keeps its tasks.
+  const isOfRelease = isMonitored(task)
+    ? !isTaskDirty(service, task, view.nodes.get(task.nodeId))
+    : task.specVersion === service.specVersion
+  if (!isOfRelease || task.restart?.failedUpdate) return false
+  if (isDockerUpdate(view, service)) return task.verdict === 'failed'
+  if (!isFailure(task)) return false
+  return countFailures(task) >= maxFailures || !shouldRestart(task) || wouldGiveBack(service, task)
+}
+
+/** Whether an update is running that no deployment has begun. It keeps Docker's rule: the first failure counts. */
+function isDockerUpdate(view: View, service: Service): boolean {
+  if (!isUpdating(service)) return false
+  const deployment = service.compose && openDeployment(view, stackOf(service))
+  return deployment === undefined || !(isRollback(service) || hasNamedRelease(view, deployment, service))
+}
+
+/** Whether an ended task has outlasted its monitor period, or was meant to end. */
+function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | undefined): boolean {
+  const isDone = hasDoneItsWork(view, service, task)
+  if (mustComplete(view, service)) return isDone
+  // Docker's updates count an early exit with 0 as a failure, because servers have `on-failure` too.
+  const mayExit = task.origin?.fromCompose === true || !isUpdating(service)
+  // A task that exits while its predecessor still serves can never replace it.
+  if (isDone) return (mayExit || runsOnlyOnce(task)) && predecessorOf(view, task) === undefined
+  if (mayExit && !mustListen(task) && hasEndedRound(task, ranMs)) return true
+  if (isMonitored(task)) return task.status.isHealthy === true
+  return ranMs !== undefined && ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)
+}
+
+/**
+ * Whether a task of the service's deployment is on its first start. Many programs crash until another service is up,
+ * often without `depends_on`, or while another replica migrates their database.
+ */
+function isAnotherStarting(view: View, service: Service): boolean {
+  const deployment = openDeployment(view, stackOf(service))
+  const dependencies = relatedServices(view, [service], 'dependencies')
+  // A dependent may be waiting for this very service.
+  const dependents = relatedServices(view, [service], 'dependents')
+  for (const other of view.services.by('stack', stackOf(service))) {
+    if (dependents.includes(other) || other.cron !== undefined || isOneOff(other.spec)) continue
+    // A task that an earlier deployment has left starting must not excuse the crashes of all later ones.
+    const sinceMs =
+      deployment && !hasChanged(deployment, other.spec.Name) ? deployment.attempt.startedAtMs : 0
+    for (const task of view.tasks.by('service', other.id)) {
+      if (!isOnFirstTry(task) || createdClusterMs(task) < sinceMs) continue
+      if (!isServing(task) || mustComplete(view, other)) return true
+      // A database opens its port, and then loads its data. Only a health check tells when that is over.
+      if (dependencies.includes(other) && isMonitored(task) && !hasHealthCheck(task)) return true
+    }
+  }
+  return false
+}
+
+/** Whether an undecided task is under way, and follows no crash. */
+function isOnFirstTry(task: Task): boolean {
+  if (!isActiveTask(task) || task.verdict !== undefined || task.restart?.quickFailures) return false
+  // These wait for a node, for their data, or for other slots to serve. That may never end.
+  const isBlocked =
+    hasPlacementError(task) || task.status.data?.fault || (isCandidate(task) && standsBy(task))
+  return !isBlocked
+}

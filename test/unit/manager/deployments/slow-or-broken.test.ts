@@ -1,0 +1,273 @@
+// Releases that look broken and work, and releases that look fine and are broken.
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { endpointRow } from '../../../../src/manager/dispatcher/networks/rows.js'
+import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import type { Dependency } from '../../../../src/model/dependencies.js'
+import type { Task, TaskStatus } from '../../../../src/model/objects.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { isLive, newestTask } from '../../../../src/model/task-predicates.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { aNode } from '../../../lib/fakes/builders.js'
+import { ms, type Behaviour } from '../../../sim/orchestrator/harness.js'
+import { openStack, service } from './stack.js'
+
+const crashes: Behaviour = { endsAfterMs: 300 }
+const startsFirst = { UpdateConfig: { Parallelism: 1, Order: 'start-first' } }
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } })
+const port = { EndpointSpec: { Ports: [{ TargetPort: 80 }] } }
+const volume = {
+  TaskTemplate: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'files', Target: '/data' }] } },
+}
+const givesUp = {
+  failure: 'unhealthy',
+  err: 'its health check has not passed yet (last check: 503)',
+} as const
+const needs = (serviceName: string, dependsOn: string) =>
+  ({ serviceName, dependsOn, condition: 'started', required: true, restart: false }) as const
+
+async function openShop(t: TestContext, behaviours: Readonly<Record<string, Behaviour>>) {
+  const shop = await openStack(t, behaviours)
+  const { h } = shop
+  const tasksOf = (image: string) =>
+    h.store.view.tasks.list().filter(({ spec }) => spec.ContainerSpec?.Image === image)
+  const newest = (image: string) => newestTask(tasksOf(image)) ?? assert.fail(image)
+  const begin = (services: readonly ServiceSpec[], dependencies: readonly Dependency[] = []) =>
+    shop.begin(services, dependencies, [], { rollsBack: true })
+  return {
+    ...shop,
+    tasksOf,
+    newest,
+    begin,
+    deploy: (...args: Parameters<typeof begin>) => begin(...args).then(shop.verdict),
+    reason: (name: string) => serviceState(h.store.view, shop.named(name), h.store.clock.nowMs()).reason,
+    /** Amends the status of the newest task with this image, as its node would. */
+    report(image: string, more: Partial<TaskStatus>) {
+      const { id, status } = newest(image)
+      return h.write((tx) => tx.update('tasks', id, { status: { ...status, ...more } }))
+    },
+    /** Returns how long it takes until a condition holds. */
+    async time(condition: () => boolean) {
+      const beganMs = h.env.monotonicMs()
+      await h.until(String(condition), condition)
+      return h.env.monotonicMs() - beganMs
+    },
+  }
+}
+
+function phaseOf(task: Task) {
+  const network = { networkId: 'n', addresses: ['10.0.1.2/24'], aliases: [] }
+  return endpointRow(task, network, aNode({ id: 'node001' }))?.phase
+}
+
+for (const [kind, more, meanwhile] of [
+  ['in a database', startsFirst, ['web:1']],
+  ['in a volume', volume, []],
+] as const)
+  test(`a migration ${kind} that outlasts its health check finishes, and the deployment goes on`, async (t) => {
+    const shop = await openShop(t, { 'web:2': { startMs: 55_000 } })
+    await shop.deploy([service('web:1', more)])
+    await shop.begin([service('web:2', more)])
+    await shop.h.run(30_000)
+    await shop.report('web:2', givesUp)
+    assert.match(shop.reason('web'), /last check: 503/)
+    await shop.h.run(20_000)
+    assert.deepEqual([shop.attempt().state, shop.running()], ['running', meanwhile])
+    assert.deepEqual(
+      [await shop.verdict(), shop.running(), shop.tasksOf('web:2').length],
+      ['done', ['web:2'], 1],
+    )
+  })
+
+for (const dependencies of [[], [needs('web', 'redis')]])
+  test(`web keeps its new password while Redis starts, with ${dependencies.length} depends_on`, async (t) => {
+    const shop = await openShop(t, { 'redis:2': { listenMs: 15_000 }, 'web:2': crashes })
+    const release = (tag: number) => [service(`redis:${tag}`), service(`web:${tag}`)]
+    await shop.deploy(release(1), dependencies)
+    await shop.begin(release(2), dependencies)
+    await shop.h.run(11_000)
+    await shop.report('redis:2', { portWait: { kind: 'timed-out' } })
+    await shop.h.run(30_000)
+    assert.ok((shop.newest('web:2').restart?.attempts ?? 0) > 6)
+    await shop.h.report(shop.newest('redis:2').id, TaskState.Running)
+    shop.h.behaviours.delete('web:2')
+    assert.deepEqual([await shop.verdict(), shop.running()], ['done', ['redis:2', 'web:2']])
+  })
+
+test('a release that crashes twice and then works stays, and leaves no problem', async (t) => {
+  const shop = await openShop(t, { 'web:2': crashes })
+  await shop.deploy([service('web:1')])
+  await shop.begin([service('web:2')])
+  await shop.h.until('two crashes', () => shop.tasksOf('web:2').length === 3)
+  shop.h.behaviours.delete('web:2')
+  assert.deepEqual([await shop.verdict(), shop.running(), shop.problems()], ['done', ['web:2'], []])
+})
+
+test('a task whose health check can never pass gets connections, and excuses no later crash', async (t) => {
+  const shop = await openShop(t, { 'redis:8': { startMs: 1e9 }, 'web:2': crashes })
+  await shop.deploy([service('redis:7', volume), service('web:1')])
+  await shop.begin([service('redis:8', volume), service('web:1')])
+  await shop.h.run(30_000)
+  assert.equal(phaseOf(shop.newest('redis:8')), 'starting')
+  await shop.report('redis:8', givesUp)
+  await shop.h.run(600_000)
+  assert.deepEqual([shop.attempt().state, phaseOf(shop.newest('redis:8'))], ['running', 'started'])
+  assert.equal(await shop.deploy([service('redis:8', volume), service('web:2')]), 'failed rolled-back web')
+  assert.deepEqual(shop.tasksOf('redis:8').map(isLive), [true])
+})
+
+test('a release that has split a column and crashes stays on its files', async (t) => {
+  const shop = await openShop(t, {
+    'app:1': { localMounts: [0] },
+    'app:2': { ...crashes, localMounts: [0], files: 'changed' },
+  })
+  await shop.deploy([service('app:1', volume)])
+  assert.equal(await shop.deploy([service('app:2', volume)]), 'failed paused app')
+  await shop.h.run(120_000)
+  assert.deepEqual(shop.tasksOf('app:1').filter(isLive), [])
+})
+
+for (const [wait, start] of Object.entries({ 'health check': { startMs: 8000 }, port: { listenMs: 8000 } }))
+  for (const count of [1, 5])
+    test(`${count} replicas fail if they crash 2 s after 8 s for their ${wait}`, async (t) => {
+      const shop = await openShop(t, { 'web:2': { ...start, endsAfterMs: 2000 } })
+      const spec = { ...port, ...startsFirst, ...replicas(count) }
+      assert.equal(await shop.deploy([service('web:2', spec)]), 'failed crashed web')
+      await shop.deploy([service('web:1', spec)])
+      const old = shop.tasksOf('web:1').map(({ id }) => id)
+      assert.equal(await shop.deploy([service('web:2', spec)]), 'failed rolled-back web')
+      assert.ok(shop.h.running(shop.named('web').id).filter(({ id }) => old.includes(id)).length >= count - 2)
+    })
+
+test('crashes after the monitor period count too, while the update goes on', async (t) => {
+  const shop = await openShop(t, { 'web:2': { endsAfterMs: 8000 } })
+  const spec = { ...replicas(3), UpdateConfig: { Parallelism: 1, Delay: 30_000 * ms } }
+  await shop.deploy([service('web:1', spec)])
+  assert.equal(await shop.deploy([service('web:2', spec)]), 'failed rolled-back web')
+})
+
+for (const changesLeader of [false, true])
+  test(`a silent node proves nothing${changesLeader ? ', also to a new leader' : ''}`, async (t) => {
+    const shop = await openShop(t, {})
+    await shop.deploy([service('web:1')])
+    await shop.begin([service('web:2')])
+    await shop.h.until('web:2', () => shop.running().includes('web:2'))
+    shop.h.silent.add('node001')
+    if (changesLeader) await shop.h.changeLeader()
+    await shop.h.run(8000)
+    assert.deepEqual([shop.attempt().state, shop.named('web').updateStatus?.state], ['running', 'updating'])
+    shop.h.behaviours.set('web:2', crashes)
+    await shop.h.fail([shop.newest('web:2')])
+    shop.h.silent.clear()
+    await shop.h.setNodeState('node001', 'ready')
+    assert.equal(await shop.verdict(), 'failed rolled-back web')
+  })
+
+for (const [policy, RestartPolicy, expected] of [
+  ["the engine's back-off", { Condition: 'any' }, [100, 200, 400, 100]],
+  ['the delay in its file', { Delay: 2000 * ms }, [2000, 2000, 2000, 2000]],
+] as const)
+  test(`a crashed task restarts after ${policy}`, async (t) => {
+    const shop = await openShop(t, {})
+    await shop.deploy([service('web:1', { TaskTemplate: { RestartPolicy } })])
+    const delays = []
+    for (const ranMs of [0, 1000, 1000, 10_000]) {
+      await shop.h.run(ranMs)
+      await shop.h.fail([shop.newest('web:1')])
+      await shop.h.run(10)
+      const { notBeforeMs = 0, clusterMs = 0 } = shop.newest('web:1')
+      delays.push(Math.round(notBeforeMs - clusterMs))
+      await shop.h.until('the restart', () => shop.running().length === 1)
+    }
+    assert.deepEqual(delays, expected)
+  })
+
+test('a plain crash is undone within two seconds, also beside a good release of another service', async (t) => {
+  const shop = await openShop(t, { 'web:2': crashes })
+  await shop.deploy([service('web:1', volume), service('worker:1')])
+  await shop.begin([service('web:2', volume), service('worker:2')])
+  await shop.h.until('the old task to stop', () => !shop.running().includes('web:1'))
+  assert.ok((await shop.time(() => shop.running().includes('web:1'))) < 2000)
+})
+
+test('reboots and lost nodes are no crashes, and a new leader forgets none', async (t) => {
+  const shop = await openShop(t, { 'web:2': { startMs: 20_000 }, 'web:3': { endsAfterMs: 2000 } })
+  await shop.deploy([service('web:1')])
+  await shop.begin([service('web:2')])
+  for (let round = 1; round <= 3; round++) {
+    await shop.h.run(3000)
+    await shop.h.reboot()
+    await shop.h.run(3000)
+    await shop.h.addNodes(1)
+    await shop.h.setNodeState(shop.newest('web:2').nodeId ?? '', 'down')
+  }
+  assert.equal(await shop.verdict(), 'done')
+  await shop.begin([service('web:3')])
+  await shop.h.run(5000)
+  await shop.h.changeLeader()
+  assert.deepEqual([await shop.verdict(), shop.tasksOf('web:3').length], ['failed rolled-back web', 3])
+})
+
+test('a replica may crash while another one migrates', async (t) => {
+  const shop = await openShop(t, { 'web:2': { startMs: 55_000 } })
+  const spec = { ...replicas(2), UpdateConfig: { Parallelism: 2 } }
+  await shop.deploy([service('web:1', spec)])
+  await shop.begin([service('web:2', spec)])
+  for (let round = 0; round < 5; round++) {
+    await shop.h.run(3000)
+    await shop.h.fail(shop.tasksOf('web:2').filter(({ slot }) => slot === 2))
+  }
+  assert.equal(await shop.verdict(), 'done')
+})
+
+test("another service's failure stops no task that is starting", async (t) => {
+  const shop = await openShop(t, {
+    'web:2': { startMs: 55_000 },
+    'worker:2': { refuses: 'rejected', pullMs: 2000 },
+  })
+  const release = (tag: number) => [
+    service(`web:${tag}`, { ...startsFirst, ...replicas(2) }),
+    service(`worker:${tag}`),
+  ]
+  await shop.deploy(release(1))
+  assert.equal(await shop.deploy(release(2)), 'failed rolled-back worker')
+  await shop.h.run(120_000)
+  assert.deepEqual([shop.running(), shop.tasksOf('web:2').length], [['web:1', 'web:2', 'worker:1'], 1])
+})
+
+test('a service that waits for its dependency does not excuse the crashes of that dependency', async (t) => {
+  const shop = await openShop(t, { 'db:2': crashes, 'web:2': { startMs: 1e9 } })
+  const release = (tag: number) => [service(`db:${tag}`), service(`web:${tag}`)]
+  await shop.deploy(release(1), [needs('web', 'db')])
+  assert.equal(await shop.deploy(release(2), [needs('web', 'db')]), 'failed rolled-back db')
+})
+
+test('a first deployment waits for a published port, but not for long for a port that its image only exposes', async (t) => {
+  const shop = await openShop(t, { 'web:1': { listenMs: 1e9 }, 'worker:1': { listenMs: 1e9 } })
+  await shop.begin([service('web:1', port), service('worker:1')])
+  await shop.h.run(10_000)
+  await shop.report('web:1', {
+    portWait: { kind: 'timed-out', fault: { text: 'does not listen on port 80' } },
+  })
+  await shop.report('worker:1', { portWait: { kind: 'timed-out' } })
+  await shop.h.run(600_000)
+  assert.deepEqual([shop.newest('web:1').verdict, shop.newest('worker:1').verdict], [undefined, 'healthy'])
+  assert.deepEqual([shop.attempt().state, shop.reason('worker')], ['running', ''])
+  assert.match(
+    shop.reason('web'),
+    /does not listen on port 80; if that is intended, give the service a health check/,
+  )
+})
+
+test("Docker's clients keep Docker's rule on a deployed service: the first failure pauses the update", async (t) => {
+  const shop = await openShop(t, { 'web:crash': crashes, 'web:slow': { startMs: 55_000 } })
+  await shop.deploy([service('web:1', startsFirst)])
+  await shop.update(service('web:slow', startsFirst))
+  await shop.h.run(30_000)
+  await shop.report('web:slow', givesUp)
+  await shop.h.run(1000)
+  assert.deepEqual([shop.named('web').updateStatus?.state, shop.running()], ['paused', ['web:1']])
+  await shop.update(service('web:crash', startsFirst))
+  await shop.h.until('the pause', () => shop.named('web').updateStatus?.state === 'paused')
+  assert.equal(shop.tasksOf('web:crash').filter(({ verdict }) => verdict === 'failed').length, 1)
+})
