@@ -4,6 +4,7 @@ import { packageVersion } from './env/package-version.js'
 import { stackTrace } from './env/stack-trace.js'
 import * as featuresByName from './features/index.js'
 import { errorText, withoutRpcPrefix } from './model/errors.js'
+import { rememberLine } from './cli/compose/flags.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-plugin.js'
 import { escapeOutput, handleOutputErrors } from './cli/output.js'
 import { expandHelp, findCommand, loadProgram, splitLine } from './cli/program.js'
@@ -15,6 +16,7 @@ let commandName = 'skep'
 async function main(line: readonly string[]): Promise<void> {
   const { own, passed, words } = splitLine(line)
   repeatInAdvice(own)
+  rememberLine([...own, ...passed], words)
   const args = expandHelp(features, words)
   const [name = '', ...rest] = args
   commandName = `skep ${name}`

@@ -34,6 +34,13 @@ export function tableFormatOption() {
   return choiceOption('--format <table|json>', "A table, or JSON with Compose's fields").default('table')
 }
 
+export function changeFilesOption() {
+  return new Option(
+    '--change-files',
+    'Allow other Compose files, env files or profiles than the stack was deployed with',
+  ).default(false)
+}
+
 /** The flag with which a user accepts that a service stops using its data. */
 export function leaveDataOption() {
   return new Option(

@@ -1,3 +1,4 @@
+import type { StackSource } from '../model/objects.js'
 import type { ComposeModel, Environment } from './model.js'
 import type { Positions } from './positions.js'
 
@@ -17,6 +18,14 @@ export interface Project {
   readonly warnings: readonly string[]
   /** The services left out of `model` because none of their profiles is active. */
   readonly inactive: ComposeModel['services']
+  /** Absent for a model that a caller of the API has sent. */
+  readonly inputs?: ProjectInputs
+}
+
+/** The files and profiles that a command has chosen. See `StackSource`. Here, the paths are absolute. */
+export interface ProjectInputs extends Pick<StackSource, 'files' | 'namesFiles' | 'envFiles' | 'profiles'> {
+  /** The words in the Compose files, which include the names of all variables that they use. */
+  readonly words: ReadonlySet<string>
 }
 
 /** Returns a file's content, or undefined if it does not exist. @throws {FolderError} for a folder. */

@@ -39,6 +39,8 @@ const loginsShape = new Shape(Type.Record(Type.String(), Type.Object({})))
 
 const longestAuthor = 100
 const longestMessage = 200
+/** Of `sources` as JSON. Each entry of a stack's history has a copy. */
+const longestSources = 256 * 1024
 const messageText = (sent = '') => printable(sent, ' ').slice(0, longestMessage)
 
 type DeployRequest = RequestOf<(typeof operations)['deploy' | 'deploySpecs' | 'rollback']>
@@ -197,6 +199,8 @@ function sentStack({
 }: Pick<RequestOf<typeof operations.planSpecs>, 'body' | 'query'>): WantedStack {
   if (query.prune && body.services.length === 0)
     throw invalidInput({ field: 'services' }, 'invalid', 'is empty: to remove the whole stack, use DELETE')
+  if (JSON.stringify(body.sources ?? []).length > longestSources)
+    throw invalidInput({ field: 'sources' }, 'invalid', `is longer than ${longestSources} characters`)
   return {
     stack: completed(body),
     prune: query.prune,
@@ -264,8 +268,16 @@ function earlierStack(
  * Converts a stored deployment back to a stack. It needs no configs or secrets, because those of its services still
  * exist.
  */
-function specsOf({ networks, services, dependencies, composeServices = [] }: StackState): StackSpec {
-  return { networks, configs: [], secrets: [], services, dependencies, composeServices }
+function specsOf({ networks, services, dependencies, composeServices = [], sources }: StackState): StackSpec {
+  return {
+    networks,
+    configs: [],
+    secrets: [],
+    services,
+    dependencies,
+    composeServices,
+    ...(sources && { sources }),
+  }
 }
 
 async function checkData(env: Env, access: RequestAccess, view: View, { services, homes = [] }: StackSpec) {
@@ -291,6 +303,7 @@ function completed(body: StackBody): StackSpec {
     ),
     homes: homes.map(({ serviceName = '', target = '', nodeId = '' }) => ({ serviceName, target, nodeId })),
     untouched: body.untouched ?? [],
+    sources: body.sources ?? [],
   }
 }
 

@@ -1,5 +1,7 @@
 import { Option, type Command } from 'commander'
+import type { Argv } from '../../model/shell.js'
 import { nonEmpty, repeated } from '../flags.js'
+import { targetFlags } from '../target.js'
 
 /** Compose's flags that choose the project. Every command loads this file, so it must not import the loader. */
 
@@ -27,6 +29,54 @@ export function chooseProject(flags: ProjectFlags): void {
     profile: joined('profile'),
     projectDirectory: flags.projectDirectory ?? projectFlags.projectDirectory,
   }
+}
+
+/** The command line of this process: the flags before the command, and the words from the command on. */
+let typed = { leading: [] as Argv, words: [] as Argv }
+
+export function rememberLine(leading: Argv, words: Argv): void {
+  typed = { leading, words }
+}
+
+/** Returns this process's command with other flags for its project, for the user to paste. */
+export function commandWith(flags: ProjectFlags): Argv {
+  const [verb = '', ...rest] = typed.words
+  // The other commands have no such flags of their own, and their words may be a container's.
+  const args = verb === 'deploy' || verb === 'up' ? withoutProjectFlags(rest) : [...rest]
+  // In `skep deploy STACK`, the name would mean a service beside `-p`.
+  const hasNameFlag = [...typed.leading, ...rest].some((word) => /^(-[dy]*p|--project-name)/.test(word))
+  const stackAt = verb === 'deploy' && !hasNameFlag ? args.indexOf(projectFlags.projectName ?? '') : -1
+  if (stackAt >= 0) args.splice(stackAt, 1)
+
+  const command = ['skep', ...withoutProjectFlags(typed.leading)]
+  const ownWords = verb === 'run' ? command : [...command, ...args]
+  if (!ownWords.some((word) => /^(-H|--host|--context)/.test(word))) command.push(...targetFlags().skep)
+  const { projectName = [], projectDirectory = [], file = [], envFile = [], profile = [] } = flags
+  const values = {
+    '-p': projectName,
+    '--project-directory': projectDirectory,
+    '-f': file,
+    '--env-file': envFile,
+    '--profile': profile,
+  }
+  for (const [flag, list] of Object.entries(values))
+    for (const value of [list].flat()) command.push(flag, value)
+  return [...command, verb, ...args]
+}
+
+function withoutProjectFlags(words: Argv): string[] {
+  // Short flags may follow the switches `-d` and `-y` in one word.
+  const pattern =
+    /^(?:-([dy]*)[fcp](.*)|--(?:file|compose-file|env-file|profile|project-name|project-directory)(=.*)?)$/s
+  const kept: string[] = []
+  const rest = [...words]
+  for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
+    const [flag, switches, shortValue, longValue] = pattern.exec(word) ?? []
+    if (flag === undefined) kept.push(word)
+    else if (!shortValue && !longValue) rest.shift()
+    if (switches) kept.push(`-${switches}`)
+  }
+  return kept
 }
 
 /** Gives a command the flags, and lets them choose the project before it or a command below it runs. */

@@ -41,7 +41,7 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
   const named = flagged.length > 0 ? flagged : listed.map(absolute)
   for (const file of named) if (readFile(file) === undefined) throw new ComposeError(`cannot find ${file}`)
   const files = named.length > 0 ? named : standardFiles(start, readFile)
-  return { files, envFiles, environment, readFile, directory }
+  return { files, namesFiles: named.length > 0, envFiles, environment, readFile, directory }
 }
 
 /**
@@ -66,12 +66,13 @@ export function locateHere(variables: Environment = {}): ProjectSource {
 }
 
 /** Loads the variables from `envFiles`, or from `.env` in `directory` by default. Those in `outer` take precedence. */
-export function projectEnvironment(
-  directory: string,
-  { envFiles, environment: outer, readFile }: ProjectFiles,
-) {
-  const usesStandard = envFiles.length === 0 && !isOn(outer['COMPOSE_DISABLE_ENV_FILE'])
-  return loadEnvironment(usesStandard ? standardEnvFiles(directory, readFile) : envFiles, outer, readFile)
+export function projectEnvironment(directory: string, source: ProjectFiles) {
+  return loadEnvironment(chooseEnvFiles(directory, source), source.environment, source.readFile)
+}
+
+export function chooseEnvFiles(directory: string, { envFiles, environment, readFile }: ProjectFiles) {
+  const usesStandard = envFiles.length === 0 && !isOn(environment['COMPOSE_DISABLE_ENV_FILE'])
+  return usesStandard ? standardEnvFiles(directory, readFile) : envFiles
 }
 
 /** Splits a list-valued variable such as `COMPOSE_FILE` into its items. */
@@ -103,6 +104,8 @@ function standardFiles(start: string, readFile: ReadFile): readonly string[] {
 export interface ProjectSource {
   /** Absolute paths of the Compose files. Later files override earlier ones. */
   readonly files: readonly string[]
+  /** Whether a flag or `COMPOSE_FILE` has named them. */
+  readonly namesFiles?: boolean
   /** Env files to read instead of the `.env` in the project's directory. */
   readonly envFiles: readonly string[]
   /** The base folder for relative paths. Default: the folder of the first file. */

@@ -1,12 +1,19 @@
 import { posix } from 'node:path'
 import { ownValue } from '../../env/own.js'
 import { completeModel } from '../../compose/complete.js'
-import type { Project } from '../../compose/project.js'
+import type { Project, ProjectInputs } from '../../compose/project.js'
 import { parseDocuments } from './document.js'
 import { lookupIn, parseEnvFile, parseRawEnvFile } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { loadFiles } from './load.js'
-import { isOn, locateHere, projectEnvironment, type ProjectFiles, type ProjectSource } from './locate.js'
+import {
+  chooseEnvFiles,
+  isOn,
+  locateHere,
+  projectEnvironment,
+  type ProjectFiles,
+  type ProjectSource,
+} from './locate.js'
 import { editServices } from './select.js'
 import type { ServiceModel, Environment } from '../../compose/model.js'
 import { ComposeError, located } from '../../compose/positions.js'
@@ -17,7 +24,7 @@ import { textOf, valueAt, type Value } from '../../compose/tree.js'
  * Reads a project as Docker Compose does.
  * @throws {ComposeError} with the file, line and key of the invalid value.
  */
-export function loadProject(source: ProjectSource): Project {
+export function loadProject(source: ProjectSource): Project & { readonly inputs: ProjectInputs } {
   const { files, readFile } = source
   const warnings = new Set<string>()
   const directory = directoryOf(source)
@@ -27,11 +34,19 @@ export function loadProject(source: ProjectSource): Project {
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
   const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((one) => one.trim())
   const warn = (text: string) => void warnings.add(text)
-  const { tree, positions } = loadFiles(files, { readFile, environment, directory, including: [], warn })
+  const words = new Set<string>()
+  const readAndScan = (path: string) => {
+    const content = readFile(path)
+    for (const [word] of content?.toString().matchAll(/\w+/g) ?? []) words.add(word)
+    return content
+  }
+  const context = { readFile: readAndScan, environment, directory, including: [], warn }
+  const { tree, positions } = loadFiles(files, context)
 
   const complete = completeModel(tree, name)
+  const chosenProfiles = source.profiles.length > 0 ? source.profiles : listed
   const profiles = [
-    ...(source.profiles.length > 0 ? source.profiles : listed),
+    ...chosenProfiles,
     ...(source.named ?? []).flatMap((key) => ownValue(complete.services, key)?.profiles ?? []),
   ]
   const chosen = Object.entries(complete.services).filter(([, service]) => hasProfile(service, profiles))
@@ -46,8 +61,14 @@ export function loadProject(source: ProjectSource): Project {
     Object.entries(complete.services).filter(([, service]) => !hasProfile(service, profiles)),
   )
   const isNamedAfterFolder = !(source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name'])
+  const envFiles = chooseEnvFiles(directory, source).map((path) => {
+    const names = Object.keys(parseEnvFile(read(path) ?? '', lookupIn(variables)))
+    return { path, variables: names.filter((one) => words.has(one)) }
+  })
+  const namesFiles = source.namesFiles ?? true
   return {
     model: withoutUnused(model),
+    inputs: { files, namesFiles, envFiles, profiles: chosenProfiles.filter(Boolean), words },
     directory,
     isNamedAfterFolder,
     positions,

@@ -8,6 +8,7 @@ import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.j
 import { readProject, removesOrphans } from '../compose/project.js'
 import {
   buildOnOption,
+  changeFilesOption,
   formatOption,
   hostOption,
   leaveDataOption,
@@ -44,6 +45,7 @@ export function deployingCommand(name: string) {
     .option('-y, --yes', 'Do not ask before --scale lets replicas share files', false)
     .option('--remove-orphans', 'Remove services and networks that the file no longer has', false)
     .addOption(leaveDataOption())
+    .addOption(changeFilesOption())
     .option(
       '--with-registry-auth',
       'Send your registry logins to the nodes, so that they can pull the images',

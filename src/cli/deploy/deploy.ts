@@ -26,6 +26,8 @@ import {
 } from './apply.js'
 import { awaitDaemon } from './timeout.js'
 import { Builder, isBuilt } from './builder.js'
+import { checkSources, type SourceUse } from './check-sources.js'
+import { deploymentsOf } from './history.js'
 import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
@@ -53,6 +55,8 @@ export interface DeployOptions extends ApplyOptions {
   /** The number of replicas, by the service's key. */
   readonly scale?: ReadonlyMap<string, number> | undefined
   readonly yes?: boolean
+  /** Lets the command leave out files and profiles that the stack was deployed with. */
+  readonly changeFiles?: boolean
   /** Whether the user expects Compose's habit: an image stays in use until they build or pull another. */
   readonly keepsImages?: boolean
 }
@@ -91,7 +95,11 @@ export async function deploy(
   )
   const message = gitMessage(loaded.directory)
   await awaitDaemon(api, parseDurationMs(options.timeout))
-  const { isDeployer, images, user, environment } = await engineOf(api, options)
+  const isWhole = named.length === 0 && !options.keepsImages
+  const [{ isDeployer, images, user, environment }, source] = await Promise.all([
+    engineOf(api, options),
+    mustKeepSources(api, loaded, { ...options, selected, isWhole }),
+  ])
   const proxied = withDefaultVariables(loaded, proxyVariables(options.host, process.env))
   const { builds, project } = await chooseBuilds(withFlags(proxied, options), selected, options, images)
   const builder =
@@ -116,7 +124,7 @@ export async function deploy(
     // A script for Compose goes ahead, with the warning of the plan.
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
     const all = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
-    const calls = specCalls(api, name, stack, all, await message)
+    const calls = specCalls(api, name, { ...stack, sources: [source] }, all, await message)
     const code = await apply(calls, all, stack)
     isDeployed = !options.dryRun
     return code
@@ -128,12 +136,26 @@ export async function deploy(
   }
 }
 
+/** @returns the source for the stack to remember. @throws {Error} if the command leaves out a part of the earlier one. */
+async function mustKeepSources(
+  api: DaemonClient,
+  project: Project,
+  options: SourceUse & Pick<DeployOptions, 'changeFiles'>,
+) {
+  const deployments = options.changeFiles ? [] : await deploymentsOf(api, project.model.name)
+  const { obstacle, source } = checkSources(project, deployments, options)
+  if (obstacle === undefined) return source
+  throw new Error(`${obstacle}\nNothing has changed. If you mean to change the files, add --change-files`)
+}
+
 /** Like `deploy`, but replaces and removes no service. Those that are deployed only start, as they are. */
 export async function deployMissing(api: DaemonClient, project: Project, options: DeployOptions) {
   const { model } = project
   const deployed = await listServices(api)
   const [missing, started]: [string[], string[]] = [[], []]
   const selected = selectServices(model, options.services ?? [], options.deps !== false)
+  if (selected.some((key) => !deployed.some(({ name }) => name === serviceNameOf(model.name, key))))
+    await mustKeepSources(api, project, { ...options, selected, prune: false })
   // Dependents come first, because a service waits only for the dependencies that start together with it.
   const reach = (key: string) => selectServices(model, [key], true).length
   for (const key of selected.toSorted((a, b) => reach(b) - reach(a))) {

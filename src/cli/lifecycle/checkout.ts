@@ -7,15 +7,9 @@ import { isVersionOf } from '../../model/stack.js'
 import { parseTime } from '../../model/time.js'
 import { call, type Api } from '../../routes/call.js'
 import type { Stack } from '../../compose/stack/stack.js'
-import type { PlannedChange, StackHistory } from '../../routes/schema/types.js'
+import type { PlannedChange } from '../../routes/schema/types.js'
 import { missingCommit } from '../deploy/git-message.js'
-
-/** The newest first. */
-export type Deployments = StackHistory['deployments']
-
-export async function deploymentsOf(api: Api, id: string): Promise<Deployments> {
-  return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id })))?.deployments ?? []
-}
+import type { Deployments } from '../deploy/history.js'
 
 /** Says why the checkout is behind, if Git knows that it lacks the commit of the latest deployment. */
 export async function lagInGit(folder: string, deployments: Deployments): Promise<string | undefined> {

@@ -3,23 +3,19 @@ import { relative, resolve } from 'node:path'
 import { toArchive } from '../../compose/files/archives.js'
 import { bindsOf } from '../../compose/files/binds.js'
 import type { Project } from '../../compose/project.js'
+import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { toStack } from '../../compose/stack/stack.js'
 import { errorText } from '../../model/errors.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { isVersionOf, stackOf } from '../../model/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import { splitBuilds } from '../compose/builds/builds.js'
+import { checkSources } from '../deploy/check-sources.js'
+import { deploymentsOf, type Deployments } from '../deploy/history.js'
 import { readPath } from '../deploy/read-path.js'
 import { readIfThere } from '../files.js'
 import { projectHere, servicesIn, type StackOrService } from '../names/index.js'
-import {
-  deploymentsOf,
-  isUntouched,
-  lagInGit,
-  plannedName,
-  withStoredFiles,
-  type Deployments,
-} from './checkout.js'
+import { isUntouched, lagInGit, plannedName, withStoredFiles } from './checkout.js'
 import { activeProject } from './select.js'
 
 /** A file of the project, and the config or secret that carries it. */
@@ -49,13 +45,19 @@ export async function applyEditedFiles(
   const project = services.length === 0 ? undefined : projectIfValid(named)
   if (project === undefined) return true
   const { model, directory } = project
+  const deployments = await deploymentsOf(api, model.name)
+  const selected = Object.keys(model.services).filter((key) =>
+    services.some(({ name }) => name === serviceNameOf(model.name, key)),
+  )
+  const { obstacle: leftOut } = checkSources(project, deployments, { selected })
+  if (leftOut !== undefined && !applies) return true
+  if (leftOut !== undefined) console.error(`! this restart applies no edited file, because ${leftOut}`)
   const files = filesOf(project).filter((file) => services.some(({ spec }) => copyOf(spec, file)))
   // Secrets cannot be read, but a plan says which name each file would get.
   const { changes } = await call(api, 'POST /skep/v1/stacks/{id}/specs/plan', {
     id: model.name,
     json: { services: [], ...byKind(files) },
   })
-  const deployments = await deploymentsOf(api, model.name)
   const lag = await lagInGit(directory, deployments)
   const heldBack = await findHeldBack(api, model.name, deployments)
   let isComplete = true
@@ -65,6 +67,10 @@ export async function applyEditedFiles(
       if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) return false
       const hasCopy = (one: ServiceSpec) => one.Name === id && copyOf(one, file) === copy
       const isOlder = isUntouched([resolve(directory, file.path)], deployments, hasCopy)
+      if (leftOut !== undefined) {
+        isComplete &&= isOlder
+        return false
+      }
       let obstacle = lag
       if (heldBack.includes(id)) obstacle = 'a failed deployment holds back its new release'
       if (!applies) obstacle = 'only a restart applies it'

@@ -1,7 +1,7 @@
 import { stackOf } from '../../model/stack.js'
 import type { Api } from '../../routes/call.js'
 import { listServices, type StackOrService } from '../names/index.js'
-import { deploymentsOf } from './checkout.js'
+import { deploymentsOf } from '../deploy/history.js'
 
 /**
  * Puts each service before those that it depends on, and stacks last. The swarm keeps the order of `depends_on` only

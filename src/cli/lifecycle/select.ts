@@ -71,7 +71,8 @@ export function activeProject(named: readonly string[] = [], override?: object):
     if (override === undefined) return loadProject(source)
     const [file, text] = ['/the command line', JSON.stringify(override).replaceAll('$', '$$$$')]
     const readFile = (path: string) => (path === file ? Buffer.from(text) : source.readFile(path))
-    return loadProject({ ...source, files: [...source.files, file], readFile })
+    const { inputs, ...project } = loadProject({ ...source, files: [...source.files, file], readFile })
+    return { ...project, inputs: { ...inputs, files: source.files } }
   } catch (cause) {
     if (cause instanceof NoComposeFile) return undefined
     throw new Error(`${errorText(cause)}. A full name needs no Compose file: see 'skep ps'`, { cause })

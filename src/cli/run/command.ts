@@ -5,7 +5,14 @@ import { escapedVariable } from '../../compose/stack/adapt/templates.js'
 import { textOf } from '../../compose/tree.js'
 import { parseVolume } from '../../compose/volumes.js'
 import { ownValue } from '../../env/own.js'
-import { choiceOption, containerCommand, formatOption, hostOption, repeated } from '../flags.js'
+import {
+  changeFilesOption,
+  choiceOption,
+  containerCommand,
+  formatOption,
+  hostOption,
+  repeated,
+} from '../flags.js'
 import { cronLabel } from '../../model/cron.js'
 import { dataTargets } from '../../model/service-data.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
@@ -42,6 +49,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
   .addOption(choiceOption('--pull <always|missing|never>', 'When to pull its image'))
   .option('--with-registry-auth', 'Send your registry logins to the nodes', false)
   .option('-y, --yes', 'Do not ask if this checkout is older than the release', false)
+  .addOption(changeFilesOption())
   .option('-d, --detach', 'Only print the name of the job, which stays until you remove it', false)
   .option('--replace', "Stop a cron job's run that is in progress", false)
   .addOption(hostOption())

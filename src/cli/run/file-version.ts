@@ -16,14 +16,18 @@ import { locateHere } from '../compose/locate.js'
 import { selectServices } from '../compose/select.js'
 import { defaultTimeout, exitCodes } from '../deploy/apply.js'
 import { deploy, deployMissing, type DeployOptions } from '../deploy/deploy.js'
-import { deploymentsOf, isUntouched, lagInGit, withStoredFiles } from '../lifecycle/checkout.js'
+import { deploymentsOf } from '../deploy/history.js'
+import { isUntouched, lagInGit, withStoredFiles } from '../lifecycle/checkout.js'
 import { listServices } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
 import { withStdoutOnStderr } from '../output.js'
 import { newRetries } from '../deploy/timeout.js'
 import { describeImage } from './one-off.js'
 
-type Options = Pick<DeployOptions, 'host' | 'build' | 'pull' | 'deps' | 'withRegistryAuth'> & {
+type Options = Pick<
+  DeployOptions,
+  'host' | 'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles'
+> & {
   readonly yes: boolean
   /** The mounts of `--volume`, as `SERVICE:PATH`. The task does without the service's data there. */
   readonly replaced: readonly string[]

@@ -1,5 +1,5 @@
 import type { Dependency } from '../../model/dependencies.js'
-import type { ComposeService } from '../../model/objects.js'
+import type { ComposeService, StackSource } from '../../model/objects.js'
 import type { DataHome } from '../../model/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
@@ -20,6 +20,7 @@ export interface Stack {
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
+  readonly sources?: readonly StackSource[]
   readonly homes?: readonly DataHome[]
   /** The names of the project's services that `services` leaves out, and that stay as they are. */
   readonly untouched?: readonly string[]

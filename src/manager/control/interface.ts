@@ -4,6 +4,7 @@ import type { FoundImage } from '../../model/local-images.js'
 import type { RotationStep } from '../../model/key-rotation.js'
 import type {
   ComposeService,
+  StackSource,
   Acknowledgement,
   BackupTarget,
   Cluster,
@@ -33,6 +34,7 @@ export interface StackSpec {
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
+  readonly sources?: readonly StackSource[]
   readonly homes?: readonly DataHome[]
   /** The names of further services that belong to the stack, and stay as they are. */
   readonly untouched?: readonly string[]

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { byText } from '../../env/order.js'
 import type { Attempt, Pruned } from '../../model/deployment.js'
 import { fieldGroup } from '../../model/field-group.js'
-import type { Deployment, Service } from '../../model/objects.js'
+import type { Deployment, Service, StackSource } from '../../model/objects.js'
 import { isOneOff } from '../../model/one-off.js'
 import { stackOf } from '../../model/stack.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
@@ -97,6 +97,7 @@ interface Deployed {
   /** The random part of its ID. */
   readonly nonce: string
   readonly model: string | undefined
+  readonly sources: readonly StackSource[]
   readonly author: string | undefined
   readonly message: string | undefined
   readonly lastGood: number | undefined
@@ -116,7 +117,7 @@ interface Deployed {
 export function beginDeployment(
   tx: Tx,
   stack: string,
-  { nonce, model, author, message, lastGood, isRollback, listed, dropped, resumed }: Deployed,
+  { nonce, model, sources, author, message, lastGood, isRollback, listed, dropped, resumed }: Deployed,
 ): void {
   const allResumed = [...new Set([...resumed, ...stillResumed(tx, stack, lastGood)])]
   const pruned = dropped.flatMap(({ kind, name, isDeferred }) =>
@@ -166,6 +167,7 @@ export function beginDeployment(
     attempt,
     earlier: earlier.slice(-deploymentLimit),
     ...(model && { model }),
+    ...(sources.length > 0 && { sources: mergeSources(own, sources) }),
     ...(message && own.message === undefined && { message }),
   })
   const surplus = kept.filter((one) => one !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
@@ -177,6 +179,20 @@ export function stillResumed(view: View, stack: string, lastGood: number | undef
   const running = runningDeployment(view, stack)
   if (running === undefined || running.number === lastGood) return []
   return running.attempt.resumed ?? []
+}
+
+/** Gives services the sources that a deployment has sent. The stack's other services keep theirs. */
+function mergeSources(
+  { services, sources: earlier = [] }: Deployment,
+  sent: readonly StackSource[],
+): readonly StackSource[] {
+  const merged: StackSource[] = []
+  const unassigned = new Set(services.map(({ Name }) => Name))
+  for (const source of [...sent, ...earlier]) {
+    const serviceNames = source.serviceNames.filter((name) => unassigned.delete(name))
+    if (serviceNames.length > 0) merged.push({ ...source, serviceNames })
+  }
+  return merged
 }
 
 function keep(tx: Tx, state: StackState): void {
@@ -218,7 +234,8 @@ function changedState(
   const last = deploymentsOf(view, stack).at(-1)
   const content = contentOf(view, stack, pruned)
   if (last !== undefined && hasSameServices(last, content)) return undefined
-  return { stack, number: (last?.number ?? 0) + 1, setAtMs, ...content }
+  const number = (last?.number ?? 0) + 1
+  return { stack, number, setAtMs, ...content, ...(last?.sources && { sources: last.sources }) }
 }
 
 /** Ignores the networks, so that removing an unused one does not count as a new deployment. */

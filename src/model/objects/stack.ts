@@ -26,6 +26,24 @@ export interface Deployment extends Meta {
   readonly services: readonly WithName<ServiceSpec>[]
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
+  /** A service is in at most one of them. It stays there until a deployment names another source for it. */
+  readonly sources?: readonly StackSource[]
+}
+
+/** The files and profiles from which `skep` has deployed services. Only `skep` interprets them. */
+export interface StackSource {
+  readonly serviceNames: readonly string[]
+  /** The project's directory on the machine that has deployed. The paths of the files are relative to it. */
+  readonly directory: string
+  /** The same directory, relative to the top of its Git repository. */
+  readonly repositoryPath?: string
+  /** The Compose files, in their order. `-` is standard input. */
+  readonly files: readonly string[]
+  /** False if Compose's default names have found the files. */
+  readonly namesFiles: boolean
+  /** Each has the names of those of its variables that the Compose files mention. */
+  readonly envFiles: readonly { readonly path: string; readonly variables: readonly string[] }[]
+  readonly profiles: readonly string[]
 }
 
 /** A service that was removed from a stack, but whose data still exists. The ID is its name in lower case. */

@@ -51,6 +51,33 @@ const DataHomeSchema = struct(
   'The node that has, or will get, the files of a mount.',
 )
 
+const StackSourceSchema = requestStruct(
+  'StackSource',
+  {
+    serviceNames: list(text('Name of a service.'), 'The services that come from these files.'),
+    directory: example(
+      '/home/alice/shop',
+      text("The project's directory, where the paths of the files start."),
+    ),
+    repositoryPath: optional(text('The same directory, relative to the top of its Git repository.')),
+    files: list(text('A path, or `-` for standard input.'), 'The Compose files, in their order.'),
+    namesFiles: flag('False if the files were found by their default names.'),
+    envFiles: list(
+      requestStruct(
+        'StackEnvFile',
+        {
+          path: example('production.env', text('Path of the file.')),
+          variables: list(text('Name of a variable.'), 'Its variables that the Compose files mention.'),
+        },
+        'A file with variables for the Compose files.',
+      ),
+      'The env files, in their order.',
+    ),
+    profiles: list(text('Name of a profile.'), 'The active profiles.'),
+  },
+  'The files that services were deployed from. The swarm only stores them. `skep` stops if a later command leaves one out.',
+)
+
 /** `compose-model.ts` describes the members, and `src/compose` checks them. */
 const byKey = (description: string) =>
   Type.Unsafe<Readonly<Record<string, unknown>>>({ type: 'object', additionalProperties: true, description })
@@ -93,6 +120,12 @@ const StackSpecSchema = requestStruct(
     ),
     dependencies: optional(list(DependencySchema, 'The order in which services start.')),
     composeServices: optional(list(ComposeServiceSchema, 'The services that come from a Compose file.')),
+    sources: optional(
+      list(
+        StackSourceSchema,
+        'The files of the services. A service that none of them names keeps its source.',
+      ),
+    ),
     homes: optional(
       list(DataHomeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
     ),

@@ -146,6 +146,8 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
   }
 
   test('the daily commands wait for few round trips', async (t) => {
+    const moved = `${process.execPath} ${skepPath} deploy --change-files`
+    await runIn('shop', { 'compose.yaml': composeFile(first) }, moved)
     for (const [line, budget] of Object.entries(budgets)) {
       const command = `${process.execPath} --import ${costMeter} ${skepPath} ${line}`
       const { stderr } = await runIn('shop', { 'compose.yaml': composeFile(first) }, command)

@@ -29,7 +29,7 @@ export const sshCommands: readonly (readonly [line: string, output: RegExp])[] =
   ['skep rebalance --dry-run', /move/],
   [`${hello} skep pull --policy missing db`, /^/],
   [`${hello} skep build app 2>&1`, /Building hello-app/],
-  [`${hello} skep up --dry-run --force-recreate db || echo $?`, /hello_db[^]*^10$/m],
+  [`${hello} skep up --dry-run --change-files --force-recreate db || echo $?`, /hello_db[^]*^10$/m],
   ['skep host upgrade --images', /Nothing to change/],
 
   ['echo piped | skep exec hello_app cat', /^piped$/m],

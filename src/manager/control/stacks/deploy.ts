@@ -93,6 +93,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   beginDeployment(tx, name, {
     nonce: newId(context.env).slice(0, 12),
     model: args.model,
+    sources: stack.sources ?? [],
     author: args.author,
     message: args.message,
     lastGood,

@@ -1,0 +1,150 @@
+// A stack remembers the files that each service was deployed from, so that a shorter command cannot undo one of them.
+import { existsSync, statSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import type { Project } from '../../compose/project.js'
+import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import type { StackSource } from '../../model/objects.js'
+import { commandLine } from '../../model/shell.js'
+import { parseTime } from '../../model/time.js'
+import { commandWith, projectFlags } from '../compose/flags.js'
+import { compareSources, standardInput, type Checkout, type Comparison } from './compare-sources.js'
+import type { Deployments } from './history.js'
+
+/** What a command does with the project's files. */
+export interface SourceUse {
+  /** The keys of the services that it applies them to. */
+  readonly selected: readonly string[]
+  readonly prune?: boolean
+  /** Whether it claims to deploy the whole project. Otherwise, it needs no earlier profile, as in Compose. */
+  readonly isWhole?: boolean
+}
+
+export interface SourceCheck {
+  /** Says what the command leaves out, and ends with the full command. Undefined if it leaves nothing out. */
+  readonly obstacle: string | undefined
+  /** For the stack to remember. */
+  readonly source: StackSource
+}
+
+/** @param deployments the stack's history. Without it, the command's own files replace the earlier ones. */
+export function checkSources(project: Project, deployments: Deployments, use: SourceUse): SourceCheck {
+  const { name } = project.model
+  const here = describeCheckout(project)
+  const envFiles = here.envFiles.map((file) => ({ ...file, path: storedPath(here, file.path) }))
+  const profiles = new Set(here.profiles)
+  let obstacle: string | undefined
+
+  for (const { source, deployedAtMs } of findSources(project, deployments, use)) {
+    const comparison = compareSources(source, deployedAtMs, here, shownPath)
+    const differences = [...comparison.differences]
+    for (const profile of source.profiles) {
+      const skipped = findSkippedServices(project, deployments, profile)
+      if (profiles.has(profile) || (skipped.length === 0 && differences.length === 0)) continue
+      profiles.add(profile)
+      if (use.isWhole && skipped.length > 0)
+        differences.push(`with the profile ${profile}, without which ${skipped.join(', ')} gets no update`)
+    }
+    for (const file of comparison.replacedByShell)
+      if (!envFiles.some(({ path }) => path === file.path)) envFiles.push(file)
+    if (differences.length > 0)
+      obstacle ??= describeObstacle(project, { ...comparison, differences }, profiles)
+  }
+
+  const source = {
+    serviceNames: use.selected.map((key) => serviceNameOf(name, key)),
+    directory: here.directory,
+    ...(here.repository !== undefined && {
+      repositoryPath: relative(here.repository, here.directory) || '.',
+    }),
+    files: here.files.map((path) => storedPath(here, path)),
+    namesFiles: here.namesFiles,
+    envFiles,
+    profiles: [...profiles],
+  }
+  return { obstacle, source }
+}
+
+/** Returns the sources of the services that a command would replace or remove. A new service is judged by its project's. */
+function findSources({ model, inactive }: Project, deployments: Deployments, { selected, prune }: SourceUse) {
+  const nameOf = (key: string) => serviceNameOf(model.name, key)
+  const declared = Object.keys({ ...model.services, ...inactive }).map(nameOf)
+  const deployed = listDeployed(deployments)
+  const chosen = selected.map(nameOf)
+  const affected = new Set(chosen.every((name) => deployed.includes(name)) ? chosen : declared)
+  if (prune) for (const name of deployed) if (!declared.includes(name)) affected.add(name)
+
+  const found = []
+  // Changes of single services keep the sources, but do not say when those were deployed.
+  const runs = deployments.filter(({ status }) => status !== undefined)
+  const undoneAfter = deployments[0]?.returnsTo ?? Infinity
+  for (const { deployment, stack, status, startedAt, setAt } of runs) {
+    // Nothing is left of a failed deployment whose services have all returned.
+    if (status === 'failed' && deployment > undoneAfter) continue
+    const deployedAtMs = parseTime(startedAt ?? setAt) ?? 0
+    for (const source of stack.sources ?? [])
+      if (source.serviceNames.some((name) => affected.has(name))) found.push({ source, deployedAtMs })
+    // After a failed deployment, services may run as the one before it has left them.
+    if (status !== 'failed') break
+  }
+  return found
+}
+
+const listDeployed = ([latest]: Deployments) => latest?.stack.services.map(({ Name = '' }) => Name) ?? []
+
+/** Returns the deployed services of a profile that this command does not activate. */
+function findSkippedServices({ model, inactive }: Project, deployments: Deployments, profile: string) {
+  const deployed = listDeployed(deployments)
+  return Object.entries(inactive)
+    .filter(([, { profiles = [] }]) => profile === '*' || profiles.includes(profile))
+    .map(([key]) => serviceNameOf(model.name, key))
+    .filter((name) => deployed.includes(name))
+}
+
+function describeObstacle(
+  project: Project,
+  { differences, directory, files, envFiles }: Comparison,
+  profiles: ReadonlySet<string>,
+): string {
+  const { name } = project.model
+  const paths = [...files, ...envFiles]
+  const lacking = paths.filter((path) => path !== standardInput && !existsSync(path))
+  const isUsualEnvFile = envFiles.join() === join(directory, '.env') && !process.env['COMPOSE_ENV_FILES']
+  const needsName = projectFlags.projectName !== undefined || !project.isNamedAfterFolder
+  const command = commandWith({
+    projectName: needsName || directory !== project.directory ? name : undefined,
+    projectDirectory: dirname(files[0] ?? '') === directory ? undefined : flagPath(directory),
+    file: files.map(flagPath),
+    envFile: isUsualEnvFile && lacking.length === 0 ? [] : envFiles.map(flagPath),
+    profile: [...profiles],
+  })
+  let step = 'The full command is'
+  if (lacking.length > 0)
+    step = `This machine lacks ${lacking.map(shownPath).join(' and ')}. Get that first, and run`
+  else if (paths.includes(standardInput)) step = 'With that input, the full command is'
+  return `stack ${name} was deployed ${differences.join(', and ')}. ${step}:\n  ${commandLine(command)}`
+}
+
+function describeCheckout({ directory, inputs }: Project): Checkout {
+  if (inputs === undefined) throw new TypeError('the project was not loaded from files')
+  let repository: string | undefined = directory
+  while (repository !== undefined && !existsSync(join(repository, '.git')))
+    repository = repository === dirname(repository) ? undefined : dirname(repository)
+  const createdAtMs = (path: string) => {
+    const stats = existsSync(path) ? statSync(path) : undefined
+    // Some file systems have no time of birth.
+    return stats && (stats.birthtimeMs || stats.ctimeMs)
+  }
+  const files = inputs.files.map((path) => (path === join(process.cwd(), '-') ? standardInput : path))
+  return { ...inputs, files, directory, repository, createdAtMs, shellVariables: Object.keys(process.env) }
+}
+
+const storedPath = ({ directory }: Checkout, path: string) =>
+  path === standardInput ? path : relative(directory, path)
+
+/** Returns a path as a user in the working directory would type it. */
+function flagPath(path: string): string {
+  const short = relative('', path) || '.'
+  return short.startsWith('../../') ? path : short
+}
+
+const shownPath = (path: string) => (path === standardInput ? 'standard input' : flagPath(path))

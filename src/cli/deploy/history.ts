@@ -1,0 +1,10 @@
+import { tolerating } from '../../client/daemon-client.js'
+import { call, type Api } from '../../routes/call.js'
+import type { StackHistory } from '../../routes/schema/types.js'
+
+/** The newest first. */
+export type Deployments = StackHistory['deployments']
+
+export async function deploymentsOf(api: Api, id: string): Promise<Deployments> {
+  return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id })))?.deployments ?? []
+}
