@@ -10,6 +10,7 @@ import type { Control } from './control/interface.js'
 import { localNetworksIn } from './control/services/resolve-networks.js'
 import { dataLocateLoop } from './data/locate-loop.js'
 import { idleDataLoop } from './data/idle-loop.js'
+import { keptVolumeLoop } from './data/kept-volume-loop.js'
 import { dataReleaseLoop } from './data/release-loop.js'
 import { dataMarkLoop } from './data/mark-loop.js'
 import { dataSearchLoop } from './data/search-loop.js'
@@ -424,6 +425,7 @@ export class Manager implements ManagerContext {
       dataLocateLoop(inspectThrough(env, calleeOf)),
       dataReleaseLoop(inspectThrough(env, calleeOf)),
       idleDataLoop(inspectThrough(env, calleeOf)),
+      keptVolumeLoop(inspectThrough(env, calleeOf)),
       dataMarkLoop(markThrough(calleeOf)),
       firstFailureLoop((...request) => this.logs(...request)),
       overlapLoop((nodeId, taskId, signal) => calleeOf(nodeId).call(overlapCall, { taskId }, { signal })),

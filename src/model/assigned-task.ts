@@ -11,6 +11,7 @@ export interface AssignedTask extends Pick<
   | 'slot'
   | 'nodeId'
   | 'serviceAnnotations'
+  | 'keptVolumes'
   | 'desiredState'
   | 'status'
   | 'endpoint'

@@ -20,6 +20,8 @@ export interface DataFacts {
   readonly hasFiles?: boolean
   /** Set for a folder without a stamp: whether it has nothing but `lost+found`, dot files and empty folders. */
   readonly isBlank?: boolean
+  /** Set for an anonymous volume that has no content apart from its image's. Only the leader's call reports it. */
+  readonly isUnwritten?: boolean
   /** The stamp on the folder. */
   readonly stamp?: Omit<Stamp, 'hasFiles'> & { readonly id: string }
   /** A running container that mounts it writable, and is not a task of this node. */

@@ -163,6 +163,11 @@ export function isStopping(task: Desired & Observed): boolean {
   return !isDesired(task) && mayRun(task)
 }
 
+/** Whether the managers want the task's anonymous volumes to outlast its container. */
+export function hasKeptVolume({ keptVolumes = [] }: Pick<Task, 'keptVolumes'>): boolean {
+  return keptVolumes.some(({ state }) => state !== 'released')
+}
+
 /** Returns the most recently created task. */
 export function newestTask(tasks: readonly Task[]): Task | undefined {
   let newest: Task | undefined

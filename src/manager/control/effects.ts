@@ -14,6 +14,7 @@ import { runsAsDesired } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import { type Tx, timedViewOf } from '../../store/store.js'
 import { anonymousTargets, isSameContainer } from '../data/anonymous.js'
+import { isKnownData } from '../data/kept-volumes.js'
 import { forecastRollout, forecastStop, type Forecast } from '../orchestrator/deployment.js'
 import { slotIdOf } from '../orchestrator/slot.js'
 import { replicasOf } from '../orchestrator/spec.js'
@@ -156,16 +157,17 @@ function dataEffect(tx: Tx, before: Service, after: Service | undefined, { resta
   // A stopped service has no task to end, but its next ones may still lose the files.
   const isAffected = endsTasks || (before.isStopped && !mustComplete(tx, before))
   const anonymous = isAffected ? anonymousTargets(before.spec, tasks) : []
-  const keepsAnonymous =
-    after !== undefined &&
-    isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate) &&
-    replicasOf(after.spec) >= replicasOf(before.spec)
+  const outlasts = (target: string) => {
+    if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate)) return false
+    const [from, to] = [replicasOf(before.spec), replicasOf(after.spec)]
+    return to >= from || (from === 1 && isKnownData(after, target))
+  }
   return {
     keptData: endsTasks
-      ? [...targetsOf((mount) => isData(mount) && staysMounted(mount)), ...(keepsAnonymous ? anonymous : [])]
+      ? [...targetsOf((mount) => isData(mount) && staysMounted(mount)), ...anonymous.filter(outlasts)]
       : [],
     leftData: targetsOf((mount) => isData(mount) && !staysMounted(mount)),
-    lostData: keepsAnonymous ? [] : anonymous,
+    lostData: anonymous.filter((target) => !outlasts(target)),
     sharedData: targetsOf((mount) => multiplies && isData(mount) && staysMounted(mount) && isCommon(mount)),
   }
 }

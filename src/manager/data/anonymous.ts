@@ -9,12 +9,15 @@ import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 import { mustComplete } from '../policy/completion.js'
 
-/** Returns the anonymous volumes of a task's container, including those for its image's `VOLUME`, except scratch. */
-function anonymousDataOf(spec: ServiceSpec, task: Task): readonly AnonymousVolume[] {
+/** Returns the anonymous volumes of a task's container, including those for its image's `VOLUME`. */
+export function listAnonymousVolumes(task: Task): readonly AnonymousVolume[] {
   const isNamed = (target: string) =>
     task.spec.ContainerSpec?.Mounts?.some((mount) => mount.Source && targetOf(mount) === target)
-  const volumes = task.status.container?.volumes ?? []
-  return volumes.filter(({ target }) => !isDeclaredScratch(spec, target) && !isNamed(target))
+  return task.status.container?.volumes?.filter(({ target }) => !isNamed(target)) ?? []
+}
+
+function anonymousDataOf(spec: ServiceSpec, task: Task): readonly AnonymousVolume[] {
+  return listAnonymousVolumes(task).filter(({ target }) => !isDeclaredScratch(spec, target))
 }
 
 /**

@@ -36,6 +36,7 @@ import {
   takesTasks,
   tasksUsing,
 } from './copies.js'
+import { setKeptState } from './kept-volumes.js'
 import { copiesToRead, wantsOneCopy } from './homes.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
@@ -148,6 +149,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
  * new files there. A report that arrives after the volume was used again changes nothing.
  */
 export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemoval): void {
+  setKeptState(tx, nodeId, name, 'released')
   const node = tx.nodes.get(nodeId)
   const isNamed = (one: LocalVolume) =>
     node !== undefined &&

@@ -156,6 +156,7 @@ function isAlreadySent(sent: Task, task: Task): boolean {
     sent.logDriver === task.logDriver &&
     isDeepStrictEqual(sent.assignment?.genericResources, task.assignment?.genericResources) &&
     isDeepStrictEqual(sent.data?.expected, task.data?.expected) &&
+    sent.keptVolumes === task.keptVolumes &&
     sent.registryAuth === task.registryAuth
   )
 }

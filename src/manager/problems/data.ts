@@ -29,6 +29,7 @@ import { isRunning } from '../../model/task-predicates.js'
 import { isRollback } from '../../model/update-state.js'
 import { hasEnded } from '../../model/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
+import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
 import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
@@ -78,6 +79,49 @@ export function droppedDataProblems(view: View): readonly Problem[] {
       },
     ),
   )
+}
+
+/** Finds the anonymous volumes with data that a service's replica has started without. */
+export function leftVolumeProblems(view: View, service: Service): readonly Problem[] {
+  const { Name: name } = service.spec
+  const problems: Problem[] = []
+  for (const { volume, owner } of listLeftVolumes(view, service)) {
+    const { name: source, target, state } = volume
+    const node = view.nodes.get(owner.nodeId)
+    const hasData = state === 'written' || (isKnownData(service, target) && node?.status.state !== 'ready')
+    if (node === undefined || !hasData || !isReplaced(view, owner)) continue
+    const hostname = nodeArgument(view, node)
+    const update = (options: Record<string, string>) => argv('docker service update --detach', options, name)
+    const advice: Advice[] = [
+      {
+        text: `${node.status.state === 'ready' ? 'Mount' : `Bring ${hostname} back. Then mount`} that volume by its name, so that ${name} returns to it and stays there. What it has written since then stays behind. In a Compose file, add the volume as external.`,
+        command: update({ '--mount-add': `type=volume,source=${source},${csvField(`target=${target}`)}` }),
+      },
+      {
+        text: 'If you do not need these files, delete them.',
+        command: argv('skep volume rm', source, { '--node': hostname }),
+      },
+    ]
+    const label = scratchLabel(service.spec, [volume])
+    if (label !== undefined)
+      advice.push({
+        text: `If the files in ${commandLine([target])} are always scratch, say so. Skep then deletes such volumes.`,
+        command: update({ '--label-add': label }),
+      })
+    problems.push({
+      id: problemId('anonymous', source),
+      kind: 'data-left-behind',
+      text: `${replicaName(owner)} has started without its files in ${target}. They are in the anonymous volume ${source.slice(0, 12)} on ${hostnameOf(node)}`,
+      advice,
+      services: [name],
+    })
+  }
+  return problems
+}
+
+/** Quotes a part of `--mount`, which the docker CLI reads as CSV. An image chooses the path of its `VOLUME`. */
+function csvField(text: string): string {
+  return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 
 /** Finds the newer files that a restored swarm has seen only after it had started on older ones. */

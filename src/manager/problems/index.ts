@@ -9,6 +9,7 @@ import { wholeCluster } from '../loop/loop.js'
 import {
   droppedDataProblems,
   failedInitProblems,
+  leftVolumeProblems,
   moveProblems,
   newerDataProblems,
   replacedDataWarnings,
@@ -96,6 +97,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
       keyProblems,
     ].flatMap((find) => check(wholeCluster, () => find(view))),
     ...findings.flatMap(({ problems = [] }) => problems),
+    ...services.flatMap((service) => check(service.id, () => leftVolumeProblems(view, service))),
     ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),
   ]
   for (const one of deployments) check(one.id, () => (all = withDeployment(facts, one, all)))

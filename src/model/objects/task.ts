@@ -41,6 +41,8 @@ export interface Task extends Meta {
   readonly assignment?: TaskAssignment
   readonly data?: TaskData
   readonly requested?: RequestedActions
+  /** The anonymous volumes of the task that its replica no longer mounts, and that may have data. */
+  readonly keptVolumes?: readonly KeptVolume[]
   /** The end of the task's log, if it was the first to fail in a crash loop. `skep status` shows it. */
   readonly lastLines?: readonly string[]
 }
@@ -94,6 +96,18 @@ export interface TaskAssignment {
    * not start it. The scheduler removes the field when the other task has ended.
    */
   readonly insteadOf?: string
+}
+
+/** An anonymous volume that its node must not delete with the task's container. */
+export interface KeptVolume extends AnonymousVolume {
+  /**
+   * - `unchecked`: its node has not looked into it yet.
+   * - `written`: a container has written files there.
+   * - `released`: it is empty, gone or scratch, so the node may delete it after all.
+   */
+  readonly state: 'unchecked' | 'written' | 'released'
+  /** Set if the replica has left the volume in a crash loop: the `TaskRestart.firstFailureId` of that loop. */
+  readonly firstFailureId?: string
 }
 
 /** The state that `manager/data` keeps for a task with local volumes or bind mounts. */

@@ -124,8 +124,8 @@ export class WorkerRole {
       handle(portsCall, async (ports) => (await findTakenPorts?.(ports)) ?? []),
       ...managerHandlers,
       ...volumes.handlers,
-      handle(volumeCalls.remove, async ({ name }, { signal }) => {
-        await volumes.remove(name, signal)
+      handle(volumeCalls.remove, async ({ name, keepsOthers }, { signal }) => {
+        await volumes.remove(name, signal, keepsOthers)
         await onVolumeRemoved?.(name)
         return null
       }),

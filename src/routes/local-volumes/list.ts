@@ -2,6 +2,7 @@ import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { secondOf } from '../../model/data-check.js'
 import {
+  anonymousName,
   isChosen,
   isCurrent,
   isTemplate,
@@ -120,16 +121,27 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   )
   const move = activeMoveOf(view, volume.source)
   const recorded = copy !== undefined && isChosen(copy)
+  const left = anonymousName.test(volume.source) ? describeLeftVolume(view, volume.source, nodeId) : undefined
   let status = ''
   if (move?.restore !== undefined) status = `being restored on ${move.to.hostname}`
   else if (move?.from.nodeId === nodeId) status = `moving to ${move.to.hostname}`
   else if (move?.to.nodeId === nodeId) status = `arriving from ${move.from.hostname}`
+  else if (left !== undefined && users.length === 0) status = left
   else if (copy?.isNewer) status = 'newer copy from before the swarm was restored'
   else if (copy?.oldSinceMs !== undefined) status = `old copy from ${secondOf(copy.oldSinceMs)}`
   else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
   else if (removedUsers.length > 0 && removedUsers.length === users.length)
     status = `kept for the removed ${removedUsers.join(', ')}`
   return { users, removedUsers, recorded, status }
+}
+
+/** Says whose files an anonymous volume has, if the swarm keeps it for them. */
+function describeLeftVolume(view: View, name: string, nodeId: string): string | undefined {
+  for (const task of view.tasks.by('node', nodeId)) {
+    const kept = task.keptVolumes?.find((volume) => volume.name === name && volume.state !== 'released')
+    if (kept !== undefined) return `left behind by ${replicaName(task)} at ${kept.target}`
+  }
+  return undefined
 }
 
 /** Explains why a volume recorded in the store is missing from its node's report. Undefined if that is expected. */

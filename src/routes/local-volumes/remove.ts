@@ -6,6 +6,7 @@ import { errorText, notFound, SwarmError } from '../../model/errors.js'
 import { isChosen, parseVolumeName } from '../../model/local-volumes.js'
 import { advising, option, otherStep } from '../../model/remedies.js'
 import { argv } from '../../model/shell.js'
+import { hasKeptVolume } from '../../model/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
@@ -91,9 +92,10 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
     if (view.nodes.get(nodeId)?.status.state !== 'ready') return 'the node is not ready'
     if (copyOn(view, parseVolumeName(name), nodeId)?.hold ?? activeMoveOf(view, name))
       return 'a backup, a move or a restore is using it'
+    const keepsOthers = view.tasks.by('node', nodeId).some(hasKeptVolume)
     return access
       .calleeOf(nodeId)
-      .call(volumeCalls.remove, { name }, { purpose })
+      .call(volumeCalls.remove, { name, keepsOthers }, { purpose })
       .then(() => undefined, reasonOf)
   }
   const obstacles = await Promise.all(mapLimit(copies, volumesAtOnce, obstacleTo))

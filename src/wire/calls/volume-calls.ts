@@ -33,6 +33,7 @@ const DataFactsSchema = Type.Object({
   isPlain: Type.Optional(Type.Boolean()),
   hasFiles: Type.Optional(Type.Boolean()),
   isBlank: Type.Optional(Type.Boolean()),
+  isUnwritten: Type.Optional(Type.Boolean()),
   stamp: Type.Optional(Type.Object({ id: Id, ...stampFields })),
   writer: Type.Optional(ContainerName),
 })
@@ -81,7 +82,8 @@ export const volumeCalls = {
   }),
   remove: defineNodeCall({
     name: 'remove-volume',
-    request: Type.Object({ name: Name }),
+    // `keepsOthers` spares the anonymous volumes of the stopped containers that must go first.
+    request: Type.Object({ name: Name, keepsOthers: Type.Boolean() }),
     reply: Nothing,
     limits: { requestBytes: 8 * kilobytes, replyBytes: kilobytes, timeoutMs: 600_000, perPeer: 8 },
   }),

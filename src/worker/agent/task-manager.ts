@@ -8,10 +8,12 @@ import { fieldGroup } from '../../model/field-group.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { measurable, type Counters, type Meter } from '../executor/meter.js'
 import { errorText } from '../../model/errors.js'
+import { anonymousName } from '../../model/local-volumes.js'
 import type { ContainerStatus, PortWait, TaskReport } from '../../model/objects.js'
 import { isInteractive } from '../../model/one-off.js'
 import {
   hasDialledPorts,
+  hasKeptVolume,
   isDesired,
   isMonitored,
   isServing,
@@ -239,10 +241,15 @@ export class TaskManager {
     await this.#controller?.close()
   }
 
-  /** Stops managing the task and removes its container and other resources from the node. */
-  async remove(signal: AbortSignal): Promise<void> {
+  /**
+   * Stops managing the task and removes its container and other resources from the node.
+   * @param keepsVolumes spares its anonymous volumes, even if the managers have not asked for that.
+   */
+  async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
     await this.#halt('the task is to be removed')
-    await this.resolve()?.remove(signal)
+    // Podman deletes an anonymous volume even with a container that has mounted it by name.
+    const hasAdopted = this.#task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) => anonymousName.test(Source))
+    await this.resolve()?.remove(signal, keepsVolumes || hasKeptVolume(this.#task) || hasAdopted)
     await this.#controller?.close()
   }
 

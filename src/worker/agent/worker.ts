@@ -17,6 +17,7 @@ import { errorText, SwarmError, wrongState } from '../../model/errors.js'
 import { hasLocalMounts, replicaName } from '../../model/local-volumes.js'
 import type { TaskReport, TaskStatus } from '../../model/objects.js'
 import { isProxy } from '../../model/sites.js'
+import { isLive } from '../../model/task-predicates.js'
 import { TaskState } from '../../model/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DataError, DataGuard, type Inspector } from '../data/guard.js'
@@ -118,7 +119,7 @@ export class Worker implements TaskManagerHost {
     for (const { task, status, isAssigned, lacksRegistryAuth } of await this.#db.load()) {
       const manager = new TaskManager(this.#env, this, task, status)
       if (!isAssigned) {
-        this.#remove(task.id, manager)
+        this.#remove(task.id, manager, isLive(task))
         continue
       }
       if (lacksRegistryAuth) this.#lackRegistryAuth.add(task.id)
@@ -153,7 +154,7 @@ export class Worker implements TaskManagerHost {
   }
 
   /**
-   * Stops a task and removes its container, without waiting for the managers to unassign it.
+   * Stops a task and removes its container, without waiting for the managers to unassign it. Its volumes stay.
    * @param onStopped runs between the two steps.
    * @throws the engine's error, or an error if the agent stops first.
    */
@@ -165,12 +166,12 @@ export class Worker implements TaskManagerHost {
     const mayRun = () => (this.#managers.get(taskId)?.status.state ?? Infinity) <= TaskState.Running
     while (mayRun()) await sleep(this.#env, stopPollMs, signal)
     onStopped()
-    await manager?.resolve()?.remove(signal)
+    await manager?.resolve()?.remove(signal, true)
   }
 
   /**
    * Removes the containers and stored records of all tasks on this node. If `signal` aborts, some containers may be
-   * left behind.
+   * left behind. Anonymous volumes stay, as they do when a node leaves Docker's swarm.
    */
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#stopListening?.()
@@ -179,7 +180,7 @@ export class Worker implements TaskManagerHost {
     this.#managers.clear()
     await Promise.all(
       managers.map((manager) =>
-        manager.remove(signal).catch((error: unknown) => {
+        manager.remove(signal, true).catch((error: unknown) => {
           this.#env.log.warn({ task: manager.task.id, err: error }, 'could not remove a container')
         }),
       ),
@@ -360,26 +361,28 @@ export class Worker implements TaskManagerHost {
   }
 
   #unassign(taskIds: readonly string[]): void {
-    for (const id of taskIds) {
-      const manager = this.#managers.get(id)
-      if (manager === undefined) continue
+    const managers = taskIds.flatMap((id) => this.#managers.get(id) ?? [])
+    // Managers stop a task before they delete it, unless they have forgotten it, as after a restore of the swarm.
+    const forgotten = new Set(managers.filter(({ task }) => isLive(task)).map(({ task }) => task.serviceId))
+    for (const manager of managers) {
+      const { id, serviceId } = manager.task
       this.#managers.delete(id)
       this.#listener.onTaskGone(id)
-      this.#remove(id, manager)
+      this.#remove(id, manager, forgotten.has(serviceId))
     }
   }
 
-  #remove(taskId: string, manager: TaskManager): void {
-    const done = this.#removeUntilDone(taskId, manager).finally(() => this.#removals.delete(taskId))
+  #remove(taskId: string, manager: TaskManager, keepsVolumes: boolean): void {
+    const done = this.#removeUntilDone(taskId, manager, keepsVolumes).finally(() => this.#removals.delete(taskId))
     this.#removals.set(taskId, { task: manager.task, done })
   }
 
-  async #removeUntilDone(taskId: string, manager: TaskManager): Promise<void> {
+  async #removeUntilDone(taskId: string, manager: TaskManager, keepsVolumes: boolean): Promise<void> {
     const { signal } = this.#closing
     const failure = { key: manager.task.serviceId ?? taskId, error: undefined as unknown, count: 1 }
     for (; !signal.aborted; failure.count++) {
       try {
-        await manager.remove(signal)
+        await manager.remove(signal, keepsVolumes)
         await this.#db.remove(taskId)
         this.#sink.delete(failure)
         return

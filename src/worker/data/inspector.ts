@@ -12,6 +12,7 @@ import {
 } from '../../env/mount-table.js'
 import { replacementId, type DataFacts } from '../../model/data-check.js'
 import {
+  anonymousName,
   isPlainVolume,
   isNetworkFileSystem,
   keepsLocalData,
@@ -27,6 +28,7 @@ import type { EngineVolume } from '../../client/responses.js'
 import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
 import { fingerprintFiles } from './fingerprint.js'
 import { readStamp, writeStamp, type FolderStamp } from './stamp-attribute.js'
+import { isUnwritten } from './written-files.js'
 import { hostFiles } from '../transfer/volumes/volume-files.js'
 
 export interface InspectedData extends DataFacts {
@@ -43,11 +45,7 @@ export interface InspectedData extends DataFacts {
 /** Looks at the volumes and host paths of this node, and stamps those that tasks use. */
 export class DataInspector {
   readonly handlers: readonly Handler[] = [
-    handle(volumeCalls.inspect, async (names) =>
-      (await this.inspect(names)).map(
-        ({ folder: _folder, file: _file, writers: _writers, medium: _medium, ...facts }) => facts,
-      ),
-    ),
+    handle(volumeCalls.inspect, (names) => this.#describe(names)),
     handle(
       volumeCalls.repoDigests,
       async ({ image }) => (await this.#api.findImage(image))?.RepoDigests ?? [],
@@ -101,6 +99,18 @@ export class DataInspector {
       inspected.push({ ...data, ...(writers[0] !== undefined && { writer: writers[0], writers }) })
     }
     return inspected
+  }
+
+  /** Returns the facts that the leader may learn. */
+  async #describe(names: readonly VolumeName[]): Promise<DataFacts[]> {
+    const described: DataFacts[] = []
+    for (const [at, inspected] of (await this.inspect(names)).entries()) {
+      const { folder, writers: _writers, medium: _medium, ...facts } = inspected
+      const isAnonymous = folder !== undefined && anonymousName.test(names[at]?.source ?? '')
+      const isAsInImage = isAnonymous && (await ifVisible(isUnwritten(folder)))
+      described.push(isAsInImage ? { ...facts, isUnwritten: true } : facts)
+    }
+    return described
   }
 
   /**

@@ -93,9 +93,9 @@ export class EngineApi extends DockerClient {
     await this.send('GET', `/libpod/containers/${id}/healthcheck`, { signal })
   }
 
-  /** Kills and removes a container, together with its anonymous volumes. */
-  async removeContainer(id: string, signal?: AbortSignal): Promise<void> {
-    await this.send('DELETE', `/containers/${id}?force=1&v=1`, { signal })
+  /** Kills and removes a container, by default together with its anonymous volumes. */
+  async removeContainer(id: string, signal?: AbortSignal, keepsVolumes = false): Promise<void> {
+    await this.send('DELETE', `/containers/${id}?force=1&v=${keepsVolumes ? 0 : 1}`, { signal })
   }
 
   /** @returns undefined if the engine lacks the image. */

@@ -199,8 +199,11 @@ export interface Controller {
   shutdown(signal: AbortSignal): Promise<void>
   /** Deletes the secrets and configs of a task that has ended. Its container stays, for its logs. */
   removeFiles?(): Promise<void>
-  /** Removes the task's container and everything else that the task left on the node. */
-  remove(signal: AbortSignal): Promise<void>
+  /**
+   * Removes the task's container and everything else that the task left on the node.
+   * @param keepsVolumes spares its anonymous volumes.
+   */
+  remove(signal: AbortSignal, keepsVolumes?: boolean): Promise<void>
   /** Returns the container's ID, PID and exit code. They may be cached from the last life cycle call. */
   containerStatus(): Promise<ContainerStatus | undefined>
   /** Returns the host-mode ports, with the port numbers that were actually assigned. */

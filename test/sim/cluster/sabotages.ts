@@ -163,6 +163,11 @@ const stateful = creating(
   withData,
   (stage, name) => runs(stage, name) && stage.tasks(name).some((task) => task.data?.isRecorded),
 )
+const scaledAway = after(
+  creating(() => ({ ...withData(''), Labels: { 'skep.data': 'all' } })),
+  (stage, name) => stage.update(name, () => ({ Mode: { Replicated: { Replicas: 0 } } })),
+  (stage, name) => stage.tasks(name).some(({ keptVolumes }) => keptVolumes),
+)
 const job = creating(
   () => ({ Mode: { ReplicatedJob: {} }, TaskTemplate: { ContainerSpec: { Command: ['sleep', '1'] } } }),
   (stage, name) => stage.tasks(name).some(({ status }) => status.state === TaskState.Complete),
@@ -402,6 +407,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'data location', at: 'manager/data/locate-loop record(id)', scene: marked('isUnconfirmed') },
   { loop: 'data release', at: 'manager/data/copies isAbandoned(arguments[1])', scene: pruned, restarts },
   { loop: 'idle data', at: 'manager/data/idle-loop checkCopy(id)', scene: marked('isMismatched') },
+  { loop: 'kept volumes', at: 'manager/data/kept-volume-loop record(id)', scene: scaledAway },
   { loop: 'old data', at: 'manager/data/mark-loop markCopy(id)', scene: moved },
   { loop: 'volume mover', at: 'manager/transfer/volumes/mover runStep(id)', scene: moved },
   { loop: 'dispatcher', at: 'manager/dispatcher/assignment-set taskAssignment(task)', scene: plain },

@@ -49,13 +49,15 @@ export interface HistoryPlan {
  * whether the slot restarts, and with which release. It also keeps a task that has ended but is still meant
  * to run, until that task is replaced.
  * @param limit a negative value keeps all tasks.
+ * @param mustStay whether a task stays in addition to the limit.
  */
-export function planHistory(service: Service, tasks: readonly Task[], limit: number): HistoryPlan {
+export function planHistory(service: Service, tasks: readonly Task[], limit: number, mustStay: (task: Task) => boolean = () => false): HistoryPlan {
   const { maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
   // Docker keeps a task for each attempt. A deployer must not multiply the size of its history in that way.
   const keepsAttempts = maxAttempts > 0 && service.spec.Labels?.[confinedLabel] === undefined
   const keep = keepsAttempts && limit >= 0 ? maxAttempts + 1 : limitFor(service, limit)
-  const surplus = tasks.length - keep
+  const counted = tasks.filter((task) => !mustStay(task))
+  const surplus = counted.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
   const holder = holderOf(tasks)
   // The node deletes anonymous volumes with their last task.
@@ -63,7 +65,7 @@ export function planHistory(service: Service, tasks: readonly Task[], limit: num
   const isAwaited = (task: Task) =>
     task === owner &&
     tasks.some((next) => next !== task && isLive(next) && isSameContainer(next.spec, task.spec))
-  const over = tasks
+  const over = counted
     .filter((task) => task !== holder && !isAwaited(task) && isOver(task) && !isLive(task))
     .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
   // The first failure of a crash loop stays longer than all but the latest task, which explains the service's state.

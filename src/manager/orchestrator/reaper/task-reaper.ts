@@ -1,6 +1,7 @@
 import type { Task } from '../../../model/objects.js'
 import { isJob } from '../../../model/service-mode.js'
 import { isDead, isLive, isRunning } from '../../../model/task-predicates.js'
+import { ownsLeftVolume } from '../../data/kept-volumes.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Tx } from '../../../store/store.js'
@@ -44,6 +45,11 @@ export const taskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
     if (mayHaveHistory) collect(dirtySlots, key)
   }
 
+  /** Collects the tasks that have stayed only for their volumes. Nothing else about them changes. */
+  function noteRemovedService(id: string): void {
+    for (const task of store.view.tasks.by('service', id)) if (isRemovable(task)) collect(removable, task.id)
+  }
+
   /** Rescans all tasks if the history limit changes, because a lower limit also applies to existing tasks. */
   function noteLimit(): void {
     const limit = historyLimit(store.view)
@@ -77,15 +83,16 @@ export const taskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
     const tasks = tx.tasks.by('slot', key)
     const service = tx.services.get(tasks[0]?.serviceId)
     if (service === undefined || isJob(service.spec)) return
-    const { removeTaskIds, waits } = planHistory(service, tasks, knownLimit)
+    const { removeTaskIds, waits } = planHistory(service, tasks, knownLimit, (task) => ownsLeftVolume(tx, task))
     for (const id of removeTaskIds) tx.remove('tasks', id)
     if (waits) waitingSlots.add(key)
   }
 
   return {
     name: 'task reaper',
-    onChange({ table, before, after }) {
+    onChange({ table, id, before, after }) {
       if (table === 'tasks') noteTask(before, after)
+      else if (table === 'services' && after === undefined) noteRemovedService(id)
       else if (table === 'clusters') noteLimit()
     },
     async tick(work) {
@@ -111,5 +118,5 @@ function mayBeOver(before: Task, after: Task): boolean {
 
 function removeTask(tx: Tx, id: string): void {
   const task = tx.tasks.get(id)
-  if (task !== undefined && isRemovable(task)) tx.remove('tasks', id)
+  if (task !== undefined && isRemovable(task) && !ownsLeftVolume(tx, task)) tx.remove('tasks', id)
 }

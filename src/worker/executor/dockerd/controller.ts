@@ -561,14 +561,14 @@ export class DockerController implements Controller {
     await this.#host.socketMounts?.removeTaskSockets((id) => id === this.#task.id)
   }
 
-  async remove(signal: AbortSignal): Promise<void> {
+  async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
     let id = await this.#ended(signal)
     await this.#engineStep(signal, async () => {
       // Without its container, the task cannot tell whether a later one still needs the volumes.
-      const inherited = id === undefined ? [] : (this.#task.assignment?.inherited ?? [])
+      const inherited = id === undefined || keepsVolumes ? [] : (this.#task.assignment?.inherited ?? [])
       while (id !== undefined) {
         try {
-          await this.#host.api.removeContainer(id, signal)
+          await this.#host.api.removeContainer(id, signal, keepsVolumes)
           break
         } catch (error) {
           // If another call is already removing the container, poll until it is gone.

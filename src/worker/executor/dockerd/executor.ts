@@ -157,7 +157,8 @@ export class DockerExecutor implements Executor {
     const { api, files, networks } = this.#host
     try {
       const { Config } = await api.inspectContainer(containerId)
-      await api.removeContainer(containerId)
+      // No manager has asked for this removal, so the container's anonymous volumes may have data.
+      await api.removeContainer(containerId, undefined, true)
       const taskId = Config.Labels?.[taskIdLabel]
       if (taskId !== undefined && taskId !== '') await files.remove(taskId)
       await this.#host.socketMounts?.removeTaskSockets((id) => id === taskId)
@@ -276,7 +277,7 @@ async function removeDamagedContainers(env: Env, api: EngineApi, label: string):
       const [, container] = /getting graph driver info \W*([0-9a-f]{64})/.exec(errorText(error)) ?? []
       if (container === undefined || removed.has(container)) throw error
       env.log.warn({ container, err: error }, 'removing a damaged container')
-      await api.removeContainer(container)
+      await api.removeContainer(container, undefined, true)
       removed.add(container)
     }
   }

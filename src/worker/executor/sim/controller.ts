@@ -126,11 +126,11 @@ export class SimController implements Controller {
     leaveNetworks(this.#world, container.spec.networks)
   }
 
-  async remove(signal: AbortSignal): Promise<void> {
+  async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
     await this.shutdown(signal)
     const container = this.#find()
     if (container === undefined) return
-    this.#world.remove(container, { force: true, volumes: true })
+    this.#world.remove(container, { force: true, volumes: !keepsVolumes })
     leaveNetworks(this.#world, container.spec.networks)
   }
 

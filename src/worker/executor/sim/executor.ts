@@ -62,7 +62,7 @@ export class SimExecutor implements Executor {
   removeTaskContainer(containerId: string): Promise<void> {
     const container = this.#world.find(containerId)
     if (container !== undefined) {
-      this.#world.remove(container, { force: true, volumes: true })
+      this.#world.remove(container, { force: true, volumes: false })
       leaveNetworks(this.#world, container.spec.networks)
     }
     return Promise.resolve()

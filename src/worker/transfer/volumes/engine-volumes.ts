@@ -62,13 +62,16 @@ export class EngineVolumes {
     if ((await this.find(name)) !== undefined) await this.#api.send('DELETE', `/volumes/${name}`)
   }
 
-  /** Deletes the containers of ended tasks that mount a volume. They stay for their logs, and the engine counts them as users. */
-  async removeEndedTasks(volume: string): Promise<void> {
+  /**
+   * Deletes the containers of ended tasks that mount a volume. They stay for their logs, and the engine counts them as users.
+   * @param keepsOthers spares their anonymous volumes.
+   */
+  async removeEndedTasks(volume: string, keepsOthers: boolean): Promise<void> {
     for (const { Id, Labels, State, Mounts } of await this.#api.listContainers()) {
       const hasEnded = Labels?.['com.docker.swarm.task.id'] !== undefined && State === 'exited'
       // The agent may be deleting it too.
       if (hasEnded && Mounts?.some(({ Name }) => Name === volume))
-        await tolerating([404, 409], this.#api.send('DELETE', `/containers/${Id}?v=1`))
+        await tolerating([404, 409], this.#api.send('DELETE', `/containers/${Id}?v=${keepsOthers ? 0 : 1}`))
     }
   }
 

@@ -89,8 +89,8 @@ export class NodeVolumes {
   }
 
   /** Deletes a volume with its files, if it exists. @throws the engine's error if a container still has it. */
-  async remove(name: string, signal: AbortSignal): Promise<void> {
-    await this.#volumes.removeEndedTasks(name)
+  async remove(name: string, signal: AbortSignal, keepsOthers = false): Promise<void> {
+    await this.#volumes.removeEndedTasks(name, keepsOthers)
     const untilMs = this.#env.monotonicMs() + release.maxWaitMs
     const isHeld = async () =>
       (await this.#volumes.users()).some(

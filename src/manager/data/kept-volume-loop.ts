@@ -1,0 +1,78 @@
+import { mayHaveData } from '../../model/data-check.js'
+import { SwarmError } from '../../model/errors.js'
+import type { Service, Task } from '../../model/objects.js'
+import type { InspectData } from '../../wire/calls/inspect-data.js'
+import type { LoopFactory } from '../loop/loop.js'
+import { listLeftVolumes, listOutdatedRecords, setKeptState, type VolumeWithOwner } from './kept-volumes.js'
+
+const backoff = { firstMs: 500, maxMs: 30_000 }
+/** A prune can delete a volume without Skep's knowledge. */
+const recheckMs = 300_000
+
+/** Records the anonymous volumes that replicas leave behind, and asks their nodes whether they have data. */
+export function keptVolumeLoop(inspect: InspectData): LoopFactory {
+  return ({ store, newQueue, readEach }) => {
+    const { view } = store
+    const services = newQueue()
+    /** Apart from `services`, so that a node that hangs delays no record. */
+    const checks = newQueue(backoff)
+
+    function markService({ id, spec }: Service): void {
+      const isSingle = (spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1
+      const isConcerned = (task: Task) => task.keptVolumes ?? (isSingle && task.status.container?.volumes)
+      if (view.tasks.by('service', id).some(isConcerned)) services.add(id)
+    }
+
+    function markTask({ serviceId, keptVolumes }: Task): void {
+      const service = view.services.get(serviceId)
+      // The first test spares a large service a pass over all its tasks.
+      if (service && (service.spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1) markService(service)
+      else if (service && keptVolumes) services.add(service.id)
+    }
+
+    async function record(id: string): Promise<void> {
+      const service = view.services.get(id)
+      if (service === undefined) return
+      if (listOutdatedRecords(view, service).length > 0)
+        await store.update((tx) => {
+          const current = tx.services.get(id)
+          for (const { taskId, keptVolumes } of current ? listOutdatedRecords(tx, current) : [])
+            tx.update('tasks', taskId, { keptVolumes })
+        })
+      const left = listLeftVolumes(view, service)
+      if (left.some(({ volume }) => volume.state === 'unchecked')) checks.add(id)
+      else if (left.length > 0) checks.addAfter(id, recheckMs)
+    }
+
+    async function checkVolume({ volume, owner }: VolumeWithOwner): Promise<void> {
+      const node = view.nodes.get(owner.nodeId)
+      if (node?.status.state !== 'ready') return
+      const [facts] = (await inspect(node, [{ type: 'volume', source: volume.name }])) ?? []
+      if (facts === undefined) throw new SwarmError('Unavailable', 'the node has not answered')
+      const state = mayHaveData(facts) && facts.isUnwritten !== true ? 'written' : 'released'
+      if (state !== volume.state) await store.update((tx) => setKeptState(tx, node.id, volume.name, state))
+    }
+
+    async function checkService(id: string): Promise<void> {
+      const service = view.services.get(id)
+      const left = service === undefined ? [] : listLeftVolumes(view, service)
+      await Promise.all(left.map(checkVolume))
+      if (left.length > 0) checks.addAfter(id, recheckMs)
+    }
+
+    readEach('services', view.services.unsorted(), markService)
+    return {
+      name: 'kept volumes',
+      onChange({ table, id, before, after }) {
+        if (table === 'tasks' && after !== undefined) markTask(after)
+        if (table === 'services' && after !== undefined && before?.spec !== after.spec) markService(after)
+        if (table === 'nodes' && before?.status.state !== after?.status.state)
+          for (const task of view.tasks.by('node', id)) if (task.keptVolumes) markTask(task)
+      },
+      tick() {
+        services.runEach(record)
+        checks.runEach(checkService)
+      },
+    }
+  }
+}

@@ -1,0 +1,141 @@
+// Decides which anonymous volumes must outlast their tasks, because they may be the only copy of data. See DESIGN.md.
+import { isDeepStrictEqual } from 'node:util'
+import { isDatabaseFolder } from '../../model/database-folders.js'
+import { volumeKey } from '../../model/local-volumes.js'
+import { declaredKind, isDeclaredScratch } from '../../model/mount-kinds.js'
+import type { AnonymousVolume, KeptVolume, Service, Task } from '../../model/objects.js'
+import { mountAt } from '../../model/service-data.js'
+import {
+  isCandidate,
+  isMarkedForRemoval,
+  isRunning,
+  newestTask,
+} from '../../model/task-predicates.js'
+import type { Tx, View } from '../../store/store.js'
+import { mustComplete } from '../policy/completion.js'
+import { isSameContainer, listAnonymousVolumes } from './anonymous.js'
+
+/** Directories whose files, by the Filesystem Hierarchy Standard, no program needs in order to work. */
+const transientPath = /^(\/var)?\/(tmp|run|cache|log)(\/|$)/
+
+/** An anonymous volume, with the last task that has run on it. */
+export interface VolumeWithOwner {
+  readonly volume: KeptVolume
+  readonly owner: Task
+}
+
+/** Whether the loss of the files at a path is certain to hurt, so that even an update or a scaling keeps them. */
+export function isKnownData({ spec }: Service, target: string): boolean {
+  const kind = declaredKind(spec, target)
+  return kind === undefined ? isDatabaseFolder(target) : kind === 'data'
+}
+
+/** Returns what the service's tasks must record in `keptVolumes`. Writes nothing. */
+function planKeptVolumes(view: View, service: Service): readonly VolumeWithOwner[] {
+  const tasks = view.tasks.by('service', service.id)
+  const planned: VolumeWithOwner[] = []
+  for (const owner of tasks) {
+    if (isCandidate(owner)) continue
+    for (const anonymous of listAnonymousVolumes(owner)) {
+      const later = listLaterTasks(tasks, owner)
+      if (later.some((task) => hasVolume(task, anonymous.name))) continue
+      const recorded = owner.keptVolumes?.find(({ name }) => name === anonymous.name)
+      const volume = recorded ?? judgeVolume(view, service, owner, anonymous, later)
+      if (volume === undefined) continue
+      const isUnwanted = isDeclaredScratch(service.spec, volume.target) || !view.nodes.get(owner.nodeId)
+      planned.push({ owner, volume: isUnwanted ? { ...volume, state: 'released' } : volume })
+    }
+  }
+  return planned
+}
+
+/** Lists the tasks that have run in a task's slot after it. */
+function listLaterTasks(tasks: readonly Task[], owner: Task): readonly Task[] {
+  const hasRun = (task: Task) => isRunning(task) || task.status.container?.volumes !== undefined
+  return tasks
+    .filter((task) => task !== owner && task.slot === owner.slot && !isCandidate(task) && hasRun(task))
+    .filter((task) => newestTask([owner, task]) === task)
+}
+
+function hasVolume(task: Task, name: string): boolean {
+  return listAnonymousVolumes(task).some((volume) => volume.name === name)
+}
+
+/**
+ * Returns a new record if a replica has left a volume that may have data.
+ * @param later the tasks that have run after `owner`, all without this volume.
+ */
+function judgeVolume(
+  view: View,
+  service: Service,
+  owner: Task,
+  { name, target }: AnonymousVolume,
+  later: readonly Task[],
+): KeptVolume | undefined {
+  const replicas = service.spec.Mode?.Replicated?.Replicas ?? Infinity
+  if (replicas > 1 || mustComplete(view, service)) return undefined
+  const isData = isKnownData(service, target)
+  const volume = { name, target, state: 'unchecked' } as const
+  const [next] = later.toSorted((a, b) => (newestTask([a, b]) === a ? 1 : -1))
+  if (next === undefined) {
+    const isScaledAway = replicas === 0 && owner.slot === 1 && isMarkedForRemoval(owner)
+    return isScaledAway && isData ? volume : undefined
+  }
+  if (!isSameContainer(owner.spec, next.spec)) {
+    // `skep deploy` swaps an anonymous volume for a named one only with the user's consent.
+    const isAgreed = next.origin?.fromCompose === true && mountAt({ TaskTemplate: next.spec }, target)?.Source
+    return isData && !isAgreed ? volume : undefined
+  }
+  if (!isData && transientPath.test(target)) return undefined
+  // A task that keeps crashing tries one node after another, and gets a new volume on each. Only the first has data.
+  const { firstFailureId, quickFailures = 0 } = next.restart ?? {}
+  if (quickFailures === 0 || firstFailureId === undefined) return volume
+  const isFromSameLoop = view.tasks
+    .by('service', service.id)
+    .flatMap(({ keptVolumes = [] }) => keptVolumes)
+    .some((other) => other.firstFailureId === firstFailureId && other.target === target)
+  return isFromSameLoop ? undefined : { ...volume, firstFailureId }
+}
+
+/** Returns the tasks whose `keptVolumes` are out of date, with the right value. */
+export function listOutdatedRecords(view: View, service: Service) {
+  const planned = planKeptVolumes(view, service).map(({ volume }) => volume)
+  const outdated: { readonly taskId: string; readonly keptVolumes: KeptVolume[] | undefined }[] = []
+  // Each task with the volume needs the record, because the last container to go would delete the volume.
+  for (const task of view.tasks.by('service', service.id)) {
+    const own = planned.filter(({ name }) => hasVolume(task, name))
+    if (!isDeepStrictEqual(own, task.keptVolumes ?? []))
+      outdated.push({ taskId: task.id, keptVolumes: own.length === 0 ? undefined : own })
+  }
+  return outdated
+}
+
+/** Lists the volumes that a service has left, and that nobody has deleted, mounted by name or declared scratch. */
+export function listLeftVolumes(view: View, service: Service): readonly VolumeWithOwner[] {
+  const isMounted = ({ name }: KeptVolume) =>
+    view.services.countBy('localVolume', volumeKey({ type: 'volume', source: name })) > 0
+  return planKeptVolumes(view, service).filter(({ volume }) => volume.state !== 'released' && !isMounted(volume))
+}
+
+/** Whether a later task of the slot has started without the owner's volumes. */
+export function isReplaced(view: View, owner: Task): boolean {
+  return listLaterTasks(view.tasks.by('service', owner.serviceId), owner).length > 0
+}
+
+/** Whether the reaper must spare a task, because it records a volume that its replica has left. */
+export function ownsLeftVolume(view: View, task: Task): boolean {
+  if (task.status.container?.volumes === undefined) return false
+  const service = view.services.get(task.serviceId)
+  return service !== undefined && listLeftVolumes(view, service).some(({ owner }) => owner.id === task.id)
+}
+
+/** Records what a node has found in a kept volume, or that the volume is gone. */
+export function setKeptState(tx: Tx, nodeId: string, name: string, state: KeptVolume['state']): void {
+  for (const { id, keptVolumes = [] } of tx.tasks.by('node', nodeId)) {
+    const isDue = (volume: KeptVolume) => volume.name === name && ![state, 'released'].includes(volume.state)
+    if (keptVolumes.some(isDue))
+      tx.update('tasks', id, {
+        keptVolumes: keptVolumes.map((volume) => (isDue(volume) ? { ...volume, state } : volume)),
+      })
+  }
+}

@@ -1,0 +1,33 @@
+// Tells the files that a container has written from those that the engine has copied out of the image.
+import type { Stats } from 'node:fs'
+import { lstat, opendir } from 'node:fs/promises'
+import { join } from 'node:path'
+
+/** Bounds the search in a tree that a container has made. A larger one counts as written. */
+const maxEntries = 20_000
+/** How soon after creating a volume the engine has filled it. */
+const fillMs = 10_000
+
+/**
+ * Whether a volume's directory has no content apart from its image's. It counts as written if the file system does not
+ * record birth times.
+ */
+export async function isUnwritten(root: string): Promise<boolean> {
+  const { birthtimeMs: createdAtMs } = await lstat(root)
+  // The engine's copy keeps the modification times, which are thus older than the volume.
+  const isFromImage = ({ mtimeMs, birthtimeMs }: Stats) =>
+    mtimeMs < createdAtMs && birthtimeMs < createdAtMs + fillMs
+  const directories = [root]
+  let entries = 0
+  for (const directory of directories) {
+    for await (const entry of await opendir(directory)) {
+      if (++entries > maxEntries) return false
+      const path = join(directory, entry.name)
+      if (entry.isDirectory()) directories.push(path)
+      if (!entry.isFile() || entry.name.endsWith('.pid')) continue
+      const stats = await lstat(path)
+      if (stats.size > 0 && !isFromImage(stats)) return false
+    }
+  }
+  return true
+}
