@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { stackNotFound } from '../manager/control/lookup.js'
 import { blocksSuccessor } from '../manager/orchestrator/slot.js'
 import { SwarmError } from '../model/errors.js'
+import { fieldGroup } from '../model/field-group.js'
 import { stackLabel, stackOf } from '../model/stack.js'
 import { TaskState } from '../model/task-state.js'
 import { isSetAsideFrom } from '../model/volume-move.js'
@@ -115,9 +116,9 @@ async function findVolumes(
   // Only its name ties such a volume to the stack, which is too little to delete it.
   const setAside = { action: 'leave', note: 'it has the files from before a restore or a move' } as const
   const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
-    const { name, nodeId, hostname, sizeBytes } = volume
+    const { name, nodeId, hostname, sizeBytes, lastBackupAt, hasBackupFailed } = volume
     const fate = fates.get(volume) ?? (own.some((one) => isSetAsideFrom(one.name, name)) && setAside)
-    return fate ? { name, nodeId, hostname, ...(sizeBytes !== undefined && { sizeBytes }), ...fate } : []
+    return fate ? { name, nodeId, hostname, ...fieldGroup({ sizeBytes, lastBackupAt, hasBackupFailed }), ...fate } : []
   })
   // A list ages while the user reads it, and the removal of one stack can release a volume of the next.
   const asListed = (one: StackVolume): StackVolume =>

@@ -1,3 +1,4 @@
+import { describeLastBackup } from '../../../src/model/backup-text.js'
 import { argv } from '../../../src/model/shell.js'
 import { call } from '../api/http.js'
 import type { Deployment } from '../api/types.js'
@@ -56,9 +57,11 @@ export function removeStack(name: string, whenDone: () => void): Action {
       const texts = (wanted: 'remove' | 'leave', fate: string) =>
         volumes
           .filter(({ action }) => action === wanted)
-          .map(({ name: volume, hostname, sizeBytes, note }) => {
+          .map((volume) => {
+            const { hostname, sizeBytes, note } = volume
             const size = sizeBytes === undefined ? '' : ` (${bytes(sizeBytes)})`
-            return `${volume} on ${hostname}${size} ${fate}${note ? `: ${note}` : ''}.`
+            const detail = wanted === 'remove' ? describeLastBackup(volume) : note
+            return `${volume.name} on ${hostname}${size} ${fate}${detail ? `: ${detail}` : ''}.`
           })
       return {
         ...(basis && { basis }),

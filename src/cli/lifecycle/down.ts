@@ -2,6 +2,7 @@ import { Command } from 'commander'
 import { DaemonClient, DaemonError, filtersQuery, tolerating } from '../../client/daemon-client.js'
 import { containersShape } from '../../client/responses.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { describeLastBackup } from '../../model/backup-text.js'
 import { dataTargets } from '../../model/service-data.js'
 import { stackLabel } from '../../model/stack.js'
 import { byteText } from '../../model/units.js'
@@ -287,14 +288,15 @@ function without(removal: Removal, copies: readonly StackVolume[]): Removal {
 }
 
 function removalText({ changes, effects = [], volumes, warnings }: Removal): string {
-  const data = volumes.map((one) => ({
-    ...one,
-    kind: one.name.startsWith('/') ? 'path' : 'volume',
-    name: `${one.name} on ${one.hostname}${one.sizeBytes === undefined ? '' : ` (${byteText(one.sizeBytes)})`}`,
-  }))
-  const rows = [...changes, ...data].map(({ action, kind, name, note = 'only --volumes deletes it' }) =>
-    action === 'remove' ? ['-', kind, name] : ['=', kind, name, `stays: ${note}`],
-  )
+  const toRow = (action: string, kind: string, name: string, note = 'only --volumes deletes it') =>
+    action === 'remove' ? ['-', kind, name] : ['=', kind, name, `stays: ${note}`]
+  const rows = changes.map(({ action, kind, name, note }) => toRow(action, kind, name, note))
+  for (const volume of volumes) {
+    const { action, name, hostname, sizeBytes, note } = volume
+    const size = sizeBytes === undefined ? '' : ` (${byteText(sizeBytes)})`
+    const row = toRow(action, name.startsWith('/') ? 'path' : 'volume', `${name} on ${hostname}${size}`, note)
+    rows.push(action === 'remove' ? [...row, describeLastBackup(volume)] : row)
+  }
   return [
     ...table(rows),
     ...effectLines(effects),

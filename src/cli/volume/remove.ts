@@ -6,7 +6,7 @@ import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { confirm } from '../ask.js'
 import { declarationHere, projectHere, stackHere } from '../names/index.js'
 import { didYouMean, UnknownName } from '../names/resolve.js'
-import { listText } from './text.js'
+import { deletionText } from './text.js'
 import { printAs } from '../flags.js'
 
 interface RemoveOptions {
@@ -31,7 +31,7 @@ export async function remove(
       ...(await call(api, 'POST /skep/v1/volumes/{id}/remove/plan', { id, query: { node } })).volumes,
     )
   const toRemove = { ...all, volumes }
-  printAs(format, toRemove, listText(toRemove))
+  printAs(format, toRemove, deletionText(toRemove))
   if (dryRun) return
   if (!yes) await confirm('Delete these volumes forever?')
   for (const { name, nodeId, hostname } of volumes) {

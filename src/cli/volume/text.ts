@@ -1,3 +1,4 @@
+import { describeLastBackup } from '../../model/backup-text.js'
 import { parseVolumeName, volumeKey } from '../../model/local-volumes.js'
 import { byteText } from '../../model/units.js'
 import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
@@ -21,6 +22,15 @@ export function listText({ volumes }: NodeVolumeList): string {
     ],
   )
   return table([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
+}
+
+/** Lists the copies that a command is about to delete. */
+export function deletionText(list: NodeVolumeList): string {
+  const volumes = list.volumes.map((volume) => ({
+    ...volume,
+    status: [volume.status, describeLastBackup(volume)].filter(Boolean).join('; '),
+  }))
+  return listText({ ...list, volumes })
 }
 
 export function usedText(name: string, { node, lastUsedAt, former }: UsedVolume): string {

@@ -12,7 +12,7 @@ import {
   type VolumeName,
 } from '../../model/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
-import { copyOn, isUnknown, tasksUsing } from '../../manager/data/copies.js'
+import { backupsOf, copyOn, isUnknown, tasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import { activeMoveOf } from '../../manager/data/moves.js'
 import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
@@ -132,7 +132,21 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
   else if (removedUsers.length > 0 && removedUsers.length === users.length)
     status = `kept for the removed ${removedUsers.join(', ')}`
-  return { users, removedUsers, recorded, status }
+  return { users, removedUsers, recorded, status, ...describeBackups(view, volume, copy?.users ?? []) }
+}
+
+/** @param replicas those whose data the copy is. An old copy has none, and their backups do not have its files. */
+function describeBackups(
+  view: View,
+  { source }: VolumeName,
+  replicas: readonly string[],
+): Pick<Row, 'lastBackupAt' | 'hasBackupFailed'> {
+  const { last } = backupsOf(view, source).find(({ id }) => replicas.includes(id)) ?? {}
+  const hasFailed = replicas.some((replica) => view.backups.get(replica)?.failure !== undefined)
+  return {
+    ...(last && { lastBackupAt: secondOf(last.snapshot?.atMs ?? last.atMs) }),
+    ...(hasFailed && { hasBackupFailed: true }),
+  }
 }
 
 /** Says whose files an anonymous volume has, if the swarm keeps it for them. */

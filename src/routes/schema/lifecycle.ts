@@ -10,6 +10,7 @@ import { message, progressFields, ProgressSchema, stackName } from './progress.j
 import { objectResponse, oneOf, optional, responseStruct } from './response.js'
 import { stackChanges } from './stacks.js'
 import { effects } from './history.js'
+import { backupFields } from './local-volumes.js'
 
 const summaryFields = {
   stackName,
@@ -30,6 +31,7 @@ const StackVolumeSchema = responseStruct(
     name: example('shop_data', text('Name of the volume, or a path on the node.')),
     ...nodeRef,
     sizeBytes: optional(int64('Size of its files, if the request has `volumes`.')),
+    ...backupFields,
     action: oneOf(['remove', 'leave'], 'What happens to it.'),
     note: optional(text('Why it stays even with `volumes`.')),
   },

@@ -7,6 +7,12 @@ import { operation, planOf } from './operation.js'
 
 const VolumeNodeSchema = responseStruct('VolumeNode', nodeRef, 'A node that has or gets a volume.')
 
+/** What a user must know about a copy before deleting it. */
+export const backupFields = {
+  lastBackupAt: optional(time('The time of its last good backup. Absent if it has none.')),
+  hasBackupFailed: optional(flag('True if the latest attempt to back it up has failed.')),
+}
+
 const NodeVolumeSchema = responseStruct(
   'NodeVolume',
   {
@@ -26,6 +32,7 @@ const NodeVolumeSchema = responseStruct(
     removedUsers: texts('Those of `users` whose service no longer exists.'),
     containers: texts('Standalone containers that mount it, running or not.'),
     recorded: flag('The scheduler knows this copy, and sends tasks to it.'),
+    ...backupFields,
     absence: optional(
       oneOf(
         ['missing', 'node removed', 'node unreachable'] as const,

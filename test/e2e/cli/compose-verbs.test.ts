@@ -153,7 +153,7 @@ test("Compose's verbs", async (t) => {
   await t.test(
     'nothing is removed without consent, while it is in use, or by a name with two meanings',
     async () => {
-      assert.match(await run('down -v shop', 1), /^- +volume +shop_data on node-1[^]*add --yes/m)
+      assert.match(await run('down -v shop', 1), /^- +volume +shop_data on node-1.* no backup$[^]*add --yes/m)
       assert.match(await run('volume rm shop_data -y', 1), /in use by shop_db: run 'skep down shop_db' first/)
       assert.match(await run('down db -y'), /Removed service shop_db/)
       assert.doesNotMatch((await node.skepd.request('GET', '/containers/json?all=1')).text, /shop_db/)

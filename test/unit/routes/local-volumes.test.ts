@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { listText } from '../../../src/cli/volume/text.js'
+import { deletionText, listText } from '../../../src/cli/volume/text.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
+import { describeLastBackup } from '../../../src/model/backup-text.js'
 import { taskName } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
+import type { StackVolume } from '../../../src/routes/schema/lifecycle.js'
 import type { NodeVolumeList } from '../../../src/routes/schema/local-volumes.js'
 import { aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { testApp } from './fake-backend.js'
@@ -24,6 +26,36 @@ test('the list of volumes does not show a removed service as a user', async () =
       ['App.1', 'node unreachable'],
     ],
   )
+})
+
+test('a list for deletion gives the last good backup of each copy', async (t) => {
+  const { app, store, swarm } = testApp()
+  const names = ['failed', 'never', 'old', 'saved']
+  t.mock.method(swarm, 'calleeOf', () => ({
+    call: async () =>
+      names.map((name) => ({ name: `shop_${name}`, driver: 'local', stackName: 'shop', containers: [] })),
+  }))
+  const [last, failure] = [{ atMs: Date.UTC(2027, 0, 1), bytes: 1 }, { error: 'no bucket', count: 1 }]
+  const jobs = { failed: { last, failure }, never: { failure, volumes: [] }, old: { last }, saved: { last } }
+  await store.update((tx) => {
+    tx.create('nodes', newObject(aNode({ id: 'n1' })))
+    for (const [name, job] of Object.entries(jobs)) {
+      const [source, id] = [`shop_${name}`, `shop_${name}.1`]
+      const use = name === 'old' ? { oldSinceMs: 1 } : { users: [id] }
+      tx.update('localVolumes', ensureCopy(tx, { type: 'volume', source }, 'n1').id, use)
+      tx.create('backups', { id, repository: 'stacks/shop', volumes: [source], scheduledAfterMs: 0, ...job })
+    }
+  })
+  const expected = [
+    'last good backup 2027-01-01T00:00:00Z; the latest attempt failed',
+    'no backup; the latest attempt failed',
+    'no backup',
+    'last good backup 2027-01-01T00:00:00Z',
+  ]
+  const plan = await app.inject({ method: 'POST', url: '/skep/v1/stacks/shop/remove/plan?volumes=true' })
+  assert.deepEqual(plan.json<{ volumes: StackVolume[] }>().volumes.map(describeLastBackup), expected)
+  const lines = deletionText((await app.inject('/skep/v1/volumes')).json<NodeVolumeList>()).split('\n')
+  assert.deepEqual(lines.slice(1).map((line) => /(last good|no) backup.*/.exec(line)?.[0]), expected)
 })
 
 test('newer files than those of a restored swarm are not deleted as an old copy', async (t) => {
