@@ -5,7 +5,7 @@ import { byText } from '../env/order.js'
 import { SwarmError } from '../model/errors.js'
 import type { AuditRecord } from '../model/objects.js'
 import type { RequestKey } from '../model/request-key.js'
-import type { CallerManager } from './access/request-access.js'
+import type { CallerManager, RequestAccess } from './access/request-access.js'
 import { invalidInput } from './decode/strict.js'
 import { waitArguments } from './schema/deployments.js'
 import { isOwnWrite, keyHeader, type Operation } from './schema/operation.js'
@@ -25,22 +25,49 @@ export function keyCheck(operation: Operation) {
     if (parameter !== undefined)
       throw invalidInput({ parameter }, 'unknown', 'would have no effect on this request: leave it out')
     access.key = keyOf(request)
-    if (access.key === undefined) return
-    access.earlier = (await access.manager()).wholeView.audit.get(access.key.id)
-    if (access.earlier === undefined) return
-    if (access.earlier.request?.digest !== access.key.digest)
-      throw invalidInput(
-        { parameter: keyHeader },
-        'invalid',
-        'was used for another request: choose a new one',
-      )
-    access.isRecorded = true
-    if (operation.repeats === 'answered') return
-    if (204 in operation.responses) return reply.code(204).send()
-    throw new SwarmError('AlreadyExists', `the request with this ${keyHeader} has already taken effect`, {
-      details: { reason: 'repeated', parameter: keyHeader },
-    })
+    if (!(await findEarlier(access)) || operation.repeats === 'answered') return
+    return answerRepeat(operation, reply)
   }
+}
+
+/**
+ * Runs a write's handler. If that fails because a simultaneous request with the same key was faster, this request
+ * counts as its repeat.
+ */
+export async function handleKeyed(
+  operation: Operation,
+  { access }: FastifyRequest,
+  reply: FastifyReply,
+  handle: () => FastifyReply | Promise<FastifyReply | void>,
+): Promise<FastifyReply | void> {
+  try {
+    return await handle()
+  } catch (error) {
+    const mayHaveLost = access.earlier === undefined && !access.hasWritten && !reply.raw.headersSent
+    if (!mayHaveLost || !(await findEarlier(access))) throw error
+    return operation.repeats === 'answered' ? handle() : answerRepeat(operation, reply)
+  }
+}
+
+/**
+ * Sets `access.earlier`, and returns whether the request is a repeat.
+ * @throws {SwarmError} InvalidArgument if its key belongs to another request.
+ */
+async function findEarlier(access: RequestAccess): Promise<boolean> {
+  if (access.key === undefined) return false
+  access.earlier = (await access.manager()).wholeView.audit.get(access.key.id)
+  if (access.earlier === undefined) return false
+  if (access.earlier.request?.digest !== access.key.digest)
+    throw invalidInput({ parameter: keyHeader }, 'invalid', 'was used for another request: choose a new one')
+  access.isRecorded = true
+  return true
+}
+
+function answerRepeat(operation: Operation, reply: FastifyReply): FastifyReply {
+  if (204 in operation.responses) return reply.code(204).send()
+  throw new SwarmError('AlreadyExists', `the request with this ${keyHeader} has already taken effect`, {
+    details: { reason: 'repeated', parameter: keyHeader },
+  })
 }
 
 /** Calls `write`, unless the request is a repeat. Returns its result, or the audit record of the first request. */

@@ -11,9 +11,9 @@ import type { TSchema } from 'typebox'
 import type { Spec } from '../model/spec/schema.js'
 import { requestDecoder } from './decode/request.js'
 import type { JsonReply } from './http/response.js'
-import { keyCheck } from './repeats.js'
+import { handleKeyed, keyCheck } from './repeats.js'
 import type { ParamsOf, QueryOf, ResponseOf } from './schema/infer.js'
-import { isOperation, type RouteDefinition } from './schema/operation.js'
+import { isOperation, isOwnWrite, type RouteDefinition } from './schema/operation.js'
 import { splitRoute } from './schema/route-name.js'
 
 /** Tells Fastify the type of each part of a request after `requestDecoder`. */
@@ -72,7 +72,11 @@ export function serve<const O extends RouteDefinition>(
     ],
     preValidation: (operation && requestDecoder(operation)) ?? [],
     preHandler: (operation && keyCheck(operation)) ?? [],
-    handler: (request, reply) => handler(typed(request), reply.code(status)),
+    handler: (request, reply) => {
+      const handle = () => handler(typed(request), reply.code(status))
+      const hasKey = operation !== undefined && isOwnWrite(operation) && request.access.key !== undefined
+      return hasKey ? handleKeyed(operation, request, reply, handle) : handle()
+    },
   })
 }
 

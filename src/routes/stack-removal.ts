@@ -61,7 +61,8 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
     }))
     if (!dryRun && (wait || withVolumes)) await awaitTasks(context, request, stack)
     const { volumes, warnings } = await findData()
-    if (earlier === undefined && changes.length + volumes.length === 0) throw stackNotFound(stack)
+    // With a key, a simultaneous repeat may have deleted the volumes already.
+    if (access.key === undefined && changes.length + volumes.length === 0) throw stackNotFound(stack)
     const toRemove = volumes.filter(({ action }) => action === 'remove')
     if (withVolumes && !dryRun) {
       const left = await deleteCopies(access, toRemove, `the removal of stack ${stack}`, (now) =>
@@ -118,7 +119,9 @@ async function findVolumes(
   const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
     const { name, nodeId, hostname, sizeBytes, lastBackupAt, hasBackupFailed } = volume
     const fate = fates.get(volume) ?? (own.some((one) => isSetAsideFrom(one.name, name)) && setAside)
-    return fate ? { name, nodeId, hostname, ...fieldGroup({ sizeBytes, lastBackupAt, hasBackupFailed }), ...fate } : []
+    return fate
+      ? { name, nodeId, hostname, ...fieldGroup({ sizeBytes, lastBackupAt, hasBackupFailed }), ...fate }
+      : []
   })
   // A list ages while the user reads it, and the removal of one stack can release a volume of the next.
   const asListed = (one: StackVolume): StackVolume =>

@@ -52,7 +52,7 @@ export function guardedControl(
           tx.audience = audienceOf(user)
           tx.byDeployer = true
         }
-        // The route handles repeated requests itself. This catches one that raced with the first request.
+        // This catches a request that has raced with the first one. Its route then answers it as a repeat.
         if (request !== undefined && tx.audit.get(request.id) !== undefined)
           throw new SwarmError(
             'Unavailable',

@@ -158,7 +158,8 @@ function dataEffect(tx: Tx, before: Service, after: Service | undefined, { resta
   const isAffected = endsTasks || (before.isStopped && !mustComplete(tx, before))
   const anonymous = isAffected ? anonymousTargets(before.spec, tasks) : []
   const outlasts = (target: string) => {
-    if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate)) return false
+    if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate))
+      return false
     const [from, to] = [replicasOf(before.spec), replicasOf(after.spec)]
     return to >= from || (from === 1 && isKnownData(after, target))
   }

@@ -5,12 +5,7 @@ import { volumeKey } from '../../model/local-volumes.js'
 import { declaredKind, isDeclaredScratch } from '../../model/mount-kinds.js'
 import type { AnonymousVolume, KeptVolume, Service, Task } from '../../model/objects.js'
 import { mountAt } from '../../model/service-data.js'
-import {
-  isCandidate,
-  isMarkedForRemoval,
-  isRunning,
-  newestTask,
-} from '../../model/task-predicates.js'
+import { isCandidate, isMarkedForRemoval, isRunning, newestTask } from '../../model/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { mustComplete } from '../policy/completion.js'
 import { isSameContainer, listAnonymousVolumes } from './anonymous.js'
@@ -114,7 +109,9 @@ export function listOutdatedRecords(view: View, service: Service) {
 export function listLeftVolumes(view: View, service: Service): readonly VolumeWithOwner[] {
   const isMounted = ({ name }: KeptVolume) =>
     view.services.countBy('localVolume', volumeKey({ type: 'volume', source: name })) > 0
-  return planKeptVolumes(view, service).filter(({ volume }) => volume.state !== 'released' && !isMounted(volume))
+  return planKeptVolumes(view, service).filter(
+    ({ volume }) => volume.state !== 'released' && !isMounted(volume),
+  )
 }
 
 /** Whether a later task of the slot has started without the owner's volumes. */

@@ -43,6 +43,8 @@ export class RequestAccess {
   attempt: AuditAttempt | undefined
   /** Whether `control` or `check` has taken care of the audit record. */
   isRecorded = false
+  /** Whether a write of this request has been committed. */
+  hasWritten = false
   /** The request's `Idempotency-Key`, which `control` stores with the write. */
   key: RequestKey | undefined
   /** The audit record of the first request with that key, if this one is a repeat. */
@@ -118,10 +120,12 @@ export class RequestAccess {
   }
 
   #forCaller(manager: ManagerBackend): CallerManager {
-    const write = (name: keyof Control, args: unknown) => {
+    const write = async (name: keyof Control, args: unknown) => {
       this.isRecorded = true
       const keyed = this.key ? Object.assign({ request: this.key }, args) : args
-      return writeOf(manager.access.controlAs(this.caller), name)(keyed)
+      const result = await writeOf(manager.access.controlAs(this.caller), name)(keyed)
+      if ((args as { readonly dryRun?: boolean } | undefined)?.dryRun !== true) this.hasWritten = true
+      return result
     }
     return {
       view: this.restriction?.view ?? manager.view,

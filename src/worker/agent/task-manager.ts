@@ -248,7 +248,9 @@ export class TaskManager {
   async remove(signal: AbortSignal, keepsVolumes = false): Promise<void> {
     await this.#halt('the task is to be removed')
     // Podman deletes an anonymous volume even with a container that has mounted it by name.
-    const hasAdopted = this.#task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) => anonymousName.test(Source))
+    const hasAdopted = this.#task.spec.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
+      anonymousName.test(Source),
+    )
     await this.resolve()?.remove(signal, keepsVolumes || hasKeptVolume(this.#task) || hasAdopted)
     await this.#controller?.close()
   }

@@ -373,7 +373,9 @@ export class Worker implements TaskManagerHost {
   }
 
   #remove(taskId: string, manager: TaskManager, keepsVolumes: boolean): void {
-    const done = this.#removeUntilDone(taskId, manager, keepsVolumes).finally(() => this.#removals.delete(taskId))
+    const done = this.#removeUntilDone(taskId, manager, keepsVolumes).finally(() =>
+      this.#removals.delete(taskId),
+    )
     this.#removals.set(taskId, { task: manager.task, done })
   }
 

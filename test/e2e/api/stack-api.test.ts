@@ -149,7 +149,7 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
     assert.deepEqual([await onNodes('ps -q'), (await onNodes('volume ls -q')).length], [[], 3])
 
     await deploy(ci, 'wait=true', release(1))
-    await ok(via(2, 'down'), 'DELETE', `${shop}?volumes=true`)
+    await Promise.all([2, 3, 2, 3].map((number) => ok(via(number, 'down'), 'DELETE', `${shop}?volumes=true`)))
     assert.deepEqual(await onNodes('volume ls -q'), [])
     assert.equal((await deploy(ci, 'wait=true', release(1))).status, 'converged')
     await assert.rejects(deploy(via(3, 'one'), 'message=first', release(1)), /404.*deployment \S+ not found/)

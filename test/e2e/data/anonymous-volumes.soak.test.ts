@@ -28,7 +28,10 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
   const deploy = { restart_policy: { delay: '100ms' }, update_config: { monitor: '100ms' } }
   writeFileSync(
     file,
-    JSON.stringify({ version: '3.8', services: { db: { image: 'db', deploy }, web: { image: 'web', deploy } } }),
+    JSON.stringify({
+      version: '3.8',
+      services: { db: { image: 'db', deploy }, web: { image: 'web', deploy } },
+    }),
   )
   const containerOn = (host: typeof home, service: string) =>
     eventually(`${service} on ${host.name}`, async () => (await host.containersOf(`shop_${service}`))[0])
@@ -69,7 +72,10 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
 
   const [data, files] = await problems()
   await run(`${files?.advice[1]?.command?.slice(1).join(' ')} --yes`)
-  assert.deepEqual((await problems()).map(({ text }) => text), [data?.text])
+  assert.deepEqual(
+    (await problems()).map(({ text }) => text),
+    [data?.text],
+  )
   await docker.ok(data?.advice[0]?.command?.slice(1).join(' ') ?? '')
   const read = async () => home.shellIn(await containerOn(home, 'db'), 'cat /data/table')
   assert.equal(await eventually('the old files', read), 'orders\n')

@@ -94,7 +94,12 @@ class Swarm {
   }
 }
 
-function scene(name: string, Target: string, play: (swarm: Swarm) => Promise<void>, more: ServiceSpec = {}): void {
+function scene(
+  name: string,
+  Target: string,
+  play: (swarm: Swarm) => Promise<void>,
+  more: ServiceSpec = {},
+): void {
   test(name, async () => {
     const { failure } = await simulateHistory(1, async (cluster) => {
       const operator = new Operator(cluster, new Invariants(cluster))
@@ -116,20 +121,24 @@ function scene(name: string, Target: string, play: (swarm: Swarm) => Promise<voi
   })
 }
 
-scene('a volume that a reboot leaves behind is reported, and outlasts the history and its service', '/data', async (swarm) => {
-  const { volume, machine } = swarm.running
-  await swarm.restartOften()
-  await swarm.reboot()
-  const alarm = `db.1 has started without its files in /data. They are in the anonymous volume ${volume.slice(0, 12)} on ${machine.name}`
-  assert.deepEqual(swarm.alarms, [alarm])
-  await swarm.restartOften()
-  assert.deepEqual(swarm.alarms, [alarm])
-  await swarm.update(() => ({ Mode: { Replicated: { Replicas: 0 } } }))
-  assert.ok(swarm.volumes.includes(volume))
-  await swarm.manager.control.removeService({ id: 'db' })
-  await swarm.wait()
-  assert.deepEqual([swarm.volumes, swarm.tasks, swarm.alarms], [[volume], [], []])
-})
+scene(
+  'a volume that a reboot leaves behind is reported, and outlasts the history and its service',
+  '/data',
+  async (swarm) => {
+    const { volume, machine } = swarm.running
+    await swarm.restartOften()
+    await swarm.reboot()
+    const alarm = `db.1 has started without its files in /data. They are in the anonymous volume ${volume.slice(0, 12)} on ${machine.name}`
+    assert.deepEqual(swarm.alarms, [alarm])
+    await swarm.restartOften()
+    assert.deepEqual(swarm.alarms, [alarm])
+    await swarm.update(() => ({ Mode: { Replicated: { Replicas: 0 } } }))
+    assert.ok(swarm.volumes.includes(volume))
+    await swarm.manager.control.removeService({ id: 'db' })
+    await swarm.wait()
+    assert.deepEqual([swarm.volumes, swarm.tasks, swarm.alarms], [[volume], [], []])
+  },
+)
 
 scene('a database is reported while its old node is still down', databasePath, async (swarm) => {
   await swarm.reboot(() => assert.equal(swarm.alarms.length, 1))
@@ -139,7 +148,10 @@ scene('a service returns to its volume if it mounts that by name', '/data', asyn
   const before = swarm.running
   await swarm.reboot()
   await swarm.updateContainer({ Mounts: [{ Type: 'volume', Source: before.volume, Target: '/data' }] })
-  assert.deepEqual([swarm.running.machine.name, swarm.running.volume, swarm.alarms], [before.machine.name, before.volume, []])
+  assert.deepEqual(
+    [swarm.running.machine.name, swarm.running.volume, swarm.alarms],
+    [before.machine.name, before.volume, []],
+  )
   await swarm.manager.control.removeService({ id: 'db' })
   await swarm.wait()
   assert.deepEqual(swarm.volumes, [before.volume])
@@ -180,20 +192,26 @@ for (const [what, path, more] of [
   ['a cache directory', '/var/cache/nginx', {}],
   ['several replicas', '/data', { Mode: { Replicated: { Replicas: 2 } } }],
 ] as const)
-  scene(`a service with ${what} leaves nothing behind`, path, async (swarm) => {
-    await swarm.reboot()
-    for (const tag of [2, 3]) await swarm.updateContainer({ Image: `app:${tag}` })
-    assert.deepEqual(swarm.alarms, [])
-    await swarm.manager.control.removeService({ id: 'db' })
-    await swarm.wait()
-    assert.deepEqual(swarm.volumes, [])
-  }, more)
+  scene(
+    `a service with ${what} leaves nothing behind`,
+    path,
+    async (swarm) => {
+      await swarm.reboot()
+      for (const tag of [2, 3]) await swarm.updateContainer({ Image: `app:${tag}` })
+      assert.deepEqual(swarm.alarms, [])
+      await swarm.manager.control.removeService({ id: 'db' })
+      await swarm.wait()
+      assert.deepEqual(swarm.volumes, [])
+    },
+    more,
+  )
 
 scene('a node keeps the volumes of a task that the managers have forgotten', '/data', async (swarm) => {
   const { volume } = swarm.running
   await swarm.restartOften()
   await swarm.manager.store.update((tx) => {
-    for (const table of ['tasks', 'services'] as const) for (const { id } of tx[table].list()) tx.remove(table, id)
+    for (const table of ['tasks', 'services'] as const)
+      for (const { id } of tx[table].list()) tx.remove(table, id)
   })
   await swarm.wait()
   assert.deepEqual(swarm.volumes, [volume])

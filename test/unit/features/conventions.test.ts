@@ -145,6 +145,31 @@ test('a repeat succeeds if its write has no body, or answers with the current st
   }
 })
 
+test('of simultaneous requests with one key, all but one are repeats', async (t) => {
+  const { write, control, records } = await keyedApp(t)
+  await control.createService({ spec: shopService('shop_own') })
+  for (const [method, path, payload, expected] of [
+    ['POST', '/services/shop_own/restart', {}, [200, 200]],
+    ['POST', '/stacks/shop/specs', { services: [shopService('shop_new')] }, [200, 200]],
+    ['POST', '/stacks/shop/grants', { add: ['port=80'] }, [200, 409]],
+    ['DELETE', '/users/ci', {}, [204, 204]],
+    ['DELETE', '/stacks/shop', {}, [200, 200]],
+  ] as const) {
+    const successes = () => records().filter(({ result }) => result === 'ok').length
+    const before = successes()
+    // Each request starts a little later, so that it meets another phase of the first.
+    const responses = await Promise.all(
+      Array.from({ length: 60 }, async (_, delay) => {
+        for (let turn = 0; turn < delay * 3; turn++) await Promise.resolve()
+        return write(method, path, path, payload)
+      }),
+    )
+    const [first, ...repeats] = responses.map(({ statusCode }) => statusCode).sort((a, b) => a - b)
+    assert.deepEqual([first, ...new Set(repeats)], expected, path)
+    assert.equal(successes(), before + 1, path)
+  }
+})
+
 test('the pages of the audit log have each record once', async (t) => {
   const { app: server, env, store } = await keyedApp(t)
   const add = (action: string) =>

@@ -35,7 +35,10 @@ test('a list for deletion gives the last good backup of each copy', async (t) =>
     call: async () =>
       names.map((name) => ({ name: `shop_${name}`, driver: 'local', stackName: 'shop', containers: [] })),
   }))
-  const [last, failure] = [{ atMs: Date.UTC(2027, 0, 1), bytes: 1 }, { error: 'no bucket', count: 1 }]
+  const [last, failure] = [
+    { atMs: Date.UTC(2027, 0, 1), bytes: 1 },
+    { error: 'no bucket', count: 1 },
+  ]
   const jobs = { failed: { last, failure }, never: { failure, volumes: [] }, old: { last }, saved: { last } }
   await store.update((tx) => {
     tx.create('nodes', newObject(aNode({ id: 'n1' })))
@@ -55,7 +58,10 @@ test('a list for deletion gives the last good backup of each copy', async (t) =>
   const plan = await app.inject({ method: 'POST', url: '/skep/v1/stacks/shop/remove/plan?volumes=true' })
   assert.deepEqual(plan.json<{ volumes: StackVolume[] }>().volumes.map(describeLastBackup), expected)
   const lines = deletionText((await app.inject('/skep/v1/volumes')).json<NodeVolumeList>()).split('\n')
-  assert.deepEqual(lines.slice(1).map((line) => /(last good|no) backup.*/.exec(line)?.[0]), expected)
+  assert.deepEqual(
+    lines.slice(1).map((line) => /(last good|no) backup.*/.exec(line)?.[0]),
+    expected,
+  )
 })
 
 test('newer files than those of a restored swarm are not deleted as an old copy', async (t) => {

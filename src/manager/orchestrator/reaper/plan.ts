@@ -51,7 +51,12 @@ export interface HistoryPlan {
  * @param limit a negative value keeps all tasks.
  * @param mustStay whether a task stays in addition to the limit.
  */
-export function planHistory(service: Service, tasks: readonly Task[], limit: number, mustStay: (task: Task) => boolean = () => false): HistoryPlan {
+export function planHistory(
+  service: Service,
+  tasks: readonly Task[],
+  limit: number,
+  mustStay: (task: Task) => boolean = () => false,
+): HistoryPlan {
   const { maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
   // Docker keeps a task for each attempt. A deployer must not multiply the size of its history in that way.
   const keepsAttempts = maxAttempts > 0 && service.spec.Labels?.[confinedLabel] === undefined

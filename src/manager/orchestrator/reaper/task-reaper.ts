@@ -83,7 +83,9 @@ export const taskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
     const tasks = tx.tasks.by('slot', key)
     const service = tx.services.get(tasks[0]?.serviceId)
     if (service === undefined || isJob(service.spec)) return
-    const { removeTaskIds, waits } = planHistory(service, tasks, knownLimit, (task) => ownsLeftVolume(tx, task))
+    const { removeTaskIds, waits } = planHistory(service, tasks, knownLimit, (task) =>
+      ownsLeftVolume(tx, task),
+    )
     for (const id of removeTaskIds) tx.remove('tasks', id)
     if (waits) waitingSlots.add(key)
   }

@@ -59,7 +59,9 @@ export class EngineVolumes {
   }
 
   async remove(name: string): Promise<void> {
-    if ((await this.find(name)) !== undefined) await this.#api.send('DELETE', `/volumes/${name}`)
+    if ((await this.find(name)) === undefined) return
+    // A repeated request may be deleting it too.
+    await tolerating([404], this.#api.send('DELETE', `/volumes/${name}`))
   }
 
   /**
