@@ -89,6 +89,7 @@ async function aService(first: ServiceSpec) {
         const everywhere = isIpv4Only ? 'IPv4' : 'all'
         return `${port} at ${[at, ...limits].join(' & ') || everywhere}: ${tasks.join()}`
       }),
+    write: f.write.bind(f),
     update: (spec: ServiceSpec) => settled(f.update(service, spec)),
     rollBack: () => settled(f.update(service, f.service(service.id).spec, { rollback: 'previous' })),
     stop: (id: string) =>
@@ -233,3 +234,11 @@ for (const [before, after, meanwhile, atLast] of [
     await stop('old')
     assert.equal(admitted(), `${atLast}: new`)
   })
+
+test('an old task gets no requests once its users are unknown', async () => {
+  const site = (secret: string) => aSpec({ Labels: { 'skep.http': 'a.test:80', ...auth(secret) } })
+  const { update, view, write } = await aService(site('ann'))
+  await update(site('ann-bob'))
+  await write((tx) => tx.remove('secrets', view.secrets.by('name', 'ann')[0]?.id ?? ''))
+  assert.deepEqual(sitesOf(view).services[0]?.guards, guardIds(auth('ann-bob')))
+})

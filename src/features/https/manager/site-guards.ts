@@ -68,8 +68,8 @@ function admittedUsers(view: View, service: Service): Admitted<readonly string[]
   if (typeof users === 'string') return { clients: users, ids: [id] }
   return findCommon([id, users], earlier, (lines, other) => {
     const known = readUsers(view, other)
-    // As in a rollback, a secret that somebody has removed no longer counts.
-    if (typeof known === 'string') return lines
+    // Once somebody has removed the secret, nobody knows whom its release admits.
+    if (typeof known === 'string') return []
     const names = new Set(known.map(userName))
     return lines.filter((line) => names.has(userName(line)))
   })
