@@ -72,6 +72,9 @@ const inPlace = [argv('skep logs'), argv('skep history'), argv('docker service r
 const runs = ({ command = [] }: Advice, words: readonly string[]) =>
   words.every((word, at) => command[at] === word)
 const needsTerminal = (way: Advice) => !inPlace.some((words) => runs(way, words))
+/** Advice to examine a service means that Skep knows no cause outside it, such as a node that has its data. */
+const suspectsChange = (way: Advice) =>
+  [...inPlace, argv('skep explain'), argv('skep ps')].some((words) => runs(way, words))
 
 function Open({ problem, blocked }: { readonly problem: Problem; readonly blocked: readonly Problem[] }) {
   const {
@@ -126,6 +129,7 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
           {culprit && <LogsButton service={culprit.serviceId} />}
           {mayAct &&
             blockedBy === undefined &&
+            (state?.state === 'updating' || advice.some(suspectsChange)) &&
             service &&
             state?.lastChange?.cause === 'update' &&
             !isBookkeeping(state.lastChange.changes ?? []) && (

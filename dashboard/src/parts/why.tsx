@@ -33,7 +33,7 @@ export function Why({ service, revisions, state, slots }: WhyProps) {
     <section class="card" aria-labelledby="why">
       <h2 id="why">{state.state === 'updating' ? 'Progress' : 'Why'}</h2>
       <p>{state.reason}</p>
-      {state.state !== 'rolled-back' && <LatestChange service={service} revisions={revisions} />}
+      {state.lastChange?.cause !== 'failure' && <LatestChange service={service} revisions={revisions} />}
       {waiting !== undefined && <Placement service={service} task={waiting} count={withoutNode.length} />}
       {state.state === 'rolled-back' && last !== undefined && <p>Its new task {endOf(last)}.</p>}
       {waiting === undefined && last?.Status.Failure === 'image' && mayAct && (

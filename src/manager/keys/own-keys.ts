@@ -38,8 +38,11 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
     .filter(({ description }) => normalizePem(description?.TLSInfo?.TrustRoot ?? '') !== wanted)
   const down = behind
     .filter(({ status }) => status.state === 'down')
-    .map((node) => nodeArgument(view, node))
-    .map((name) => `node ${name} is down: start it, or run ${inline(argv('docker node rm --force', name))}`)
+    .map((node) => {
+      const name = nodeArgument(view, node)
+      const demote = node.spec.Role === 'manager' && !node.witness ? 'demote it and ' : ''
+      return `node ${name} is down: start it, or ${demote}run ${inline(argv('docker node rm --force', name))}`
+    })
   const others =
     behind.length === 0 ? [] : [`${sorted(behind.map(hostnameOf)).join(', ')} must switch to the new root`]
   return { step: 'root', waitsFor: down.length > 0 ? down : others }

@@ -10,6 +10,7 @@ import { causeSentence } from '../../model/task-end.js'
 import { hasCompleted, isRunning } from '../../model/task-predicates.js'
 import { isPaused, isRollback } from '../../model/update-state.js'
 import type { View } from '../../store/schema.js'
+import { findChangedFiles } from '../data/changed-files.js'
 import { droppedData, returningMounts, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { serviceState } from '../orchestrator/index.js'
@@ -50,7 +51,8 @@ export function withDeployment(
   )
   // A rollback repairs neither data, nor a service whose previous release has just failed too.
   const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
-  const rollback = isFutile ? [] : rollbackAdvice(facts, deployment, ownReturn === 'works')
+  const isRisky = wouldReturnToChangedFiles(facts.view, deployment)
+  const rollback = isFutile ? [] : rollbackAdvice(facts, deployment, { hasCulpritReturned: ownReturn === 'works', isRisky })
   // The check that has failed the deployment may report the same fault by itself.
   const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
   if (own !== undefined)
@@ -67,6 +69,10 @@ export function withDeployment(
     .filter((one) => !names.includes(nameOf(one)) && runsNewRelease(facts.view, deployment, one))
     .map(nameOf)
   const retry = retryAdvice(deployment, cause)
+  const look = causeAdvice(ofCulprit)
+  let advice = [...rollback, ...look, retry]
+  if (ownReturn === 'works' || cause.kind === 'image-denied') advice = [retry, ...rollback]
+  else if (isRisky) advice = [retry, ...look, ...rollback]
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -77,10 +83,7 @@ export function withDeployment(
       ...(fresh.length === 0 ? [] : [`Already new: ${fresh.sort().join(', ')}`]),
       ...(held.length === 0 ? [] : [`Held back: ${held.sort().join(', ')}`]),
     ].join('. '),
-    advice:
-      ownReturn === 'works' || cause.kind === 'image-denied'
-        ? [retry, ...rollback]
-        : [...rollback, ...causeAdvice(ofCulprit), retry],
+    advice,
     services: names,
   }
   return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
@@ -137,6 +140,15 @@ function matchesDeployment(view: View, deployment: Deployment): boolean {
   )
 }
 
+/** Whether a rollback of the stack would start an old image on files that a new one has changed. */
+function wouldReturnToChangedFiles(view: View, deployment: Attempted): boolean {
+  const { services: oldSpecs = [] } = rollbackTarget(view, deployment) ?? {}
+  return deployedServices(view, deployment).some((service) => {
+    const old = oldSpecs.find(({ Name }) => Name === service.spec.Name)
+    return old !== undefined && findChangedFiles(view, service, old) !== undefined
+  })
+}
+
 function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice {
   if (kind === 'image-denied')
     return { text: "If the image is private, run 'docker login', and deploy with --with-registry-auth." }
@@ -148,7 +160,7 @@ function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice 
 function rollbackAdvice(
   { view }: ProblemFacts,
   deployment: Attempted,
-  hasCulpritReturned: boolean,
+  { hasCulpritReturned, isRisky }: Readonly<Record<'hasCulpritReturned' | 'isRisky', boolean>>,
 ): readonly Advice[] {
   const { stack, attempt } = deployment
   const good = rollbackTarget(view, deployment)
@@ -163,7 +175,9 @@ function rollbackAdvice(
   const to = attempt.isRollback && String(good.number)
   const rest = flags.length === 0 ? '' : ', and its new volumes stay on their nodes'
   const goal = hasCulpritReturned ? 'Or return the rest of the stack' : 'Roll the stack back'
-  const text = `${goal} to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
+  const text = isRisky
+    ? `Roll back to deployment ${good.number} only if you have a backup. An old image would start on files that a new one has changed, and may destroy data${rest && '. New volumes stay on their nodes'}.`
+    : `${goal} to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
   return [{ text, command: argv('skep rollback', stack, { '--to': to }, ...flags) }]
 }
 

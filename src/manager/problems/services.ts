@@ -21,6 +21,7 @@ import {
   type ServiceState,
   type SlotState,
 } from '../orchestrator/index.js'
+import { findChangedFiles } from '../data/changed-files.js'
 import { describeWait } from '../data/waits.js'
 import { meetsConstraints } from '../orchestrator/node.js'
 import { mustComplete } from '../policy/completion.js'
@@ -107,7 +108,8 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
       return advice.length === 0 ? advice : [...advice, ...scratchAdvice(facts.view, task)]
     })
     .find((advice) => advice.length > 0)
-  const wait = state === 'pending' ? findDownNodeWait(facts.view, service, active) : undefined
+  const isPending = state === 'pending'
+  const dataReason = isPending ? describeDataWait(facts.view, active) : undefined
   const slots = slotStates(facts.view, slotFacts(facts.view, service, facts.nowMs))
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'
   // A crash loop is one problem, whether or not its task runs at the moment.
@@ -117,30 +119,33 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
     id: problemId('service', id, specVersion, state, steady, cron?.lastRun?.iteration, firstWayOut),
     topic: problemId('service', id, Number(state === 'updating')),
     kind: 'service',
-    text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${wait?.reason ?? reason}`,
+    text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${dataReason ?? reason}`,
     advice: waysOut ?? usualAdvice(facts, service, current, slots),
     services: [name],
-    ...blameDownNode(facts.view, wait?.nodeIds ?? []),
+    ...(isPending && blameDownNode(facts.view, listAwaitedNodes(facts.view, service, active))),
   }
 }
 
-/** Finds the dead nodes that a service waits for, because one has its data, or no other meets its constraints. */
-function findDownNodeWait(
-  view: View,
-  service: Service,
-  active: readonly Task[],
-): { readonly nodeIds: readonly string[]; readonly reason?: string } | undefined {
+/** Says why a task waits for a copy of its data. The task's error would also repeat the advice. */
+function describeDataWait(view: View, active: readonly Task[]): string | undefined {
   for (const task of active) {
     const { dataWait } = task.status
-    if (dataWait?.kind !== 'down' || dataWait.sameHostnameNodeId !== undefined) continue
-    // The task's error would repeat the advice.
-    const [cause] = describeWait(view, dataWait)
-    return { nodeIds: [dataWait.copy.nodeId], reason: `${replicaName(task)}: ${cause}` }
+    if (dataWait === undefined || !('copy' in dataWait)) continue
+    const [cause, ...ways] = describeWait(view, dataWait)
+    if (ways.length > 0) return `${replicaName(task)}: ${cause}`
   }
-  if (!service.spec.TaskTemplate?.Placement?.Constraints?.length) return undefined
+  return undefined
+}
+
+/** Lists the dead nodes that a service waits for, because one has its data, or no other meets its constraints. */
+function listAwaitedNodes(view: View, service: Service, active: readonly Task[]): readonly string[] {
+  for (const { status } of active) {
+    const { dataWait } = status
+    if (dataWait?.kind === 'down' && dataWait.sameHostnameNodeId === undefined) return [dataWait.copy.nodeId]
+  }
+  if (!service.spec.TaskTemplate?.Placement?.Constraints?.length) return []
   const fitting = view.nodes.list().filter((node) => !node.witness && meetsConstraints(service, node))
-  if (fitting.some(({ status }) => status.state !== 'down')) return undefined
-  return { nodeIds: fitting.map(({ id }) => id) }
+  return fitting.every(({ status }) => status.state === 'down') ? fitting.map(({ id }) => id) : []
 }
 
 function usualAdvice(
@@ -168,6 +173,8 @@ function usualAdvice(
     case 'paused': {
       // Another rollback would return to the release that the user or Skep has rejected.
       if (isRollback(service)) return causes
+      const { previousSpec } = service
+      if (previousSpec && findChangedFiles(view, service, previousSpec) !== undefined) return [...causes, history]
       const undo = { text: 'Undo the update.', command: argv('docker service rollback', name) }
       return state.running < state.desired ? [undo, history] : [history, undo]
     }

@@ -244,6 +244,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       for (const path of ['/services', `/services/${db}`])
         await open(path, `volume data is on ${home}, which is drained`)
       await open('/', `--availability active ${home}`)
+      assert.equal(await page.getByRole('button', { name: 'Undo this change' }).count(), 0)
       await page.getByText('Other ways').click()
       await page.getByText('--label-add skep.scratch=/d db').waitFor()
       await docker.ok('service update -d --label-add skep.scratch=/d db')

@@ -87,7 +87,8 @@ test('the consequences of an acknowledged problem get their own steps', async ()
 test('the status of the whole swarm has one step for a problem, and names the status with the others', async () => {
   const { world, home } = await database()
   await world.settled(world.updateNode(home, { spec: { Availability: 'drain' } }))
-  assert.deepEqual(problemLines(problemsOf(world), ['db']).slice(2, -2), [
+  assert.deepEqual(problemLines(problemsOf(world), ['db']).slice(1, -2), [
+    `! service db is pending: db.1: volume data is on ${home}, which is drained`,
     '  Use the node again.',
     `      docker node update --availability active ${home}`,
     "  For other ways, run 'skep status db'.",

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
+import { pickNextStep } from '../../../../src/model/problem-kinds.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { openStack, service } from './stack.js'
 
@@ -43,6 +44,21 @@ test('no advice returns to a previous release that fails too', async (t) => {
     await shop.h.run(120_000)
     assert.deepEqual(listAdvice(shop), ['skep logs --tail 50 web', deployAgain])
   }
+})
+
+test('a rollback onto changed files is never the next step, and names its risk', async (t) => {
+  const Mounts = [{ Type: 'volume', Source: 'files', Target: '/data' }]
+  const db = (image: string) => [service(image, { TaskTemplate: { ContainerSpec: { Mounts } } })]
+  const writes = { localMounts: [0], files: 'changed' } as const
+  const shop = await openStack(t, { 'db:1': writes, 'db:2': { ...writes, ...crashes } })
+  for (const image of ['db:1', 'db:2']) await shop.deploy(db(image), [], [], { rollsBack: true })
+  await shop.h.run(60_000)
+  const { advice } = shop.problems()[0] ?? assert.fail()
+  assert.deepEqual(
+    pickNextStep(advice).map(({ text }) => text),
+    [deployAgain, 'Read its logs.'],
+  )
+  assert.match(advice.at(-1)?.text ?? '', /^Roll back to deployment 1 only if you have a backup/)
 })
 
 test('a failing service is listed before the services that depend on it', async (t) => {
