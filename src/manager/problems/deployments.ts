@@ -5,6 +5,7 @@ import { getTraits } from '../../model/problem-kinds.js'
 import { fallbackOf, releaseOf } from '../../model/releases.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
+import { guardsOf } from '../../model/sites.js'
 import { stackOf } from '../../model/stack.js'
 import { causeSentence } from '../../model/task-end.js'
 import { hasCompleted, isRunning } from '../../model/task-predicates.js'
@@ -51,8 +52,8 @@ export function withDeployment(
   )
   // A rollback repairs neither data, nor a service whose previous release has just failed too.
   const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
-  const isRisky = wouldReturnToChangedFiles(facts.view, deployment)
-  const rollback = isFutile ? [] : rollbackAdvice(facts, deployment, { hasCulpritReturned: ownReturn === 'works', isRisky })
+  const risk = findRollbackRisk(facts.view, deployment)
+  const rollback = isFutile ? [] : rollbackAdvice(facts, deployment, ownReturn === 'works', risk)
   // The check that has failed the deployment may report the same fault by itself.
   const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
   if (own !== undefined)
@@ -72,7 +73,7 @@ export function withDeployment(
   const look = causeAdvice(ofCulprit)
   let advice = [...rollback, ...look, retry]
   if (ownReturn === 'works' || cause.kind === 'image-denied') advice = [retry, ...rollback]
-  else if (isRisky) advice = [retry, ...look, ...rollback]
+  else if (risk !== undefined) advice = [retry, ...look, ...rollback]
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -140,13 +141,19 @@ function matchesDeployment(view: View, deployment: Deployment): boolean {
   )
 }
 
-/** Whether a rollback of the stack would start an old image on files that a new one has changed. */
-function wouldReturnToChangedFiles(view: View, deployment: Attempted): boolean {
+/** Says in one sentence what harm a rollback of the stack may do. Skep's own rollbacks avoid the same. */
+function findRollbackRisk(view: View, deployment: Attempted): string | undefined {
   const { services: oldSpecs = [] } = rollbackTarget(view, deployment) ?? {}
-  return deployedServices(view, deployment).some((service) => {
+  for (const service of deployedServices(view, deployment)) {
     const old = oldSpecs.find(({ Name }) => Name === service.spec.Name)
-    return old !== undefined && findChangedFiles(view, service, old) !== undefined
-  })
+    if (old === undefined) continue
+    if (findChangedFiles(view, service, old) !== undefined)
+      return 'An old image would start on files that a new one has changed, and may destroy data.'
+    const oldGuards = guardsOf(old.Labels)
+    if (guardsOf(service.spec.Labels).some((guard) => !oldGuards.includes(guard)))
+      return 'A site would lose its password or its allow list.'
+  }
+  return undefined
 }
 
 function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice {
@@ -160,7 +167,8 @@ function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice 
 function rollbackAdvice(
   { view }: ProblemFacts,
   deployment: Attempted,
-  { hasCulpritReturned, isRisky }: Readonly<Record<'hasCulpritReturned' | 'isRisky', boolean>>,
+  hasCulpritReturned: boolean,
+  risk: string | undefined,
 ): readonly Advice[] {
   const { stack, attempt } = deployment
   const good = rollbackTarget(view, deployment)
@@ -174,10 +182,9 @@ function rollbackAdvice(
   // The plain command would repeat a failed rollback.
   const to = attempt.isRollback && String(good.number)
   const rest = flags.length === 0 ? '' : ', and its new volumes stay on their nodes'
-  const goal = hasCulpritReturned ? 'Or return the rest of the stack' : 'Roll the stack back'
-  const text = isRisky
-    ? `Roll back to deployment ${good.number} only if you have a backup. An old image would start on files that a new one has changed, and may destroy data${rest && '. New volumes stay on their nodes'}.`
-    : `${goal} to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
+  let goal = hasCulpritReturned ? 'Or return the rest of the stack' : 'Roll the stack back'
+  if (risk !== undefined) goal = `A rollback is risky. ${risk} If you accept that, return the stack`
+  const text = `${goal} to deployment ${good.number}, the last that worked. Its data does not go back${rest}.`
   return [{ text, command: argv('skep rollback', stack, { '--to': to }, ...flags) }]
 }
 

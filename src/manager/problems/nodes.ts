@@ -216,7 +216,9 @@ function downAdvice(view: View, node: Node): readonly Advice[] {
   const name = nodeArgument(view, node)
   if (hasRejoined(view, node)) {
     // `skep host rm` would take the new node's host for that of the old one.
-    const [step, verb] = isManager(node) ? ['Demote the old one, and then remove it', 'demote'] : ['Remove the old one', 'rm']
+    const [step, verb] = isManager(node)
+      ? ['Demote the old one, and then remove it', 'demote']
+      : ['Remove the old one', 'rm']
     const text = `Its host has joined again as a new node. ${step}.`
     return [{ text, command: argv(`docker node ${verb}`, name) }]
   }

@@ -174,7 +174,8 @@ function usualAdvice(
       // Another rollback would return to the release that the user or Skep has rejected.
       if (isRollback(service)) return causes
       const { previousSpec } = service
-      if (previousSpec && findChangedFiles(view, service, previousSpec) !== undefined) return [...causes, history]
+      if (previousSpec && findChangedFiles(view, service, previousSpec) !== undefined)
+        return [...causes, history]
       const undo = { text: 'Undo the update.', command: argv('docker service rollback', name) }
       return state.running < state.desired ? [undo, history] : [history, undo]
     }

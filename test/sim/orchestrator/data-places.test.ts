@@ -269,7 +269,10 @@ async function rejoined({
 
 test('a host that joins again at its address gets its tasks back while its old node is still listed', async () => {
   const { world, db, other } = await rejoined({})
-  assert.equal(world.problems().open[0]?.advice[0]?.text, 'Its host has joined again as a new node. Remove the old one.')
+  assert.equal(
+    world.problems().open[0]?.advice[0]?.text,
+    'Its host has joined again as a new node. Remove the old one.',
+  )
   assert.deepEqual([world.where(db), world.store.view.localVolumes.size], [other, 1])
 })
 

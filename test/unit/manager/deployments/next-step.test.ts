@@ -58,7 +58,18 @@ test('a rollback onto changed files is never the next step, and names its risk',
     pickNextStep(advice).map(({ text }) => text),
     [deployAgain, 'Read its logs.'],
   )
-  assert.match(advice.at(-1)?.text ?? '', /^Roll back to deployment 1 only if you have a backup/)
+  assert.match(advice.at(-1)?.text ?? '', /^A rollback is risky\. An old image would start on files/)
+})
+
+test('a rollback that would open a site is never the next step, and names its risk', async (t) => {
+  const shop = await openStack(t, { 'web:2': crashes })
+  const site = { 'skep.http': 'a.test:80' }
+  await shop.deploy([service('web:1', { Labels: site })])
+  await shop.deploy([service('web:2', { Labels: { ...site, 'skep.http.allow': '10.0.0.0/8' } })])
+  await shop.h.run(60_000)
+  const { advice } = shop.problems()[0] ?? assert.fail()
+  assert.equal(advice[0]?.text, deployAgain)
+  assert.match(advice.at(-1)?.text ?? '', /^A rollback is risky\. A site would lose/)
 })
 
 test('a failing service is listed before the services that depend on it', async (t) => {
