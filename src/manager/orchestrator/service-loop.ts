@@ -30,6 +30,7 @@ import { mayStopAnother } from './update/budget.js'
 import { canaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
 import { countFailedSlot, isOnTrial } from './update/failure.js'
+import { storeVersionOnData } from './update/good-release.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { failsSlot, judgeTask } from './update/verdict.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
@@ -268,7 +269,8 @@ class ServiceLoop implements Loop {
       return
     }
     if (isJob(found.spec) || runsNoTasks(found)) return
-    const { service, failed } = this.#storeVerdicts(tx, found, key)
+    const current = storeVersionOnData(tx, found, tx.tasks.by('slot', key))
+    const { service, failed } = this.#storeVerdicts(tx, current, key)
     // Its rollback may have stopped it.
     if (runsNoTasks(service)) return
     const tasks = tx.tasks.by('slot', key)

@@ -32,11 +32,8 @@ test('the seeds that once found a bug pass', async () => {
   for (const seed of [30_658, 31_280, 31_378, 41_269]) await runReleases(seed)
 })
 
-test(
-  'a slot that is removed and added again does not return to an older release than its data has seen',
-  { todo: 'with a history limit of 1, no task shows that the newer release has run' },
-  () => runReleases(787_626_816),
-)
+test('a slot that is removed and added again does not return to an older release than its data has seen', () =>
+  runReleases(787_626_816))
 
 test('the simulation notices if the good release is forgotten', async () => {
   const forget = fault((tx, id) => {

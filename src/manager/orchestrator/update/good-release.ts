@@ -16,7 +16,7 @@ import {
 import { TaskState, taskStateName } from '../../../model/task-state.js'
 import { isPaused, isUpdating, lacksVerdict } from '../../../model/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
-import type { View } from '../../../store/schema.js'
+import type { Tx, View } from '../../../store/store.js'
 import { holderOf, mayHaveStarted, releaseOfSlot } from '../../policy/holder.js'
 import { hasDoneItsWork } from '../completion.js'
 import { sameButPlacement } from '../../policy/same-spec.js'
@@ -52,6 +52,19 @@ export function lastGoodRelease(
   if (hasWorked) return current
   const onData = newestOnData(service, tasks)
   return good && onData ? { ...good, versionOnData: onData.specVersion } : good
+}
+
+/**
+ * Stores which release has run on the service's data, because the reaper may soon delete the only task that shows it.
+ * @param tasks all tasks of one slot.
+ */
+export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Task[]): Service {
+  const good = fallbackOf(service)
+  if (good === undefined) return service
+  const haveRun = tasks.filter(({ status }) => status.state >= TaskState.Running)
+  const versionOnData = newestOnData(service, haveRun)?.specVersion
+  if (versionOnData === undefined || versionOnData === good.versionOnData) return service
+  return tx.update('services', service.id, { good: { ...good, versionOnData } })
 }
 
 /** Returns the newest release after the good one that may have run on the service's data. */
