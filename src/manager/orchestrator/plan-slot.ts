@@ -162,7 +162,8 @@ function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
   if (isOutdated(candidate, release, view) || !(needsUpdate || mustLeave || hasEnded(holder)))
     return [stop(candidate)]
 
-  const next = { release, role: 'candidate' } as const
+  const { isRollback } = candidate.rollout ?? {}
+  const next = { release, role: 'candidate', ...(isRollback && { isRollback }) } as const
   if (candidate.requested?.retry === true)
     return [stop(candidate), create({ ...next, desiredState: TaskState.Ready })]
   if (isDead(candidate) || hasLostNode(candidate, view)) return replace(candidate, next, view, mustLeave)
@@ -242,7 +243,7 @@ function start(task: Task, view: SlotView): Actions {
  */
 function replace(
   task: Task,
-  origin: Pick<NewTaskOptions, 'role'> & { readonly release: Release },
+  origin: Pick<NewTaskOptions, 'role' | 'isRollback'> & { readonly release: Release },
   view: SlotView,
   isNeeded = false,
 ): Actions {

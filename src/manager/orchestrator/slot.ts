@@ -138,8 +138,7 @@ export function orderOf(
   if (successor?.assignment?.insteadOf !== undefined) return 'stop-first'
   if (moveTargetOf(task, context) !== undefined) return 'start-first'
   const { service } = context
-  // A rollback that tolerates failures completes before it has replaced every task (seed 206821391).
-  const rollsBack = isRollingBack(service) || (isRollback(service) && isOutdated(task, service, context))
+  const rollsBack = successor?.rollout?.isRollback ?? isRollingBack(service)
   if (!checksOverlap(service)) return updateRules(service, rollsBack).order
   if (successor?.rollout?.overlap === undefined) return undefined
   return successor.rollout.overlap.obstacle === undefined ? 'start-first' : 'stop-first'

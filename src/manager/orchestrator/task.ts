@@ -10,7 +10,10 @@ import { updateRules } from './spec.js'
 /** Identifies a replica of a service: by slot number, or by node for a global service. */
 export type SlotId = { readonly slot: number } | { readonly nodeId: string }
 
-export interface NewTaskOptions extends Pick<TaskRollout, 'role' | 'returnsTo' | 'predecessor'> {
+export interface NewTaskOptions extends Pick<
+  TaskRollout,
+  'role' | 'returnsTo' | 'isRollback' | 'predecessor'
+> {
   readonly desiredState: TaskState
   /** By default, the service's newest release. */
   readonly release?: Release
@@ -33,7 +36,7 @@ export function newTask(
   cluster: Pick<Cluster, 'spec'> | undefined,
   service: Service,
   slotId: SlotId,
-  { release = service, role, returnsTo, predecessor, ...options }: NewTaskOptions,
+  { release = service, role, returnsTo, isRollback, predecessor, ...options }: NewTaskOptions,
 ): NewTask {
   const { spec, specVersion, registryAuth } = release
   const template = spec.TaskTemplate ?? {}
@@ -43,7 +46,7 @@ export function newTask(
     monitorMs: service.compose && updateRules(service).monitorMs,
     logLimitBytes: logLimitBytes(cluster?.spec.Labels),
   })
-  const rollout = fieldGroup({ role, returnsTo, predecessor })
+  const rollout = fieldGroup({ role, returnsTo, isRollback, predecessor })
   return {
     id: newId(env),
     serviceId: service.id,

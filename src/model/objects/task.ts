@@ -73,6 +73,8 @@ export interface TaskRollout {
   readonly returnsTo?: number
   /** Set with `returnsTo` once the desired state has been RUNNING. */
   readonly wasToldToRun?: true
+  /** Set if a rollback has created the candidate. It keeps that order, even if the rollback completes before its commit. */
+  readonly isRollback?: true
   readonly predecessor?: Predecessor
   readonly overlap?: Overlap
 }

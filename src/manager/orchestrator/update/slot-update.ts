@@ -14,7 +14,7 @@ import {
   runsAsDesired,
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
-import { isRollback } from '../../../model/update-state.js'
+import { isRollback, isRollingBack } from '../../../model/update-state.js'
 import { candidateOf, holderOf } from '../../policy/holder.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsRound, movedRestart } from '../restart-policy.js'
@@ -184,6 +184,7 @@ export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotCont
     create: {
       release,
       role: 'candidate',
+      ...(isRollingBack(context.service) && { isRollback: true }),
       desiredState: startsFirst ? TaskState.Running : TaskState.Ready,
       ...(predecessor ? { predecessor } : neverListened && { predecessor: { kind: 'portless' } }),
       // A user's restart forgets earlier failures.
