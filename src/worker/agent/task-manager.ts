@@ -356,7 +356,11 @@ export class TaskManager {
         await controller?.prepare(signal)
       if (step.action === 'wait') await controller?.wait(signal, (isPaused) => this.#reportPause(isPaused))
       else if (step.action === 'start')
-        await controller?.start(signal, (container) => this.#amend({ container }))
+        await controller?.start(
+          signal,
+          (container) => this.#amend({ container }),
+          (message) => this.#amend({ message }),
+        )
       else if (step.action === 'shutdown') await controller?.shutdown(signal)
       else
         await controller?.prepare(signal, (message) => this.#record({ state: this.#status.state, message }))

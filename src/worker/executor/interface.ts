@@ -161,8 +161,13 @@ export interface Controller {
   /**
    * Starts the container. Resolves when it is running and, if it has a health check, healthy.
    * @param onStarted called when only the health check is left to wait for.
+   * @param onProgress gets a message for the task's status now and then while that check fails.
    */
-  start(signal: AbortSignal, onStarted?: (container: ContainerStatus) => void): Promise<void>
+  start(
+    signal: AbortSignal,
+    onStarted?: (container: ContainerStatus) => void,
+    onProgress?: (message: string) => void,
+  ): Promise<void>
   /**
    * Resolves when the container accepts connections. If it never does, the promise stays pending until `signal` aborts.
    * Until then, ports that open later become reachable too. If this method is not implemented, a running container is

@@ -22,13 +22,23 @@ export class DestroyedError extends TaskError {
 
 const longestCheckOutput = 200
 
-/** Quotes the end of a health check's output on one line, to follow an error. Returns nothing if there is no output. */
-export function lastCheckText(output: string | null | undefined): string {
+/** Returns the end of a health check's output on one line. */
+function shortenOutput(output: string | null | undefined): string {
   const line = printable(output ?? '', ' ')
     .replace(/\s+/g, ' ')
     .trim()
-  const end = line.length > longestCheckOutput ? `…${line.slice(-longestCheckOutput)}` : line
+  return line.length > longestCheckOutput ? `…${line.slice(-longestCheckOutput)}` : line
+}
+
+/** Quotes a health check's output, to follow an error. Returns nothing if there is no output. */
+export function lastCheckText(output: string | null | undefined): string {
+  const end = shortenOutput(output)
   return end === '' ? '' : ` (last check: ${end})`
+}
+
+/** Returns the status message of a starting task whose health check has just failed. */
+export function failingCheckText(output: string): string {
+  return `last check: ${shortenOutput(output) || 'failed without output'}`
 }
 
 export const interruptedText = 'the container was stopped together with its engine or its host'

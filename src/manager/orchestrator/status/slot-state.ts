@@ -174,8 +174,9 @@ export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>)
   if (fault !== undefined) return `${nameOf(task)}${onNode} ${fault.text}`
   if (task.status.portWait !== undefined) return `${nameOf(task)} accepts no connections${onNode}`
   const stateName = taskStateName(state)
-  // The message repeats the state, unless the node reports its progress with the image.
-  const progress = state === TaskState.Preparing && message && message !== stateName ? ` (${message})` : ''
+  // The message repeats the state, unless the node reports its progress with the image or the health check.
+  const hasProgress = state === TaskState.Preparing || state === TaskState.Starting
+  const progress = hasProgress && message && message !== stateName ? ` (${message})` : ''
   return `${nameOf(task)} is ${stateName}${onNode}${progress}`
 }
 

@@ -30,14 +30,15 @@ import {
 } from '../interface.js'
 import { planFiles, type PlannedFile } from '../secret-files.js'
 import {
+  DestroyedError,
   exitError,
+  failingCheckText,
   interruptedText,
   lastCheckText,
   noSuchImage,
   notHealthyYet,
-  startError,
-  DestroyedError,
   outOfMemoryError,
+  startError,
   unhealthyError,
 } from '../task-errors.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
@@ -274,7 +275,11 @@ export class DockerController implements Controller {
     return undefined
   }
 
-  async start(signal: AbortSignal, onStarted?: (container: ContainerStatus) => void): Promise<void> {
+  async start(
+    signal: AbortSignal,
+    onStarted?: (container: ContainerStatus) => void,
+    onProgress?: (message: string) => void,
+  ): Promise<void> {
     signal.throwIfAborted()
     this.#outcome = undefined
     let container = await this.#engineStep(signal, () => this.#inspect(signal))
@@ -287,7 +292,7 @@ export class DockerController implements Controller {
       if (hasHealthCheck(container)) onStarted?.(this.#statusOf(container))
     }
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
-    const started = await this.#untilStarted(container.Id, signal)
+    const started = await this.#untilStarted(container.Id, signal, onProgress)
     if (this.#lacksSandbox(started)) {
       await this.shutdown(signal)
       throw startError('the engine ran the container without its networks')
@@ -306,12 +311,16 @@ export class DockerController implements Controller {
   }
 
   /** Waits until the container has ended, or runs and has a verdict on its health. */
-  async #untilStarted(id: string, signal: AbortSignal): Promise<ContainerInspect> {
+  async #untilStarted(
+    id: string,
+    signal: AbortSignal,
+    onProgress?: (message: string) => void,
+  ): Promise<ContainerInspect> {
     const over = new AbortController()
     let early: Promise<void> | undefined
     let hasPassed = false
     const checkEarly = async (container: ContainerInspect) => {
-      hasPassed = await this.#passesEarly(container, over.signal)
+      hasPassed = await this.#passesEarly(container, over.signal, onProgress)
       if (!hasPassed) return
       this.#passedEarlyMs = untilFirstCheckMs(container, this.#host.env.nowMs())
       this.#host.events.notify(id)
@@ -331,7 +340,11 @@ export class DockerController implements Controller {
     return this.#watch.until(signal, isStarted, id).finally(() => over.abort())
   }
 
-  async #passesEarly(container: ContainerInspect, signal: AbortSignal): Promise<boolean> {
+  async #passesEarly(
+    container: ContainerInspect,
+    signal: AbortSignal,
+    onProgress?: (message: string) => void,
+  ): Promise<boolean> {
     const { env, api, cache } = this.#host
     // Podman does not list an image's ports in its containers.
     const image = await cache.inspect(container.Config.Image, signal)
@@ -343,7 +356,11 @@ export class DockerController implements Controller {
       startInterval: containerSpecOf(this.#task).Healthcheck?.StartInterval,
       // While a database runs its init scripts, it listens only locally. That is enough for a check such as `pg_isready`.
       mayBeReady: () => !isServer || hasServerSocket(this.#sandboxOf(container)),
-      exec: (Cmd) => execIn(env, api, container.Id, { Cmd }, { signal }),
+      exec: (Cmd, onOutput) =>
+        execIn(env, api, container.Id, { Cmd }, { signal, onOutput, onError: onOutput }),
+      onFailure: (output) => {
+        if (this.#task.origin?.fromCompose) onProgress?.(failingCheckText(output))
+      },
     }
     return passesEarly(env, check, signal)
   }

@@ -13,6 +13,9 @@ const pollsPerPause = 5
 const startIntervalMs = 5000
 /** A `StartInterval` from this length on also delays the first check. Users set it for checks that must not run early. */
 const delayingIntervalMs = 1000
+/** Most programs fail their check for a moment, and each report is a write of the managers. */
+const firstReportMs = 2000
+const maxOutputLength = 1000
 /** Matches checks such as `curl -f localhost || kill 1`, which would end a container that is only starting. */
 const killsContainer = /\b(p?kill|killall5?|reboot|halt|poweroff)\b/
 
@@ -23,7 +26,9 @@ export interface EarlyCheck {
   /** False while it is too early to trust a successful health check. */
   mayBeReady(): boolean
   /** Runs a command in the container, and resolves with its exit code. */
-  exec(command: readonly string[]): Promise<number>
+  exec(command: readonly string[], onOutput: (text: string) => void): Promise<number>
+  /** Gets the end of a failed run's output, ever more rarely. */
+  onFailure?(output: string): void
 }
 
 /**
@@ -41,9 +46,19 @@ export async function passesEarly(env: Env, check: EarlyCheck, signal: AbortSign
   const beganMs = env.monotonicMs()
   const pauseMs = () => ownPauseMs || pause.firstMs + pause.fractionOfAge * (env.monotonicMs() - beganMs)
   await sleep(env, ownPauseMs < delayingIntervalMs ? 0 : ownPauseMs, signal)
+  let reportAfterMs = firstReportMs
   while (pauseMs() < plan.intervalMs) {
     const [mayBeReady, lateMs] = [check.mayBeReady(), env.monotonicMs() + plan.timeoutMs]
-    if (mayBeReady && (await check.exec(command)) === 0 && env.monotonicMs() <= lateMs) return true
+    if (mayBeReady) {
+      let output = ''
+      const exitCode = await check.exec(command, (text) => (output = (output + text).slice(-maxOutputLength)))
+      if (exitCode === 0 && env.monotonicMs() <= lateMs) return true
+      const ageMs = env.monotonicMs() - beganMs
+      if (ageMs >= reportAfterMs) {
+        check.onFailure?.(output)
+        reportAfterMs = 2 * ageMs
+      }
+    }
     await sleep(env, mayBeReady ? pauseMs() : pauseMs() / pollsPerPause, signal)
   }
   return false

@@ -23,15 +23,18 @@ async function start(
     NetworkSettings: {},
   }
   const runs: (readonly string[])[] = []
-  async function exec(command: readonly string[]) {
+  async function exec(command: readonly string[], onOutput: (text: string) => void) {
     runs.push(command)
+    onOutput(`at second ${Math.floor(ageMs() / 1000)}`)
     await sleep(env, checkMs, signal)
     return ageMs() >= healthyAtMs ? 0 : 1
   }
-  const check = { container, startInterval, exec, mayBeReady: () => ageMs() >= listensAtMs }
+  const reported: string[] = []
+  const onFailure = (output: string) => reported.push(output)
+  const check = { container, startInterval, exec, onFailure, mayBeReady: () => ageMs() >= listensAtMs }
   const ended = passesEarly(env, check, signal).then((hasPassed) => (hasPassed ? ageMs() : Infinity))
   await runFor(env, 600_000)
-  return { runs, passedAtMs: await ended }
+  return { runs, reported, passedAtMs: await ended }
 }
 
 test('a pass is noticed within about a tenth of the time that the start took', async () => {
@@ -69,5 +72,11 @@ test('a check never runs early if it kills its container, or if a proxy waits fo
     { Healthcheck: { Test: ['CMD-SHELL', 'curl -f localhost || kill 1'] } },
     { Labels: { 'traefik.enable': 'true' } },
   ])
-    assert.deepEqual(await start({}, config), { runs: [], passedAtMs: Infinity })
+    assert.deepEqual(await start({}, config), { runs: [], reported: [], passedAtMs: Infinity })
+})
+
+test('the output of a failing check is reported after two seconds, and then ever more rarely', async () => {
+  assert.deepEqual((await start({ healthyAtMs: 1000 })).reported, [])
+  const { reported } = await start({ healthyAtMs: Infinity })
+  assert.ok(reported[0] === 'at second 2' && reported.length < 10, reported.join())
 })
