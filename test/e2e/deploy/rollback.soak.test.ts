@@ -79,7 +79,7 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
     cpSync('test/e2e/deploy/rollback-app', join(bed.via.dir, 'app'), { recursive: true })
     mkdirSync(join(bed.via.dir, 'versions'))
     /** Each release brings one more migration. */
-    function release(number: number, FAULT = '') {
+    function release(number: number, FAULT = '', ...flags: readonly string[]) {
       const sql = number === 1 ? 'create table uploads (name text)' : `alter table uploads add c${number} int`
       const previous = number === 1 ? 'None' : `'r${number - 1}'`
       writeFileSync(
@@ -105,7 +105,7 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
           deploy: { ...deploy, labels: { 'skep.http': 'shop.test:80', 'skep.http.tls': 'off' } },
         },
       }
-      return bed.deployCompose('shop', { services, volumes: { data: {}, uploads: {} } })
+      return bed.deployCompose('shop', { services, volumes: { data: {}, uploads: {} } }, ...flags)
     }
 
     const stored: string[] = []
@@ -143,9 +143,13 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
     for (const [number, fault, cause] of [
       [2, 'crash', /cannot read the settings/],
       [3, '500', /http:\/\/shop\.test answers with 500/],
-      [4, 'unhealthy', /failed its health check on \S+ the container listens, but is unhealthy/],
     ] as const)
       assert.match(returned(t, 'shop_web', await underTraffic(fault, release(number, fault))), cause)
+
+    // A release whose health check never passes has not failed. It serves, because no other task does.
+    const late = await release(4, 'unhealthy', '--timeout', '45s')
+    assert.match(late.stderr, /its health check has not passed yet \(last check: .*500/)
+    assert.deepEqual([late.code, await upload()], [3, '4'])
 
     succeeded(await release(5))
     assert.equal(await upload(), '5')
@@ -162,8 +166,8 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
       )
   })
 
-  const deployDatabase = (stack: string, db: object) =>
-    bed.deployCompose(stack, { services: { db }, volumes: { data: {} } })
+  const deployDatabase = (stack: string, db: object, ...flags: readonly string[]) =>
+    bed.deployCompose(stack, { services: { db }, volumes: { data: {} } }, ...flags)
 
   test('PostgreSQL 15 returns to its data, which version 17 has refused', async (t) => {
     const sql = (query: string) =>
@@ -200,15 +204,19 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
   })
 
   test('an application with SQLite is not stopped in its upgrade, and returns to what that has committed', async (t) => {
-    const release = (script: string) =>
-      deployDatabase('lite', {
-        image: 'sqlite',
-        command: ['sh', '-c', `${script}; exec httpd -f -p 80`],
-        ports: ['8090:80'],
-        healthcheck: { test: 'netstat -ltn | grep -q :80', interval: '1s', retries: 1 },
-        volumes: ['data:/data'],
-        deploy,
-      })
+    const release = (script: string, ...flags: readonly string[]) =>
+      deployDatabase(
+        'lite',
+        {
+          image: 'sqlite',
+          command: ['sh', '-c', `${script}; exec httpd -f -p 80`],
+          ports: ['8090:80'],
+          healthcheck: { test: 'netstat -ltn | grep -q :80', interval: '1s', retries: 1 },
+          volumes: ['data:/data'],
+          deploy,
+        },
+        ...flags,
+      )
     const sqlite = (...commands: readonly string[]) => `sqlite3 /data/db "${commands.join('" "')}"`
     const rows = () => bed.inTask('lite_db', sqlite('pragma integrity_check', 'select * from orders'))
     succeeded(await release(sqlite('create table if not exists orders as select 1 as id')))
@@ -223,9 +231,9 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
       '.shell until [ -e /data/go ]; do sleep 1; done',
       'commit',
     )
-    const { code, stderr } = await release(`${slow}; exit 1`)
-    assert.deepEqual([code, /previous release/.test(stderr)], [2, false], stderr)
+    const { code, stderr } = await release(`${slow}; exit 1`, '--timeout', '30s')
+    assert.deepEqual([code, /previous release/.test(stderr)], [3, false], stderr)
     await bed.via.docker.ok(`exec ${await bed.swarm.taskOf('lite_db', bed.via)} touch /data/go`)
-    assert.equal(await rows(), 'ok\n1|3')
+    await eventually('the upgraded table', async () => (await rows()) === 'ok\n1|3')
   })
 })

@@ -22,7 +22,7 @@ describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => 
     const command = ['sh', '-c', script.replaceAll('$', () => '$$')]
     const web = { image: 'site', command, stop_signal: 'KILL', deploy: { update_config, labels }, ...service }
     writeFileSync(file, JSON.stringify({ services: { web } }))
-    return bed.skep('deploy', '-c', file, stack)
+    return bed.skep('deploy', '--timeout', '40s', '-c', file, stack)
   }
   const site = (host: string) => ({ 'skep.http': `${host}:3000`, 'skep.http.tls': 'off' })
 
@@ -45,7 +45,7 @@ describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => 
     await bed.docker('service rm bare')
   })
 
-  test('a release that nothing reaches fails with its cause, and the old task serves on', async (t) => {
+  test('a release that nothing reaches is not ready, says why, and the old task serves on', async (t) => {
     const releases = [
       [
         'a',
@@ -75,14 +75,27 @@ describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => 
         const { code, stdout, stderr } = await release
         t.diagnostic(`${stdout}${stderr}exit ${code}`)
         assert.match(stderr, cause)
-        assert.ok(code !== 0 && !stdout.includes(' is live '))
+        assert.ok(code === 3 && !stdout.includes(' is live '))
       }),
     )
     const { code, stdout, stderr } = await broken
     t.diagnostic(`${stdout}${stderr}exit ${code}`)
-    assert.match(stderr, /^! c_web: http:\/\/c\.test does not reach it: the proxy on \S+ answers with 502/m)
-    assert.ok(code !== 0 && !stdout.includes(' is live '))
+    assert.match(stderr, /c_web\.1 on \S+ answers with 502/)
+    assert.ok(code === 3 && !stdout.includes(' is live '))
     await bed.docker('stack rm a b c')
+  })
+
+  test('the old task serves while a new site without a health check answers with 503', async () => {
+    const answers503 = `nc -ll -p 3000 -e sh -c 'read l; printf "HTTP/1.0 503 Migrating\\r\\n\\r\\n"; sleep 0.2' & sleep 14; killall nc`
+    succeeded(await deploy('d', onOwnName, {}, site('d.test')))
+    const state = { isOver: false }
+    const release = deploy('d', `${answers503}; sleep 1; ${onOwnName}`, {}, site('d.test')).finally(
+      () => (state.isOver = true),
+    )
+    const url = 'http://d.test'
+    while (!state.isOver) assert.equal(await bed.curl(bed.via, '--rate', '2/s', url, url), 'own\nown\n')
+    assert.match(succeeded(await release), /d_web\.1 on \S+ answers with 503/)
+    await bed.docker('stack rm d')
   })
 
   test('a server for peers may leave the port that its image exposes', async (t) => {

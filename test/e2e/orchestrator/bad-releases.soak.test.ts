@@ -41,12 +41,14 @@ interface BadRelease {
   readonly cause: (stack: Stack) => RegExp
   /** Whether the fault shows only when the new container runs. Only then may the database stop. */
   readonly showsLate?: true
+  /** Whether the new container runs, and never becomes ready. */
+  readonly neverReady?: true
   readonly loginExpires?: true
 }
 
 const tagged = (tag: string) => (stack: Stack) => ({ image: good[stack].image.replace(/1$/, tag) })
 /**
- * Each of the two faults takes a minute to show, so the stacks share them. The database has no published port or route,
+ * Each of the two faults takes the whole timeout, so the stacks share them. The database has no published port or route,
  * so no port is wrong for it: see `port-check.test.ts`.
  */
 const hasWrongPort = (stack: Stack) => stack !== 'database' && (firstSeed + stacks.indexOf(stack)) % 2 === 0
@@ -79,8 +81,9 @@ const badReleases: readonly BadRelease[] = [
   {
     name: 'never healthy',
     change: () => ({ healthcheck: { test: ['CMD', 'false'], interval: '1s', retries: 2 } }),
-    cause: () => /failed its health check/,
+    cause: () => /its health check has not passed yet/,
     showsLate: true,
+    neverReady: true,
   },
   {
     name: 'wrong port or loopback only',
@@ -88,6 +91,7 @@ const badReleases: readonly BadRelease[] = [
       hasWrongPort(stack) ? listening(stack, '0.0.0.0', 8081) : listening(stack, '127.0.0.1', 8080),
     cause: (stack) => (hasWrongPort(stack) ? /8081/ : /127\.0\.0\.1/),
     showsLate: true,
+    neverReady: true,
   },
 ]
 
@@ -96,14 +100,14 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
   let bed: SiteBed
   let registry: Registry
 
-  const deploy = (stack: Stack, change: object = {}) => {
+  const deploy = (stack: Stack, change: object = {}, timeout = '3m') => {
     const file = join(dir, `${stack}.yaml`)
     const volumes = stack === 'database' ? { data: {} } : {}
     writeFileSync(file, stringify({ services: { app: { ...good[stack], ...change } }, volumes }))
     const env = { DOCKER_CONFIG: bed.swarm.manager.config }
     return skep(
       { skepd: bed.swarm.skepd(bed.via) },
-      ['deploy', '--with-registry-auth', '--timeout', '3m', '-c', file, stack],
+      ['deploy', '--with-registry-auth', '--timeout', timeout, '-c', file, stack],
       env,
     )
   }
@@ -143,7 +147,7 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
     rmSync(dir, { recursive: true, force: true })
   })
 
-  for (const { name, change, cause, showsLate, loginExpires } of badReleases) {
+  for (const { name, change, cause, showsLate, neverReady, loginExpires } of badReleases) {
     test(name, async (t) => {
       const started = await databaseStart()
       const loads = [bed.post('shop.test'), bed.post('shop.test', { plainPort: publishedPort })]
@@ -153,7 +157,7 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
       const results = await Promise.all(
         stacks.map(async (stack) => {
           const startMs = performance.now()
-          const result = await deploy(stack, change(stack))
+          const result = await deploy(stack, change(stack), neverReady && '40s')
           return { stack, ...result, seconds: Math.round((performance.now() - startMs) / 1000) }
         }),
       )
@@ -165,7 +169,7 @@ describe('bad releases on three hosts', { skip: needs(...siteNeeds, 'registry', 
         await t.test(stack, (one) => {
           const firstLines = stderr.split('\n').slice(0, 3).join('\n')
           one.diagnostic(`exit ${code} after ${seconds} s: ${stderr.split('\n')[0]}`)
-          assert.equal(code, showsLate ? 2 : 1, stdout + stderr)
+          assert.equal(code, neverReady ? 3 : showsLate ? 2 : 1, stdout + stderr)
           assert.match(firstLines, cause(stack), stdout + stderr)
         })
       }

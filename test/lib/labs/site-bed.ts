@@ -171,10 +171,10 @@ export class SiteBed {
     })
   }
 
-  deployCompose(stack: string, compose: object): Promise<CliResult> {
+  deployCompose(stack: string, compose: object, ...flags: readonly string[]): Promise<CliResult> {
     const file = join(this.via.dir, `${stack}.yaml`)
     writeFileSync(file, JSON.stringify(compose))
-    return this.skep('deploy', '-c', file, stack)
+    return this.skep('deploy', ...flags, '-c', file, stack)
   }
 
   async sites(): Promise<readonly ListedSite[]> {

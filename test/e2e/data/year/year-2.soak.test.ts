@@ -20,7 +20,7 @@ services:
       placement: { constraints: [node.hostname == ${name}] }
       update_config: { monitor: 100ms }
 EOF`)
-  assert.match(output, /slow_db\.1: the container is unhealthy, and keeps running/)
+  assert.match(output, /slow_db\.1: its health check has not passed yet/)
   const [first, ...successors] = (await host.docker.ok('ps -aq -f name=slow_db')).trim().split('\n')
   assert.deepEqual(successors, [])
   await host.docker.ok(`exec -i ${first} psql -U postgres -v ON_ERROR_STOP=1`, 'table a; table b')

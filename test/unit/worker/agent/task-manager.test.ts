@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { sleep } from '../../../../src/env/env.js'
 import { ListeningWatch } from '../../../../src/worker/agent/listening.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import { TaskError, type AssignedTask, type Controller } from '../../../../src/worker/executor/interface.js'
@@ -590,5 +591,55 @@ test('a container that is restarted before the managers know of its end is stopp
   manager.update({ ...task, desiredState: TaskState.Shutdown })
   await runFor(env, 100)
   assert.equal(stops, 1)
+  await manager.close()
+})
+
+const monitored: Partial<AssignedTask> = {
+  origin: { fromCompose: true, monitorMs: 5000 },
+  rollout: { predecessor: { kind: 'listening' } },
+  networks: [{ network: { id: 'n', spec: { Name: 'n' } }, addresses: ['10.0.1.2/24'], aliases: [] }],
+}
+
+test('a task is healthy once it has been ready for its whole monitor period, and its end says so too', async () => {
+  const behaviour = { startMs: 8000, listenMs: 15_000, exit: { code: 1, afterMs: 30_000 } }
+  const { env, manager } = setup(behaviour, monitored)
+  await runFor(env, 27_900)
+  assert.equal(manager.status.isHealthy, undefined)
+  await runFor(env, 200)
+  assert.equal(manager.status.isHealthy, true)
+  await runFor(env, 20_000)
+  assert.deepEqual([manager.status.state, manager.status.isHealthy], [TaskState.Failed, true])
+  await manager.close()
+})
+
+test('a container whose exit the agent has yet to notice is not healthy', async () => {
+  const wait = (signal: AbortSignal) => sleep(env, 60_000, signal)
+  const tested = setup({}, monitored, undefined, { wait })
+  const env: SimulatedEnv = tested.env
+  await runFor(env, 2000)
+  tested.executor.ends('t', 1)
+  await runFor(env, 8000)
+  assert.deepEqual(
+    [tested.manager.status.state, tested.manager.status.isHealthy],
+    [TaskState.Running, undefined],
+  )
+  await tested.manager.close()
+})
+
+test('a new agent starts the monitor period of a running task again', async () => {
+  const status = { state: TaskState.Running, timestampMs: 0, message: 'started' }
+  const container = {
+    taskId: 't',
+    containerId: 'c',
+    nodeId: 'n1',
+    state: 'running',
+    exitCode: 0,
+    startedAtMs: 0,
+  } as const
+  const { env, manager } = setup({}, { ...monitored, status }, { ...container })
+  await runFor(env, 4900)
+  assert.equal(manager.status.isHealthy, undefined)
+  await runFor(env, 200)
+  assert.equal(manager.status.isHealthy, true)
   await manager.close()
 })
