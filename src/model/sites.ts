@@ -140,7 +140,7 @@ export interface Sites {
 
 /** `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority. */
 export const orderFailures = ['dns', 'unreachable', 'refused'] as const
-export const siteFailures = ['no-proxy', 'port', 'secret', 'auth', ...orderFailures] as const
+export const siteFailures = ['no-proxy', 'port', 'unavailable', 'secret', 'auth', ...orderFailures] as const
 export const certificateStates = ['off', 'ordering', 'valid', 'missing', 'expired'] as const
 
 export interface CertificateState {

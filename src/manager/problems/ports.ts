@@ -1,4 +1,5 @@
 import type { Service } from '../../model/objects.js'
+import { argv } from '../../model/shell.js'
 import { isSite } from '../../model/sites.js'
 import { hasDialledPorts, portFaultOf, runsAsDesired, servesAsDesired } from '../../model/task-predicates.js'
 import { isMidUpdate } from '../../model/update-state.js'
@@ -11,6 +12,14 @@ export const portAdvice = (where: string): readonly Advice[] => [
   { text: `Put the port of the application into ${where}. It must listen on 0.0.0.0, not on localhost.` },
   { text: 'If it only starts slowly, give it a health check.' },
 ]
+
+export const namePortSetting = ({ Labels }: Service['spec']): string =>
+  isSite(Labels) ? 'the label skep.http' : 'the target of the published port'
+
+export const notReadyAdvice = (service: string): Advice => ({
+  text: 'Read its logs to see whether it is still starting. Skep goes on as soon as it is ready.',
+  command: argv('skep logs --tail 50', service),
+})
 
 /**
  * Finds a task that its published ports or its proxy cannot reach. A container without any socket is only a warning,
@@ -34,7 +43,7 @@ export function listeningProblems(
     services: [name],
   }
   if (portFaultOf(task)?.listensElsewhere !== true) return { problems: [], warnings: [common] }
-  const advice = portAdvice(isSite(spec.Labels) ? 'the label skep.http' : 'the target of the published port')
+  const advice = portAdvice(namePortSetting(spec))
   return {
     problems: [{ id: problemId('port', id, specVersion), kind: 'not-listening', advice, ...common }],
     warnings: [],

@@ -5,7 +5,7 @@ import { isOneOff } from '../../model/one-off.js'
 import { isJob } from '../../model/service-mode.js'
 import { argv } from '../../model/shell.js'
 import { neverStarted } from '../../model/task-failure.js'
-import { hasCompleted, isActiveTask, lacksAddress } from '../../model/task-predicates.js'
+import { hasCompleted, isActiveTask, lacksAddress, portFaultOf } from '../../model/task-predicates.js'
 import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { counted } from '../../model/units.js'
@@ -32,6 +32,7 @@ import {
   secondWriterProblems,
   unreachableDataProblems,
 } from './data.js'
+import { namePortSetting, notReadyAdvice, portAdvice } from './ports.js'
 import {
   blameDownNode,
   problemId,
@@ -164,10 +165,11 @@ function usualAdvice(
     command: argv('skep history', name),
   }
   const explain = { text: 'See what it waits for.', command: argv('skep explain', name) }
+  const active = view.tasks.by('service', service.id).filter(isActiveTask)
   switch (state.state) {
     case 'pending':
       if (awaitsRun(service)) return [{ text: 'Correct its constraints, or add a node that meets them.' }]
-      return [explain]
+      return readinessAdvice(service, active) ?? [explain]
     case 'rolled-back':
       return [history]
     case 'paused': {
@@ -180,14 +182,13 @@ function usualAdvice(
       return state.running < state.desired ? [undo, history] : [history, undo]
     }
     case 'updating': {
-      const active = view.tasks.by('service', service.id).filter(isActiveTask)
       if (active.some(lacksAddress))
         return [
           { text: 'If its network is full, scale one of the services there down, or use a larger network.' },
         ]
       if (slots.some((slot) => slot.state === 'failing')) return causes
       if (active.some(fitsNoNode)) return [explain]
-      return [{ text: 'Wait until it is done.' }]
+      return readinessAdvice(service, active) ?? [{ text: 'Wait until it is done.' }]
     }
     default:
       // The next run has begun already.
@@ -206,6 +207,13 @@ function usualAdvice(
         ...causes,
       ]
   }
+}
+
+/** Returns the advice if a task has started, but fails its health check or the check of its ports. */
+function readinessAdvice({ spec }: Service, active: readonly Task[]): readonly Advice[] | undefined {
+  if (active.some((task) => portFaultOf(task)?.listensElsewhere)) return portAdvice(namePortSetting(spec))
+  const isNotReady = (task: Task) => task.status.failure === 'unhealthy' || portFaultOf(task) !== undefined
+  return active.some(isNotReady) ? [notReadyAdvice(spec.Name)] : undefined
 }
 
 const fitsNoNode = ({ nodeId, status }: Task) =>

@@ -17,7 +17,7 @@ export const SiteStateSchema = responseStruct(
     cause: optional(
       oneOf(
         siteFailures,
-        'What fails. `port`: a task does not listen on the port in its label. `auth`: the secret with the passwords is unusable. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
+        'What fails. `port`: a task does not listen on the port in its label. `unavailable`: it listens, but answers with 502, 503 or 504. `auth`: the secret with the passwords is unusable. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
       ),
     ),
     reason: optional(text('Why the route is not served, lacks a certificate, or gets no new one.')),

@@ -1,5 +1,5 @@
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
-import { portAdvice } from '../../../manager/problems/ports.js'
+import { notReadyAdvice, portAdvice } from '../../../manager/problems/ports.js'
 import {
   problemId,
   type Advice,
@@ -83,7 +83,11 @@ export function siteStates(
       ...(typeof users === 'string' && { failure: { cause: 'auth', text: users, isUrgent: true } }),
       ...(portFault !== undefined &&
         state.failure?.isUrgent !== true && {
-          failure: { cause: 'port', text: `a task ${portFault.text}`, isUrgent: true },
+          failure: {
+            cause: portFault.isUnavailable ? 'unavailable' : 'port',
+            text: `a task ${portFault.text}`,
+            isUrgent: true,
+          },
         }),
       ...(!hasProxy && {
         certificate: state.certificate === 'ordering' ? 'missing' : state.certificate,
@@ -140,8 +144,9 @@ export function siteProblems(
   for (const [host, { certificate, expiresAtMs, failure }] of byHost) {
     if (failure === undefined) continue
     const { cause, isUrgent } = failure
+    const isTaskFault = cause === 'port' || cause === 'unavailable'
     const what =
-      cause === 'no-proxy' || cause === 'port' || cause === 'auth'
+      cause === 'no-proxy' || isTaskFault || cause === 'auth'
         ? `${host} is not served`
         : expiresAtMs === undefined
           ? `${host} has no certificate`
@@ -152,7 +157,7 @@ export function siteProblems(
       found.problems.push({
         id,
         topic: problemId('site', host, stackOf(service)),
-        kind: cause === 'port' ? 'not-listening' : 'site',
+        kind: isTaskFault ? 'not-listening' : 'site',
         advice: adviceFor(cause, host, name),
         ...common,
       })
@@ -186,6 +191,7 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
   const advice = {
     'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: argv('skep http on') }],
     port: portAdvice('the label skep.http'),
+    unavailable: [notReadyAdvice(service)],
     secret: [{ text: `Create a secret with a new certificate and its key, and run ${useSecret}.` }],
     auth: [{ text: 'Put the output of htpasswd into a secret, and name it in the label skep.http.auth.' }],
     dns: [

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { PortFault } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import type { Tx } from '../../../../src/store/transaction.js'
 import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
@@ -39,4 +40,28 @@ test('a proxy gets a warning if the version that it runs is unsafe, and none if 
     assert.equal(await warned(image), '', image)
   assert.equal(await warned('traefik:v3.7.1', '3.8.0'), '')
   assert.equal(await warned('traefik:v3.7.1', '3.7.1', TaskState.Shutdown), '')
+})
+
+test('a site that answers with 503 is not told to correct its port', async () => {
+  const nextStep = async (fault: PortFault) => {
+    const { open } = await statusAfter((tx) => {
+      for (const [id, labels] of Object.entries({
+        web: { 'skep.http': 'a.test:80', 'skep.http.tls': 'off' },
+        proxy: { 'skep.http.proxy': 'true' },
+      })) {
+        const running = { state: TaskState.Running, timestampMs: 0, message: '' }
+        const status =
+          id === 'web' ? { ...running, portWait: { kind: 'timed-out', fault } as const } : running
+        const serviceAnnotations = { name: id, labels }
+        tx.create('services', newObject(aService({ id, spec: { Name: id, Labels: labels } })))
+        tx.create(
+          'tasks',
+          newObject(aTask({ id, serviceId: id, nodeId: 'id-a', status, serviceAnnotations })),
+        )
+      }
+    })
+    return open.find(({ kind }) => kind === 'not-listening')?.advice[0]?.text ?? ''
+  }
+  assert.match(await nextStep({ text: 'is deaf', listensElsewhere: true }), /^Put the port/)
+  assert.match(await nextStep({ text: 'answers with 503', isUnavailable: true }), /^Read its logs/)
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { pickNextStep } from '../../../../src/model/problem-kinds.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { openStack, service } from './stack.js'
+import { endTask, openStack, service } from './stack.js'
 
 const crashes = { endsAfterMs: 100, endState: TaskState.Failed } as const
 const rollsBack = { UpdateConfig: { FailureAction: 'rollback' } } as const
@@ -70,6 +70,17 @@ test('a rollback that would open a site is never the next step, and names its ri
   const { advice } = shop.problems()[0] ?? assert.fail()
   assert.equal(advice[0]?.text, deployAgain)
   assert.match(advice.at(-1)?.text ?? '', /^A rollback is risky\. A site would lose/)
+})
+
+test('a task that is not ready sends its user to the logs, in a first deployment and in an update', async (t) => {
+  for (const isUpdate of [false, true]) {
+    const shop = await openStack(t, { 'web:2': { startMs: 600_000 } })
+    if (isUpdate) await shop.deploy([service('web:1')])
+    await shop.begin([service('web:2')])
+    await shop.h.run(30_000)
+    await endTask(shop, 'web', { failure: 'unhealthy', err: 'its health check has not passed yet' })
+    assert.deepEqual(listAdvice(shop), ['skep logs --tail 50 web'])
+  }
 })
 
 test('a failing service is listed before the services that depend on it', async (t) => {
