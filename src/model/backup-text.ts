@@ -1,11 +1,11 @@
 /** What the API says about the backups of a volume. */
-export interface BackupState {
+interface LastBackup {
   readonly lastBackupAt?: string | undefined
   readonly hasBackupFailed?: boolean | undefined
 }
 
 /** Says what would be left of a volume after its deletion, such as `last good backup 2027-01-04T03:00:00Z`. */
-export function describeLastBackup({ lastBackupAt, hasBackupFailed }: BackupState): string {
+export function describeLastBackup({ lastBackupAt, hasBackupFailed }: LastBackup): string {
   const last = lastBackupAt === undefined ? 'no backup' : `last good backup ${lastBackupAt}`
   return hasBackupFailed ? `${last}; the latest attempt failed` : last
 }
