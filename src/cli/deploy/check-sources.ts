@@ -20,8 +20,8 @@ export interface SourceUse {
 }
 
 export interface SourceCheck {
-  /** Says what the command leaves out, and ends with the full command. Undefined if it leaves nothing out. */
-  readonly obstacle: string | undefined
+  /** Says what the command leaves out, and ends with the full command. Absent if it leaves nothing out. */
+  readonly obstacle?: string
   /** For the stack to remember. */
   readonly source: StackSource
 }
@@ -30,25 +30,24 @@ export interface SourceCheck {
 export function checkSources(project: Project, deployments: Deployments, use: SourceUse): SourceCheck {
   const { name } = project.model
   const here = describeCheckout(project)
-  const envFiles = here.envFiles.map((file) => ({ ...file, path: storedPath(here, file.path) }))
-  const profiles = new Set(here.profiles)
-  let obstacle: string | undefined
+  const found = findSources(project, deployments, use)
+  const comparisons = found.map((one) => compareSources(one.source, one.deployedAtMs, here, shownPath))
+  const differences = new Set(comparisons.flatMap((one) => [...one.fileDifferences, ...one.envDifferences]))
 
-  for (const { source, deployedAtMs } of findSources(project, deployments, use)) {
-    const comparison = compareSources(source, deployedAtMs, here, shownPath)
-    const differences = [...comparison.differences]
-    for (const profile of source.profiles) {
-      const skipped = findSkippedServices(project, deployments, profile)
-      if (profiles.has(profile) || (skipped.length === 0 && differences.length === 0)) continue
-      profiles.add(profile)
-      if (use.isWhole && skipped.length > 0)
-        differences.push(`with the profile ${profile}, without which ${skipped.join(', ')} gets no update`)
-    }
-    for (const file of comparison.replacedByShell)
-      if (!envFiles.some(({ path }) => path === file.path)) envFiles.push(file)
-    if (differences.length > 0)
-      obstacle ??= describeObstacle(project, { ...comparison, differences }, profiles)
+  const lacksFiles = differences.size > 0
+  const profiles = new Set(here.profiles)
+  for (const profile of found.flatMap(({ source }) => source.profiles)) {
+    const skipped = findSkippedServices(project, deployments, profile)
+    // The profile's services may be in a file that is left out.
+    if (profiles.has(profile) || (skipped.length === 0 && !lacksFiles)) continue
+    profiles.add(profile)
+    if (use.isWhole && skipped.length > 0)
+      differences.add(`with the profile ${profile}, without which ${skipped.join(', ')} gets no update`)
   }
+
+  const envFiles = here.envFiles.map((file) => ({ ...file, path: storedPath(here, file.path) }))
+  for (const file of comparisons.flatMap(({ replacedByShell }) => replacedByShell))
+    if (!envFiles.some(({ path }) => path === file.path)) envFiles.push(file)
 
   const source = {
     serviceNames: use.selected.map((key) => serviceNameOf(name, key)),
@@ -61,7 +60,25 @@ export function checkSources(project: Project, deployments: Deployments, use: So
     envFiles,
     profiles: [...profiles],
   }
-  return { obstacle, source }
+  if (differences.size === 0) return { source }
+  const step = adviseCommand(project, chooseFiles(here, comparisons), profiles)
+  return { source, obstacle: `stack ${name} was deployed ${[...differences].join(', and ')}. ${step}` }
+}
+
+/** Returns the files that satisfy all sources. A list that needs no change stays as the command has it. */
+function chooseFiles(here: Checkout, comparisons: readonly Comparison[]) {
+  const unite = (lists: readonly (readonly string[])[]) => [
+    ...new Set(lists.toSorted((a, b) => b.length - a.length).flat()),
+  ]
+  const differing = comparisons.find(({ fileDifferences }) => fileDifferences.length > 0)
+  const keepsEnvFiles = comparisons.every(({ envDifferences }) => envDifferences.length === 0)
+  return {
+    directory: (differing ?? here).directory,
+    files: differing === undefined ? here.files : unite(comparisons.map(({ files }) => files)),
+    envFiles: keepsEnvFiles
+      ? here.envFiles.map(({ path }) => path)
+      : unite(comparisons.map(({ envFiles }) => envFiles)),
+  }
 }
 
 /** Returns the sources of the services that a command would replace or remove. A new service is judged by its project's. */
@@ -100,9 +117,9 @@ function findSkippedServices({ model, inactive }: Project, deployments: Deployme
     .filter((name) => deployed.includes(name))
 }
 
-function describeObstacle(
+function adviseCommand(
   project: Project,
-  { differences, directory, files, envFiles }: Comparison,
+  { directory, files, envFiles }: ReturnType<typeof chooseFiles>,
   profiles: ReadonlySet<string>,
 ): string {
   const { name } = project.model
@@ -121,7 +138,7 @@ function describeObstacle(
   if (lacking.length > 0)
     step = `This machine lacks ${lacking.map(shownPath).join(' and ')}. Get that first, and run`
   else if (paths.includes(standardInput)) step = 'With that input, the full command is'
-  return `stack ${name} was deployed ${differences.join(', and ')}. ${step}:\n  ${commandLine(command)}`
+  return `${step}:\n  ${commandLine(command)}`
 }
 
 function describeCheckout({ directory, inputs }: Project): Checkout {

@@ -16,8 +16,9 @@ export interface Checkout extends ProjectInputs {
 
 export interface Comparison {
   /** Each completes "The stack was deployed …". Empty if the command leaves nothing out. */
-  readonly differences: readonly string[]
-  /** The folder of the project, and the files with which the command would leave nothing out. */
+  readonly fileDifferences: readonly string[]
+  readonly envDifferences: readonly string[]
+  /** The source's directory and files, as paths of this machine. */
   readonly directory: string
   readonly files: readonly string[]
   readonly envFiles: readonly string[]
@@ -68,13 +69,7 @@ export function compareSources(
   }
   const envDifferences = compareLists(envFiles, given, show)
 
-  return {
-    differences: [...fileDifferences, ...envDifferences],
-    directory,
-    files: fileDifferences.length > 0 ? files : here.files,
-    envFiles: envDifferences.length > 0 ? envFiles : given,
-    replacedByShell,
-  }
+  return { fileDifferences, envDifferences, directory, files, envFiles, replacedByShell }
 }
 
 function compareLists(

@@ -107,6 +107,15 @@ test('a stack remembers its files', async (t) => {
     assert.match(await laptop.refuse('skep deploy'), /production\.yaml/)
   })
 
+  await t.test('the full command has the files of all services', async () => {
+    for (const key of ['web', 'db']) {
+      laptop.write(`${key}.yaml`, `services: { ${key}: { environment: [A=1] } }`)
+      await laptop.run(`skep ${flags} -f ${key}.yaml up -d ${key}`)
+    }
+    await laptop.run(await laptop.refuse('skep up -d'))
+    await laptop.run(`skep ${flags} up -d --change-files`)
+  })
+
   await t.test('standard input is a file too, and other services of the stack have their own', async () => {
     const piped = `echo 'services: { tool: { image: tool } }' | skep -p shop -f - up -d`
     await laptop.run(`${piped} && ${piped} && skep ${flags} up -d`)

@@ -13,7 +13,7 @@ function differences(source: Partial<StackSource>, here: Partial<Checkout>, ...e
   const common = { namesFiles: true, envFiles: [], profiles: [] }
   const { files = ['/ci/shop/compose.yaml'], envFiles = [] } = here
   const all = [...files, ...envFiles.map(({ path }) => path), ...existing]
-  return compareSources(
+  const { fileDifferences, envDifferences } = compareSources(
     { ...common, serviceNames: [], directory: '/home/a/shop', files: ['compose.yaml'], ...source },
     deployedAtMs,
     {
@@ -27,7 +27,8 @@ function differences(source: Partial<StackSource>, here: Partial<Checkout>, ...e
       ...here,
     },
     (path) => path,
-  ).differences.join()
+  )
+  return [...fileDifferences, ...envDifferences].join()
 }
 
 const inShop = (...names: string[]) => ({ files: names.map((name) => `/ci/shop/${name}`) })
