@@ -1,7 +1,7 @@
 // Bad releases and rollbacks with real programs and their data.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { request, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -11,11 +11,9 @@ import type { CliResult } from '../../lib/clients/docker-cli.js'
 import { eventually } from '../../lib/eventually.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { unpackDebian } from '../../lib/images/debian-packages.js'
-import { ImageRoot } from '../../lib/images/image.js'
-import { unpackDebs } from '../../lib/images/packages.js'
+import { pythonImage } from '../../lib/images/python-image.js'
 import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 import { needs } from '../../lib/needs.js'
-import { cachedFile } from '../../lib/runner/cache.js'
 
 /** Only this node has the images. All other settings are the defaults. */
 const deploy = { placement: { constraints: ['node.hostname==node-1'] } }
@@ -24,23 +22,6 @@ const postgres = {
   environment: { POSTGRES_HOST_AUTH_METHOD: 'trust' },
   volumes: ['data:/var/lib/postgresql/data'],
   deploy,
-}
-
-/** Returns the path of an image with Python, Alembic and a driver for PostgreSQL. */
-function pythonImage(): string {
-  const packages = ['python3.11-minimal', 'libpython3.11-minimal', 'libpython3.11-stdlib'].concat(
-    ['alembic', 'sqlalchemy', 'mako', 'markupsafe', 'psycopg2'].map((name) => `python3-${name}`),
-  )
-  return cachedFile('python.tar', packages, (scratch) => {
-    const [root, tree] = [new ImageRoot(), unpackDebs(packages, scratch)]
-    root.addFrom(tree, '/usr/bin/python3.11')
-    for (const folder of ['/usr/lib/python3.11', '/usr/lib/python3']) {
-      cpSync(join(tree, folder), join(root.path, folder), { recursive: true })
-      for (const file of readdirSync(join(tree, folder), { recursive: true, encoding: 'utf8' }))
-        if (file.endsWith('.so')) root.addFrom(tree, join(folder, file))
-    }
-    return root.save('python:latest', { Entrypoint: ['/usr/bin/python3.11'] }, scratch)
-  })
 }
 
 /** Returns the mount and the command line that run a program of Debian 13 in an image of Debian 12. */

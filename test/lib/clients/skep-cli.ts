@@ -11,10 +11,19 @@ export function skep(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): Promise<CliResult> {
+  return runProgram(process.execPath, [skepPath, ...args], { DOCKER_HOST: skepd.host, ...env })
+}
+
+/** Runs a program with more variables, and returns its result even if it fails. */
+export function runProgram(
+  path: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>>,
+): Promise<CliResult> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [skepPath, ...args], {
+    const child = spawn(path, args, {
       stdio: ['ignore', 'pipe', 'pipe'],
-      env: { ...process.env, DOCKER_HOST: skepd.host, ...env },
+      env: { ...process.env, ...env },
     })
     let stdout = ''
     let stderr = ''

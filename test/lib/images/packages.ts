@@ -29,11 +29,16 @@ export function unpackDebs(packages: readonly string[], scratch: string): string
 export function condaProgram(name: string, version: string, program = name): string {
   return cachedFile(name, [version], (scratch) => {
     const prefix = join(scratch, 'prefix')
-    const flags = ['--quiet', '--yes', '--no-deps', '--override-channels', '--channel', 'conda-forge']
-    const folders = ['--root-prefix', scratch, '--prefix', prefix]
-    execFileSync(...online('micromamba', 'create', ...flags, ...folders, `${name}=${version}`))
+    installConda(prefix, scratch, '--no-deps', `${name}=${version}`)
     return join(prefix, 'bin', program)
   })
+}
+
+/** Installs conda-forge packages into `prefix`. Needs `conda`. @param args flags, and packages such as `gitea=1.25`. */
+export function installConda(prefix: string, scratch: string, ...args: readonly string[]): void {
+  const flags = ['--quiet', '--yes', '--override-channels', '--channel', 'conda-forge']
+  const folders = ['--root-prefix', scratch, '--prefix', prefix]
+  execFileSync(...online('micromamba', 'create', ...flags, ...folders, ...args))
 }
 
 /**
