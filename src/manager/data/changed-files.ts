@@ -51,6 +51,7 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
  * @returns the end of a sentence, or undefined if a newer image has changed none of the files.
  */
 export function findChangedFiles(view: View, service: Service, previous: Spec): string | undefined {
+  if (writableMounts(previous).length === 0) return undefined
   const oldImage = identifyImage(previous.TaskTemplate)
   const stack = stackOf(service)
   const sinceMs = service.good?.untilMs ?? openDeployment(view, stack)?.attempt.startedAtMs

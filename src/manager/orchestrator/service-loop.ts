@@ -31,6 +31,7 @@ import { canaries } from './update/canary.js'
 import { enforceDeadline } from './update/deadline.js'
 import { countFailedSlot, isOnTrial } from './update/failure.js'
 import { storeVersionOnData } from './update/good-release.js'
+import { confirmRollback, rollForwardIfFilesChanged } from './update/roll-forward.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { failsSlot, judgeTask } from './update/verdict.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
@@ -269,7 +270,7 @@ class ServiceLoop implements Loop {
       return
     }
     if (isJob(found.spec) || runsNoTasks(found)) return
-    const current = storeVersionOnData(tx, found, tx.tasks.by('slot', key))
+    const current = storeVersionOnData(tx, rollForwardIfFilesChanged(tx, found), tx.tasks.by('slot', key))
     const { service, failed } = this.#storeVerdicts(tx, current, key)
     // Its rollback may have stopped it.
     if (runsNoTasks(service)) return
@@ -334,6 +335,7 @@ class ServiceLoop implements Loop {
       if (!isLive(known) || !isDue(known, tx.clusterMs)) continue
       const verdict = known.verdict ?? judgeTask(tx, service, known, this.#marks.ranMs(known))
       const task = verdict === known.verdict ? known : tx.update('tasks', known.id, { verdict })
+      if (task !== known && verdict === 'healthy') service = confirmRollback(tx, service)
       const hasNews = task !== known || isDead(task)
       if (!hasNews || !failsSlot(tx, service, task) || !isOnTrial(tx, service)) continue
       failed.add(task.id)

@@ -127,6 +127,7 @@ function judgeReturn(
   { view, nowMs }: ProblemFacts,
   service: Service | undefined,
 ): 'none' | 'works' | 'fails' {
+  if (service?.updateStatus?.previousFails) return 'fails'
   if (service === undefined || whyUndone(view, service) === undefined) return 'none'
   const { state } = serviceState(view, service, nowMs)
   return state === 'paused' || state === 'failing' || state === 'exited' ? 'fails' : 'works'

@@ -174,7 +174,7 @@ function usualAdvice(
       return [history]
     case 'paused': {
       // Another rollback would return to the release that the user or Skep has rejected.
-      if (isRollback(service)) return causes
+      if (isRollback(service) || service.updateStatus?.previousFails) return causes
       const { previousSpec } = service
       if (previousSpec && findChangedFiles(view, service, previousSpec) !== undefined)
         return [...causes, history]

@@ -99,6 +99,10 @@ export interface UpdateStatus {
   readonly rollout?: { readonly slots: number; readonly failures: number }
   /** The cause of the update's failure. It outlasts the rollback, and the task that it names. */
   readonly cause?: DeploymentCause
+  /** Set after an automatic rollback, until a task that it has started is healthy. Until then, it can still fail. */
+  readonly isUnconfirmed?: true
+  /** Set if the previous release has failed in the automatic rollback, so that this one has come back. */
+  readonly previousFails?: true
   /** Why the update was rolled back although no task failed: it timed out, or its canary failed requests. */
   readonly rollbackReason?: string
   /** If the update was paused by its deadline: what its new task was waiting for at that time. */

@@ -45,7 +45,7 @@ const stampInterval = { firstMs: 5000, maxMs: 300_000, fractionOfRun: 1 / 8 }
 /** Limits how long a hanging disk delays the report that a task has ended. */
 const lastStampMs = 5000
 /** Limits how long the fingerprints delay a task's start, or the report of its end. */
-const fingerprintMs = 2000
+const fingerprintMs = 5000
 /** A database that has no port after this time probably serves on a Unix socket. */
 const longestInitMs = 3600_000
 

@@ -180,7 +180,11 @@ describe('beside Compose', { skip: needs('cli', 'engine', 'nftables', 'apt', 'co
   after(() => cluster.stop())
 
   /** Compose uses the engine of host 2. Of Skep's projects, only the one that freezes its node runs there. */
-  async function startProject(t: TestContext, tool: Tool, scene: Pick<Scene, 'first' | 'firstAnswer' | 'freezeSeconds'>) {
+  async function startProject(
+    t: TestContext,
+    tool: Tool,
+    scene: Pick<Scene, 'first' | 'firstAnswer' | 'freezeSeconds'>,
+  ) {
     const project = new ShopProject(cluster, tool, tool === 'Compose' || scene.freezeSeconds ? 2 : 1)
     t.after(() => project.remove())
     succeeded(await project.deploy(scene.first))
@@ -212,7 +216,8 @@ describe('beside Compose', { skip: needs('cli', 'engine', 'nftables', 'apt', 'co
     const answer = scene.answers[tool]
     await project.settlesOn(answer, settledMs)
     const seconds = await stopMeasuring()
-    const ending = answer === undefined ? 'stays down' : `${seconds.toFixed(1)} s without service, then "${answer}"`
+    const ending =
+      answer === undefined ? 'stays down' : `${seconds.toFixed(1)} s without service, then "${answer}"`
     t.diagnostic(`${tool}: exit ${code}, ${ending}`)
     if (tool === 'Skep') assert.ok(seconds <= (scene.skep.maxSecondsDown ?? Infinity), output)
     await scene.checkData?.(project)
@@ -220,11 +225,13 @@ describe('beside Compose', { skip: needs('cli', 'engine', 'nftables', 'apt', 'co
 
   describe('a slow or broken release', { concurrency: true }, () => {
     for (const scene of slowScenes)
-      for (const tool of ['Skep', 'Compose'] as const) test(`${scene.name} (${tool})`, (t) => play(t, tool, scene))
+      for (const tool of ['Skep', 'Compose'] as const)
+        test(`${scene.name} (${tool})`, (t) => play(t, tool, scene))
   })
 
   for (const scene of quickScenes)
-    for (const tool of ['Skep', 'Compose'] as const) test(`${scene.name} (${tool})`, (t) => play(t, tool, scene))
+    for (const tool of ['Skep', 'Compose'] as const)
+      test(`${scene.name} (${tool})`, (t) => play(t, tool, scene))
 
   for (const tool of ['Skep', 'Compose'] as const)
     test(`a running service crashes once (${tool})`, async (t) => {
@@ -254,7 +261,10 @@ async function loadImages({ hosts }: TestCluster): Promise<void> {
   succeeded(await docker.run(['run', '--name', 'build', 'python', '-c', imports]))
   await docker.ok(`cp ${resolve('test/e2e/deploy/shop-app')} build:/app`)
   for (const release of [1, 2]) {
-    const changes = [`ENV RELEASE=${release}`, 'CMD ["/app/shop.py"]', 'EXPOSE 80'].flatMap((one) => ['-c', one])
+    const changes = [`ENV RELEASE=${release}`, 'CMD ["/app/shop.py"]', 'EXPOSE 80'].flatMap((one) => [
+      '-c',
+      one,
+    ])
     succeeded(await docker.run(['commit', ...changes, 'build', `shop:${release}`]))
   }
   await docker.ok(`save -o ${join(dir, 'shop.tar')} python shop:1 shop:2`)

@@ -40,14 +40,31 @@ export class ShopProject {
 
   /** Runs `skep deploy` or `docker compose up --wait`. */
   deploy(services: Services, timeoutSeconds = 240): Promise<CliResult> {
-    const deploy = { placement: { constraints: [`node.hostname==${this.#cluster.node(this.host.number).name}`] } }
+    const deploy = {
+      placement: { constraints: [`node.hostname==${this.#cluster.node(this.host.number).name}`] },
+    }
     const completed = Object.entries(services).map(([name, service]) => [
       name,
-      { restart: 'unless-stopped', deploy, ...service, ...(name === 'web' && { ports: [`${this.#port}:80`] }) },
+      {
+        restart: 'unless-stopped',
+        deploy,
+        ...service,
+        ...(name === 'web' && { ports: [`${this.#port}:80`] }),
+      },
     ])
-    writeFileSync(this.#file, JSON.stringify({ services: Object.fromEntries(completed), volumes: { data: {}, cache: {} } }))
+    writeFileSync(
+      this.#file,
+      JSON.stringify({ services: Object.fromEntries(completed), volumes: { data: {}, cache: {} } }),
+    )
     if (this.tool === 'Compose') return this.#compose('up', '--wait', '--wait-timeout', `${timeoutSeconds}`)
-    return skep(this.#cluster.node(1), ['deploy', '-c', this.#file, '--timeout', `${timeoutSeconds}s`, this.name])
+    return skep(this.#cluster.node(1), [
+      'deploy',
+      '-c',
+      this.#file,
+      '--timeout',
+      `${timeoutSeconds}s`,
+      this.name,
+    ])
   }
 
   /** Removes the containers, so that their crashes take no CPU from other projects. */
@@ -106,6 +123,10 @@ export class ShopProject {
 
   #compose(...args: readonly string[]): Promise<CliResult> {
     const env = { DOCKER_HOST: this.host.engineUrl ?? '', DOCKER_CONFIG: this.host.docker.config }
-    return runProgram(condaProgram('docker-compose', '2.40'), ['-f', this.#file, '-p', this.name, ...args], env)
+    return runProgram(
+      condaProgram('docker-compose', '2.40'),
+      ['-f', this.#file, '-p', this.name, ...args],
+      env,
+    )
   }
 }

@@ -1,4 +1,3 @@
-import { confinedLabel } from '../../../model/access.js'
 import type { DeploymentCause } from '../../../model/deployment.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
@@ -6,11 +5,9 @@ import { isSwitchedOff } from '../../../model/releases.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { Patch } from '../../../store/action.js'
-import { referencesOf } from '../../../store/index-keys.js'
 import type { Tx, View } from '../../../store/store.js'
 import { isPaused, isRollback, isRollingBack, isUpdating } from '../../../model/update-state.js'
 import { findChangedFiles } from '../../data/changed-files.js'
-import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { mustComplete } from '../../policy/completion.js'
 import { hasChanged, openDeployment, rollbackTarget } from '../../policy/deployments.js'
 import { keepRevision } from '../../policy/revisions.js'
@@ -18,12 +15,13 @@ import { hasCompletedBefore } from '../completion.js'
 import { hasNamedRelease } from '../dirty.js'
 import { updateRules } from '../spec.js'
 import { withLaterEdits } from './later-edits.js'
-import { protectionObstacle, removedNetwork, withCommonGuards } from './rollback-spec.js'
+import { rollForwardAfterFailure } from './roll-forward.js'
+import { obstacleToSpec, protectionObstacle, withCommonGuards } from './rollback-spec.js'
 import { causeOfTask } from '../status/cause.js'
 
 /** Whether a failure of the service's tasks still counts against its release. */
 export function isOnTrial(view: View, service: Service): boolean {
-  if (isUpdating(service)) return true
+  if (isUpdating(service) || service.updateStatus?.isUnconfirmed) return true
   // A deployment can still take back a release whose update has completed, was not needed, or was halted.
   const deployment = openDeployment(view, stackOf(service))
   if (deployment === undefined || !hasChanged(deployment, service.spec.Name)) return false
@@ -64,6 +62,7 @@ interface FailureTexts extends Pick<UpdateStatus, 'rollbackReason' | 'stalledBy'
 
 /** Rolls a failed release back, or else pauses its update. Every automatic rollback comes from here. */
 export function failUpdate(tx: Tx, service: Service, cause: DeploymentCause, texts: FailureTexts): void {
+  if (rollForwardAfterFailure(tx, service)) return
   const patch = planFailure(tx, service, cause, texts)
   if (patch.spec !== undefined) keepRevision(tx, service, 'failure')
   tx.update('services', service.id, patch)
@@ -78,7 +77,7 @@ export function planFailure(
 ): Patch<Service> {
   const { previousSpec } = service
   const { reason, plainReason, rollbackReason, stalledBy } = texts
-  const { completedAtMs: _reopened, ...status } = service.updateStatus ?? {}
+  const { completedAtMs: _reopened, isUnconfirmed, ...status } = service.updateStatus ?? {}
   function pause(state: 'paused' | 'rollback_paused', noun: string, kept: DeploymentCause, ending = '') {
     const message = `${noun} paused ${reason}${ending}`
     const plainMessage = plainReason && `${noun} paused ${plainReason}${ending}`
@@ -87,7 +86,7 @@ export function planFailure(
     }
   }
 
-  if (isRollingBack(service)) {
+  if (isRollingBack(service) || isUnconfirmed) {
     const noun = updateRules(service).failureAction === 'rollback' ? 'rollback' : 'update'
     // If an automatic rollback fails too, the cause stays that of the release.
     return pause('rollback_paused', noun, service.updateStatus?.cause ?? cause)
@@ -121,15 +120,7 @@ function obstacleToRollback(view: View, service: Service, previous: Service['spe
   if (changed !== undefined && updateRules(service).failureAction !== 'rollback') return changed
   if (hasCompletedBefore(view, { ...service, spec: previous })) return 'the previous spec has done its work'
   if (protectionObstacle(view, service.spec, previous)) return "that would remove the site's new protection"
-  if (removedNetwork(view, previous)) return 'a network of the previous spec was removed'
-  const removed = (['secret', 'config'] as const).find((kind) =>
-    referencesOf[kind](previous).some((id) => view[`${kind}s`].get(id) === undefined),
-  )
-  if (removed !== undefined) return `a ${removed} of the previous spec was removed`
-  const isDeployers = service.spec.Labels?.[confinedLabel] !== undefined
-  return isDeployers
-    ? obstacleToDeployer(view, service.spec, withCommonGuards(view, service.spec, previous))
-    : undefined
+  return obstacleToSpec(view, service, withCommonGuards(view, service.spec, previous))
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */
@@ -152,7 +143,8 @@ function rollback(
     wasStopped: undefined,
     previousSpec: undefined,
     previousSpecVersion: undefined,
-    previousRegistryAuth: undefined,
+    // The failed release needs its login if it comes back.
+    previousRegistryAuth: service.registryAuth,
     updateStatus: {
       state: 'rollback_started',
       ...(startedAtMs === undefined ? {} : { startedAtMs }),

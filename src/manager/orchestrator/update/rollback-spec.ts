@@ -1,9 +1,11 @@
 // A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
+import { confinedLabel } from '../../../model/access.js'
 import { foreignService } from '../../../model/audience.js'
 import { wrongState } from '../../../model/errors.js'
 import { commonSubnets } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import { secretName, subnets } from '../../../model/labels/http.js'
+import type { Service } from '../../../model/objects.js'
 import {
   guardsOf,
   hasRoute,
@@ -14,7 +16,9 @@ import {
 } from '../../../model/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
+import { referencesOf } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
+import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
 import { userName, usersInSecret } from '../../policy/password-secret.js'
 
@@ -132,3 +136,14 @@ export function checkKeepsProtection(
 }
 
 const isGuarded = ({ Labels }: ServiceSpec) => guardsOf(Labels).length > 0
+
+/** Explains why a service can no longer get a spec that it has had before. */
+export function obstacleToSpec(view: View, service: Service, spec: Service['spec']): string | undefined {
+  if (removedNetwork(view, spec)) return 'a network of the previous spec was removed'
+  const removed = (['secret', 'config'] as const).find((kind) =>
+    referencesOf[kind](spec).some((id) => view[`${kind}s`].get(id) === undefined),
+  )
+  if (removed !== undefined) return `a ${removed} of the previous spec was removed`
+  const isDeployers = service.spec.Labels?.[confinedLabel] !== undefined
+  return isDeployers ? obstacleToDeployer(view, service.spec, spec) : undefined
+}

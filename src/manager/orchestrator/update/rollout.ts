@@ -264,7 +264,7 @@ export class Rollout {
       done: true,
       // With `continue`, an update completes even if all its slots have failed.
       hasWorked: this.#hasServed && failures < slots,
-      updateStatus: completed(service, view.wallMs),
+      updateStatus: completed(service, view.wallMs, this.#undecided.size > 0),
     }
   }
 
@@ -418,7 +418,7 @@ function isAhead(service: Service, { tasks }: RolloutSlot): boolean {
   return tasks.some((task) => isLive(task) && isUnproven(service, task))
 }
 
-function completed(service: Service, wallMs: number): UpdateStatus {
+function completed(service: Service, wallMs: number, hasUndecided: boolean): UpdateStatus {
   const { startedAtMs, rollbackReason, cause, verdict } = service.updateStatus ?? {}
   const rollback = isRollingBack(service)
   return {
@@ -426,6 +426,7 @@ function completed(service: Service, wallMs: number): UpdateStatus {
     completedAtMs: wallMs,
     message: rollback ? 'rollback completed' : 'update completed',
     ...fieldGroup({ startedAtMs, rollbackReason, cause, verdict }),
+    ...(rollback && cause !== undefined && hasUndecided && { isUnconfirmed: true }),
   }
 }
 

@@ -1,6 +1,7 @@
 // No automatic rollback starts an older image on files that the new image has changed.
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
+import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
@@ -23,8 +24,15 @@ function withData(image: string, more: ServiceSpec = {}, mount = volume): Servic
   return service(image, { ...more, TaskTemplate: { ...more.TaskTemplate, ContainerSpec } })
 }
 
+/** Fails the release `db:500` while its task runs, as the check of a site does. */
+const rejectSite: DeploymentCheck = ({ services }) => {
+  const isBroken = services.some(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Image === 'db:500')
+  const cause = { kind: 'site', serviceName: 'db', text: 'it answers with 500' } as const
+  return Promise.resolve(isBroken ? { cause, isFinal: true } : undefined)
+}
+
 async function openShop(t: TestContext, behaviours: Readonly<Record<string, Behaviour>>) {
-  const shop = await openStack(t, { 'db:1': works, ...behaviours })
+  const shop = await openStack(t, { 'db:1': works, ...behaviours }, [rejectSite])
   const deploy = (services: readonly ServiceSpec[], dependencies: readonly Dependency[] = []) =>
     shop.deploy(services, dependencies, [], { rollsBack: true })
   const image = () => shop.named('db').spec.TaskTemplate?.ContainerSpec?.Image
@@ -100,4 +108,61 @@ test('no node checks a volume on NFS, so a release stays once it has started', a
   assert.equal(await release('db:typo'), 'failed rolled-back db')
   assert.equal(await release('db:2'), 'failed paused db')
   assert.match(shop.attempt().cause?.text ?? '', /may have changed files, which is not on a node's disk/)
+})
+
+const site = { Labels: { 'skep.http': 'shop.test:80' } }
+const stopFirst = { UpdateConfig: { Order: 'stop-first' }, RollbackConfig: { Order: 'stop-first' } }
+
+for (const [files, verdict, image] of [
+  ['unchanged', 'failed rolled-back db', 'db:1'],
+  ['changed', 'failed paused db', 'db:500'],
+] as const)
+  test(`a rollback stops a running release, finds its files ${files}, and then starts ${image}`, async (t) => {
+    const shop = await openShop(t, { 'db:500': { localMounts: [0], files } })
+    await shop.deploy([withData('db:1', { ...site, ...stopFirst })])
+    const started = new Set<string | undefined>()
+    shop.h.store.watch(({ changes }) => {
+      for (const { table, before, after } of changes)
+        if (
+          table === 'tasks' &&
+          before?.desiredState !== TaskState.Running &&
+          after?.desiredState === TaskState.Running
+        )
+          started.add(after.spec.ContainerSpec?.Image)
+    })
+    assert.equal(await shop.deploy([withData('db:500', { ...site, ...stopFirst })]), verdict)
+    await shop.h.run(60_000)
+    assert.deepEqual(
+      [shop.running(), started.has('db:1'), shop.h.violations],
+      [[image], image === 'db:1', []],
+    )
+  })
+
+for (const [how, behaviour] of Object.entries<Behaviour>({
+  'at its start': { refuses: 'failed' },
+  'soon after its start': { ...crashes('unchanged'), endsAfterMs: 2000 },
+}))
+  test(`if the old release fails too, ${how}, the new one comes back and can recover`, async (t) => {
+    const shop = await openShop(t, { 'db:2': crashes('unchanged') })
+    await shop.deploy([withData('db:1', stopFirst)])
+    shop.h.behaviours.set('db:1', behaviour)
+    await shop.deploy([withData('db:2', stopFirst)])
+    await shop.h.changeLeader()
+    await shop.h.run(60_000)
+    assert.match(shop.problems()[0]?.text ?? '', /its previous release fails too, so the new one is back/)
+    shop.h.behaviours.set('db:2', works)
+    await shop.h.run(120_000)
+    assert.deepEqual(shop.running(), ['db:2'])
+    assert.deepEqual([await shop.deploy([withData('db:2', stopFirst)]), shop.problems()], ['done', []])
+  })
+
+test('the failed release does not come back once the old one has been healthy', async (t) => {
+  const shop = await openShop(t, { 'db:2': crashes('unchanged') })
+  await shop.deploy([withData('db:1', stopFirst)])
+  assert.equal(await shop.deploy([withData('db:2', stopFirst)]), 'failed rolled-back db')
+  await shop.h.run(10_000)
+  shop.h.behaviours.set('db:1', crashes('unchanged'))
+  await shop.h.fail(shop.h.running(shop.named('db').id))
+  await shop.h.run(120_000)
+  assert.equal(shop.image(), 'db:1')
 })

@@ -207,7 +207,7 @@ test('the status says so if the previous release fails too', async (t) => {
   await shop.deploy([service('web:1')])
   shop.h.behaviours.set('web:1', { refuses: 'failed' })
   assert.equal(await shop.deploy([service('web:2')]), 'failed paused web')
-  assert.match(shop.attempt().cause?.text ?? '', /; its previous release fails too$/)
+  assert.match(shop.attempt().cause?.text ?? '', /; its previous release fails too, so the new one is back$/)
 })
 
 for (const startMs of [100, 20_000])

@@ -385,7 +385,7 @@ for (const [state, fingerprint] of [
     await runFor(env, 1000)
     disk.fingerprint = fingerprint
     manager.update({ ...task, desiredState: TaskState.Shutdown })
-    await runFor(env, 3000)
+    await runFor(env, 6000)
     assert.deepEqual(
       [manager.status.state, manager.status.data?.files?.[0]?.state],
       [TaskState.Shutdown, state],

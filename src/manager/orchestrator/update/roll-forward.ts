@@ -1,0 +1,107 @@
+// Gives up a deployment's automatic rollback, and brings the new release back. See DESIGN.md.
+import { fieldGroup } from '../../../model/field-group.js'
+import type { Release, Service } from '../../../model/objects.js'
+import { stackOf } from '../../../model/stack.js'
+import { isLive, isServing } from '../../../model/task-predicates.js'
+import { isRollingBack } from '../../../model/update-state.js'
+import type { Tx, View } from '../../../store/store.js'
+import { findChangedFiles } from '../../data/changed-files.js'
+import { openDeployment } from '../../policy/deployments.js'
+import { holderOf } from '../../policy/holder.js'
+import { keepRevision, revisionsOf } from '../../policy/revisions.js'
+import { hasNamedRelease } from '../dirty.js'
+import { slotsOf } from '../status/service-state.js'
+import { obstacleToSpec } from './rollback-spec.js'
+
+/**
+ * Brings the new release back after the old one has failed too. It may have migrated a database, and may yet recover.
+ * @returns false if it cannot come back.
+ */
+export function rollForwardAfterFailure(tx: Tx, service: Service): boolean {
+  const undone = findUndoneRelease(tx, service)
+  if (undone === undefined) return false
+  rollForward(tx, service, undone, 'its previous release fails too, so the new one is back', true)
+  return true
+}
+
+/**
+ * Brings the new release back if its tasks have changed files as they stopped, as Redis does when it saves. Call it
+ * before a slot's next task starts.
+ * @returns the service afterwards.
+ */
+export function rollForwardIfFilesChanged(tx: Tx, service: Service): Service {
+  const undone = findUndoneRelease(tx, service)
+  if (undone === undefined) return service
+  const failed = { ...service, ...undone }
+  if (undone.spec.UpdateConfig?.FailureAction === 'rollback') return service
+  const changed = findChangedFiles(tx, failed, service.spec)
+  return changed === undefined
+    ? service
+    : rollForward(tx, service, undone, `not rolled back, because ${changed}`, false)
+}
+
+/** Call this when a task has become healthy. Later crashes then bring no failed release back. */
+export function confirmRollback(tx: Tx, service: Service): Service {
+  if (!service.updateStatus?.isUnconfirmed) return service
+  const { isUnconfirmed: _confirmed, ...updateStatus } = service.updateStatus
+  return tx.update('services', service.id, { updateStatus })
+}
+
+/** Returns the release that an unfinished automatic rollback replaces, unless a user has changed the service since. */
+function findUndoneRelease(view: View, service: Service): Release | undefined {
+  if (!isRollingBack(service) && !service.updateStatus?.isUnconfirmed) return undefined
+  const last = revisionsOf(view, service.id).at(-1)
+  const deployment = openDeployment(view, stackOf(service))
+  if (last?.replacedBy !== 'failure' || deployment === undefined) return undefined
+  const { spec, specVersion } = last
+  // An update by one of Docker's clients pauses, as in Docker.
+  if (!hasNamedRelease(view, deployment, { ...service, spec })) return undefined
+  if (obstacleToSpec(view, service, spec) !== undefined) return undefined
+  const registryAuth = service.previousRegistryAuth
+  return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }) }
+}
+
+/**
+ * Restores the undone release with a paused update. Slots in which the old release serves keep it.
+ * @param why follows the cause of the release's failure.
+ */
+function rollForward(
+  tx: Tx,
+  service: Service,
+  undone: Release,
+  why: string,
+  previousFails: boolean,
+): Service {
+  const { id, spec, specVersion, registryAuth, updateStatus } = service
+  for (const tasks of slotsOf(tx, service)) {
+    const holder = holderOf(tasks)
+    if (
+      holder === undefined ||
+      !isLive(holder) ||
+      isServing(holder) ||
+      holder.specVersion === undone.specVersion
+    )
+      continue
+    tx.update('tasks', holder.id, { rollout: { returnsTo: undone.specVersion, wasToldToRun: undefined } })
+  }
+  const { cause, startedAtMs } = updateStatus ?? {}
+  const untilMs =
+    service.good?.untilMs ?? openDeployment(tx, stackOf(service))?.attempt.startedAtMs ?? tx.clusterMs
+  keepRevision(tx, service, 'failure')
+  return tx.update('services', id, {
+    ...undone,
+    registryAuth: undone.registryAuth,
+    good: { spec, specVersion, untilMs, ...fieldGroup({ registryAuth }) },
+    held: undefined,
+    previousSpec: spec,
+    previousSpecVersion: specVersion,
+    previousRegistryAuth: registryAuth,
+    updateStatus: {
+      state: 'paused',
+      message: `update paused because the new release failed; ${why}`,
+      ...fieldGroup({ startedAtMs }),
+      ...(cause && { cause: { ...cause, text: `${cause.text}; ${why}` } }),
+      ...(previousFails && { previousFails }),
+    },
+  })
+}
