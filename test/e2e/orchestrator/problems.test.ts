@@ -92,8 +92,10 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   test('a paused update is explained and undone', async () => {
     await ok('docker service update -d --container-label-add skep.sim.start=fail web')
     const paused = await finds('web', /^service web is paused/)
-    assert.match(await follow(paused, 1), /skep.sim.start/)
-    await follow(paused)
+    // The order depends on whether the old release runs again by now.
+    const indexOf = (word: string) => paused.advice.findIndex(({ command }) => command?.includes(word))
+    assert.match(await follow(paused, indexOf('history')), /skep.sim.start/)
+    await follow(paused, indexOf('rollback'))
     await isFine('web')
   })
 
@@ -125,7 +127,8 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   test('a hung run is replaced', async () => {
     const everyMinute = '--mode replicated-job -l skep.cron=*/1\t*\t*\t*\t*'
     await create('job', everyMinute)
-    await ok('skep run -d job')
+    // The schedule may have started a run already.
+    await ok('skep run -d --replace job')
     const hung = await finds('job', /is still in progress/)
     await ok('docker service update -d --container-label-add skep.sim.exit=0@1ms job')
     await follow(hung)
