@@ -42,6 +42,7 @@ const PortWaitSchema = Type.Union([
   Type.Object({ kind: Type.Literal('starting'), namesNoPort: Type.Optional(Type.Literal(true)) }),
   Type.Object({
     kind: Type.Literal('timed-out'),
+    namesPort: Type.Optional(Type.Literal(true)),
     fault: Type.Optional(
       Type.Object({
         text: Type.String({ maxLength: maxStatusTextLength }),

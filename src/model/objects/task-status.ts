@@ -41,8 +41,11 @@ export interface TaskReport {
 export type PortWait =
   /** The container has just started. `namesNoPort` is set if neither its image nor its spec names a port. */
   | { readonly kind: 'starting'; readonly namesNoPort?: true }
-  /** The container did not listen in time, but the agent keeps checking. Without a `fault`, it may not be a server. */
-  | { readonly kind: 'timed-out'; readonly fault?: PortFault }
+  /**
+   * The container did not listen in time, but the agent keeps checking. Without a `fault`, it may not be a server.
+   * `namesPort` is set for a deployment's task whose image or spec names one.
+   */
+  | { readonly kind: 'timed-out'; readonly fault?: PortFault; readonly namesPort?: true }
 
 /** The state of a task's local data, from `worker/data`. */
 export interface DataReport {

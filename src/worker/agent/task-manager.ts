@@ -460,8 +460,11 @@ export class TaskManager {
    * Reports whether the container accepts connections. Leaves the status timestamp unchanged, because rolling updates
    * use it as the task's start time.
    */
-  #reportServing(portWait: PortWait | undefined): void {
+  #reportServing(result: PortWait | undefined): void {
     const { portWait: known, timestampMs, ...status } = this.#status
+    const namesPort = known?.kind === 'starting' ? !known.namesNoPort : known?.namesPort
+    const portWait =
+      result?.kind === 'timed-out' && namesPort && isMonitored(this.#task) ? { ...result, namesPort } : result
     if (status.state === TaskState.Running && !isDeepStrictEqual(known, portWait))
       this.#record({ ...status, ...(portWait && { portWait }), ...this.#mainPort() }, timestampMs)
   }

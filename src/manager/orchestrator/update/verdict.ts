@@ -25,8 +25,11 @@ import { hasDoneItsWork } from '../completion.js'
 import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
 import { countFailures, hasEndedRound, isFailure, maxFailures, shouldRestart } from '../restart-policy.js'
-import { updateRules } from '../spec.js'
+import { statusTimeMs, updateRules } from '../spec.js'
 import { extraWatchMs } from '../status/stage.js'
+
+/** How long a new service with a closed port excuses the crashes of others. */
+const slowPortMs = 60_000
 
 /**
  * Returns the verdict on a task, or undefined while it is undecided. A task that ends undecided says nothing about its
@@ -46,7 +49,7 @@ export function judgeTask(view: View, service: Service, task: Task, ranMs?: numb
     return failure === 'lost' && isJudgedByTraffic(service) ? undefined : 'failed'
   if (failure === 'lost') return undefined
   const mayNeedAnother = state === TaskState.Failed && failure !== 'start' && shouldRestart(task)
-  return mayNeedAnother && isAnotherStarting(view, service) ? undefined : 'failed'
+  return mayNeedAnother && isAnotherStarting(view, service, statusTimeMs(task)) ? undefined : 'failed'
 }
 
 /** Whether a task that has its verdict fails its slot, because it was the last try. */
@@ -84,8 +87,9 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
 /**
  * Whether a task of the service's deployment is on its first start. Many programs crash until another service is up,
  * often without `depends_on`, or while another replica migrates their database.
+ * @param nowMs cluster time.
  */
-function isAnotherStarting(view: View, service: Service): boolean {
+function isAnotherStarting(view: View, service: Service, nowMs: number): boolean {
   const deployment = openDeployment(view, stackOf(service))
   const dependencies = relatedServices(view, [service], 'dependencies')
   // A dependent may be waiting for this very service.
@@ -96,13 +100,26 @@ function isAnotherStarting(view: View, service: Service): boolean {
     const sinceMs =
       deployment && !hasChanged(deployment, other.spec.Name) ? deployment.attempt.startedAtMs : 0
     for (const task of view.tasks.by('service', other.id)) {
-      if (!isOnFirstTry(task) || createdClusterMs(task) < sinceMs) continue
+      if (createdClusterMs(task) < sinceMs) continue
+      if (deployment && other.id !== service.id && mayOpenPort(task, nowMs)) return true
+      if (!isOnFirstTry(task)) continue
       if (!isServing(task) || mustComplete(view, other)) return true
       // A database opens its port, and then loads its data. Only a health check tells when that is over.
       if (dependencies.includes(other) && isMonitored(task) && !hasHealthCheck(task)) return true
     }
   }
   return false
+}
+
+/**
+ * Whether a task counts as a worker only because it has yet to open its port, and no earlier release tells. It may be a
+ * database that is still starting. @param nowMs cluster time.
+ */
+function mayOpenPort(task: Task, nowMs: number): boolean {
+  const { portWait } = task.status
+  if (portWait?.kind !== 'timed-out' || !portWait.namesPort || !isActiveTask(task)) return false
+  const isFirst = task.rollout?.predecessor === undefined && task.restart === undefined
+  return isFirst && nowMs - statusTimeMs(task) < slowPortMs
 }
 
 /** Whether an undecided task is under way, and follows no crash. */

@@ -94,6 +94,23 @@ for (const dependencies of [[], [needs('web', 'redis')]])
     assert.deepEqual([await shop.verdict(), shop.running()], ['done', ['redis:2', 'web:2']])
   })
 
+for (const [recovers, verdict] of [
+  [true, 'done'],
+  [false, 'failed rolled-back web'],
+] as const)
+  test(`a new service with a closed port excuses crashes for a while: ${verdict}`, async (t) => {
+    const shop = await openShop(t, { 'redis:1': { listenMs: 1e9 }, 'web:2': crashes })
+    await shop.deploy([service('web:1')])
+    await shop.begin([service('web:2'), service('redis:1')])
+    await shop.h.run(10_000)
+    await shop.report('redis:1', { portWait: { kind: 'timed-out', namesPort: true } })
+    await shop.h.run(30_000)
+    assert.equal(shop.attempt().state, 'running')
+    if (recovers) shop.h.behaviours.delete('web:2')
+    await shop.h.run(200_000)
+    assert.equal(await shop.verdict(), verdict)
+  })
+
 test('a release that crashes twice and then works stays, and leaves no problem', async (t) => {
   const shop = await openShop(t, { 'web:2': crashes })
   await shop.deploy([service('web:1')])
