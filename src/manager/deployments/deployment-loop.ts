@@ -9,10 +9,10 @@ import { withLastLines, type ReadLogs } from '../orchestrator/first-failure-loop
 import { deployedServices, openDeployment, storeVerdict, type Attempted } from '../policy/deployments.js'
 import { settleDisplaced } from './bring-back.js'
 import type { DeploymentCheck, CheckFailure } from './check.js'
-import { type ReleaseVerdict } from './service-verdict.js'
+import type { ReleaseVerdict } from './service-verdict.js'
 import { planStopAgain, stopAgain } from './stop-again.js'
 import { halt } from './halt.js'
-import { ReleaseChecks, undoRegression } from './release-checks.js'
+import { ReleaseChecks, undoRegressions } from './release-checks.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
 
 /** How often a deployment is judged without a commit. A failed one needs that less often, and may stay for days. */
@@ -25,6 +25,9 @@ interface OpenAttempt {
   readonly startedAtMs: number
   readonly checks: ReleaseChecks
 }
+
+/** Runs `change` in a transaction, with the verdict computed again. Does nothing if the attempt has changed. */
+type Write = (change: (tx: Tx, verdict: ReleaseVerdict) => void) => Promise<void>
 
 /** Decides the state of each stack's last deployment, and notices when a stack is repaired. Its keys are their IDs. */
 export function deploymentLoop(
@@ -55,8 +58,7 @@ export function deploymentLoop(
       const deployment = openDeployment(view, view.deployments.get(id)?.stack)
       const tracked = deployment && open.get(deployment.stack)
       if (deployment === undefined || tracked === undefined) return
-      /** Runs `change` in a transaction, with the verdict computed again. Does nothing if the attempt has changed. */
-      const write = (change: (tx: Tx, verdict: ReleaseVerdict) => void) =>
+      const write: Write = (change) =>
         store.update((tx) => {
           if (isDeepStrictEqual(openDeployment(tx, deployment.stack)?.attempt, deployment.attempt))
             change(tx, judge(tx, deployment, tx.clusterMs))
@@ -65,32 +67,56 @@ export function deploymentLoop(
         return settleDisplaced(env, parts, deployment, write)
       if (planStopAgain(view, deployment.stack).length > 0)
         return write((tx) => stopAgain(tx, deployment.stack))
-      const isRunning = deployment.attempt.state === 'running'
       const verdict = judge(view, deployment, clock.nowMs())
-      if (isRunning && 'cause' in verdict) {
+      const { state, pruned } = deployment.attempt
+      if (verdict.state === 'done') return checkHealthy(deployment, tracked.checks, write, signal)
+      if (verdict.state === 'running')
+        queue.addAfter(id, checkEveryMs[state === 'running' ? 'running' : 'ended'])
+      if (state !== 'running') return checkUntried(deployment, tracked.checks, write, signal)
+      if ('cause' in verdict) {
         const cause = await withLastLines(env, readLogs, verdict.cause)
         signal.throwIfAborted()
         return write((tx, now) => now.state === verdict.state && end(tx, deployment, verdict.state, cause))
       }
-      const isDone = verdict.state === 'done'
-      // One broken image may crash a worker, and make a site answer with errors. So a failure does not end the checks.
-      const untried = isDone || isRunning ? [] : tracked.checks.listUntried(view, clock.nowMs())
-      const services = isDone ? deployedServices(view, deployment) : untried
-      const pauseMs = checkEveryMs[isRunning || untried.length > 0 ? 'running' : 'ended']
-      if (!('cause' in verdict) || untried.length > 0) queue.addAfter(id, pauseMs)
-      if (isRunning && !isDone && deployment.attempt.pruned.length > 0)
-        return write((tx, now) => now.state === 'running' && pruneForRoom(tx, deployment))
-      if (!isDone && untried.length === 0) return
-      if (tracked.checks.wasAskedWithin(pauseMs, clock.nowMs())) return
+      if (pruned.length > 0) await write((tx, now) => now.state === 'running' && pruneForRoom(tx, deployment))
+    }
 
-      const objections = await tracked.checks.ask(deployment, services, clock.nowMs(), signal)
-      await write((tx, now) => {
-        if (isDone && now.state !== 'done') return
-        const undone = objections.filter((one) => one.isNew && undoRegression(tx, deployment, one))
+    /** Runs the checks on a deployment whose tasks are all healthy, and stores their result. */
+    async function checkHealthy(
+      deployment: Attempted,
+      releases: ReleaseChecks,
+      write: Write,
+      signal: AbortSignal,
+    ): Promise<void> {
+      const pauseMs = checkEveryMs[deployment.attempt.state === 'running' ? 'running' : 'ended']
+      queue.addAfter(deployment.id, pauseMs)
+      if (releases.wasAskedWithin(pauseMs, clock.nowMs())) return
+      const objections = await releases.ask(
+        deployment,
+        deployedServices(view, deployment),
+        clock.nowMs(),
+        signal,
+      )
+      await write((tx, { state }) => {
         // After a rollback, the verdict follows once the previous release runs again.
-        if (isDone && undone.length === 0)
-          storeResult(tx, deployment, objections.find((one) => one.isFinal) ?? objections[0])
+        if (state !== 'done' || undoRegressions(tx, deployment, objections)) return
+        storeResult(tx, deployment, objections.find((one) => one.isFinal) ?? objections[0])
       })
+    }
+
+    /** Checks the other releases of a failed deployment. One broken image may crash a worker, and break a site too. */
+    async function checkUntried(
+      deployment: Attempted,
+      releases: ReleaseChecks,
+      write: Write,
+      signal: AbortSignal,
+    ): Promise<void> {
+      const untried = releases.listUntried(view, clock.nowMs())
+      if (untried.length === 0) return
+      queue.addAfter(deployment.id, checkEveryMs.running)
+      if (releases.wasAskedWithin(checkEveryMs.running, clock.nowMs())) return
+      const objections = await releases.ask(deployment, untried, clock.nowMs(), signal)
+      await write((tx) => undoRegressions(tx, deployment, objections))
     }
 
     new Set(view.deployments.unsorted().map(({ stack }) => stack)).forEach(track)
@@ -116,7 +142,7 @@ function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict
   return (deployment.attempt.state === 'running' ? judgeDeployment : judgeRepair)(view, deployment, nowMs)
 }
 
-/** Stores the result of the features' checks for a deployment whose services are stable. */
+/** Stores the result of the features' checks for a deployment whose tasks are healthy. */
 function storeResult(tx: Tx, deployment: Attempted, objection: CheckFailure | undefined): void {
   const { id, attempt } = deployment
   if (attempt.state !== 'running') {

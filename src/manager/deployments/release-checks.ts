@@ -80,15 +80,24 @@ export class ReleaseChecks {
   }
 }
 
-/** Fails the release of a site that answers only with errors, if it may go back. @returns whether it did. */
-export function undoRegression(tx: Tx, { attempt }: Attempted, { cause, isFinal }: CheckFailure): boolean {
-  const [service] = tx.services.by('name', cause.serviceName.toLowerCase())
-  if (!isFinal || cause.kind !== 'site' || service === undefined || !mayRollBack(tx, service)) return false
+/** Fails the new release of each site that answers only with errors. @returns whether there was any. */
+export function undoRegressions(tx: Tx, deployment: Attempted, objections: readonly Objection[]): boolean {
+  let hasUndone = false
+  for (const { cause, isFinal, isNew } of objections) {
+    const [service] = tx.services.by('name', cause.serviceName.toLowerCase())
+    if (!isNew || !isFinal || cause.kind !== 'site' || service === undefined) continue
+    if (!hasBetterRelease(tx, deployment, service)) continue
+    const reason = `because ${cause.text}`
+    failUpdate(tx, service, cause, { reason, rollbackReason: reason })
+    hasUndone = true
+  }
+  return hasUndone
+}
+
+function hasBetterRelease(view: View, { attempt }: Attempted, service: Service): boolean {
   // A new site may always answer its root with an error. It must stay, so that a person can acknowledge that.
   if (!isSite(service.previousSpec?.Labels)) return false
   // A user who rolls back during an outage must not get the release that had it.
   if (attempt.isRollback && (service.outage?.sinceMs ?? Infinity) < attempt.startedAtMs) return false
-  const reason = `because ${cause.text}`
-  failUpdate(tx, service, cause, { reason, rollbackReason: reason })
-  return true
+  return mayRollBack(view, service)
 }
