@@ -86,12 +86,15 @@ describe('reaching tasks, on three hosts', { skip: needs(...siteNeeds) }, () => 
   })
 
   test('the old task serves while a new site without a health check answers with 503', async () => {
-    const answers503 = `nc -ll -p 3000 -e sh -c 'read l; printf "HTTP/1.0 503 Migrating\\r\\n\\r\\n"; sleep 0.2' & sleep 14; killall nc`
+    const answers503 = `nc -ll -p 3000 -e sh -c 'read l; printf "HTTP/1.0 503 Migrating\\r\\n\\r\\n"; sleep 1' & sleep 14; killall nc`
     succeeded(await deploy('d', onOwnName, {}, site('d.test')))
     const state = { isOver: false }
-    const release = deploy('d', `${answers503}; sleep 1; ${onOwnName}`, {}, site('d.test')).finally(
-      () => (state.isOver = true),
-    )
+    const release = deploy(
+      'd',
+      `${answers503}; mkdir -p /www; echo own >/www/index.html; sleep 2; exec httpd -f -p 3000 -h /www`,
+      {},
+      site('d.test'),
+    ).finally(() => (state.isOver = true))
     const url = 'http://d.test'
     while (!state.isOver) assert.equal(await bed.curl(bed.via, '--rate', '2/s', url, url), 'own\nown\n')
     assert.match(succeeded(await release), /d_web\.1 on \S+ answers with 503/)

@@ -187,7 +187,7 @@ function judge(
     const [noun, verb] = isRollingBack(service) ? ['rollback', 'roll back'] : ['update', 'update']
     const left = Math.min(outdated, desired)
     if (left > 0) return underWay(`${counted(left, 'replica')} left to ${verb}`)
-    return underWay(`the ${noun} ${running < desired ? 'waits for' : 'monitors'} its new tasks`)
+    return underWay(`the ${noun} ${running < desired || closedPort ? 'waits for' : 'monitors'} its new tasks`)
   }
   if (desired === 0 && isGlobal(service.spec))
     return { state: 'pending', reason: 'no active node meets its constraints' }

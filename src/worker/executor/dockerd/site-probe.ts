@@ -16,6 +16,8 @@ import type { AssignedTask } from '../interface.js'
 
 const pollBackoff = { firstMs: 50, maxMs: 1000 }
 const answerTimeoutMs = 10_000
+/** A server that keeps breaking the exchange may speak another protocol. The leader's check of the site names that. */
+const maxBrokenExchanges = 15
 
 interface Site {
   readonly task: AssignedTask
@@ -25,7 +27,7 @@ interface Site {
 
 /**
  * Waits until each route of a task has given an answer that does not mean "unavailable".
- * @returns false if a route could not be asked, for example because it speaks another protocol, or the container is gone.
+ * @returns false if a route could not be asked, because it speaks another protocol or the container is gone.
  * @throws the signal's reason.
  */
 export async function untilSiteAnswers(
@@ -34,43 +36,56 @@ export async function untilSiteAnswers(
   signal: AbortSignal,
   onFault: (fault: PortFault) => void,
 ): Promise<boolean> {
-  let hasAnswered = true
-  for (const route of routesOf(site.task.serviceAnnotations.labels)) {
-    for (let polls = 1; ; polls++) {
-      const answer = await withDeadline(env, answerTimeoutMs, (late) =>
+  let haveAllAnswered = true
+  for (const route of routesOf(site.task.serviceAnnotations.labels))
+    if (!(await untilRouteAnswers(env, site, route, signal, onFault))) haveAllAnswered = false
+  return haveAllAnswered
+}
+
+async function untilRouteAnswers(
+  env: Env,
+  site: Site,
+  route: Route,
+  signal: AbortSignal,
+  onFault: (fault: PortFault) => void,
+): Promise<boolean> {
+  if (route.scheme === 'h2c') return false
+  let brokenInARow = 0
+  for (let polls = 1; existsSync(site.sandbox) && brokenInARow < maxBrokenExchanges; polls++) {
+    try {
+      const status = await withDeadline(env, answerTimeoutMs, (late) =>
         withAnySignal([signal, late], (ended) => requestStatus(site, route, ended)),
-      ).catch((err: unknown) => {
-        env.log.debug({ task: site.task.id, err }, 'cannot probe a site')
-        return undefined
-      })
-      signal.throwIfAborted()
-      if (answer === undefined) hasAnswered = false
-      if (answer !== 'silent' && !isUnavailable(answer)) break
-      onFault(
-        answer === 'silent'
-          ? { text: 'does not answer' }
-          : { text: `answers with ${answer}`, isUnavailable: true },
       )
-      await sleep(env, backoffMs(pollBackoff, polls), signal)
+      if (status !== undefined && !isUnavailable(status)) return true
+      brokenInARow = 0
+      onFault(
+        status === undefined
+          ? { text: 'does not answer' }
+          : { text: `answers with ${status}`, isUnavailable: true },
+      )
+    } catch (err) {
+      brokenInARow++
+      env.log.debug({ task: site.task.id, err }, 'cannot probe a site')
     }
+    await sleep(env, backoffMs(pollBackoff, polls), signal)
   }
-  return hasAnswered
+  return false
 }
 
 /**
- * Requests a route's root as the proxy would. A server is `silent` if it has closed its port, or the signal aborts.
+ * Requests a route's root as the proxy would.
+ * @returns undefined if the server has closed its port, or has not answered when the signal aborts.
  * @throws if the exchange fails in any other way.
  */
 async function requestStatus(
   { task, sandbox }: Site,
   route: Route,
   signal: AbortSignal,
-): Promise<number | 'silent' | undefined> {
-  if (route.scheme === 'h2c' || !existsSync(sandbox)) return undefined
+): Promise<number | undefined> {
   const server = listeningSockets(sandbox, false).find(
     (one) => one.port === `tcp/${route.port}` && !isOnLoopback(one),
   )
-  if (server === undefined) return 'silent'
+  if (server === undefined) return undefined
   const address = isWildcard(server.address) || isIpv6(server.address) ? '127.0.0.1' : server.address
   const host = route.host.replace('*', 'skep-probe')
   const socket = connectInside(sandbox, address, route.port)
@@ -81,6 +96,6 @@ async function requestStatus(
   return new Promise((resolve, reject) => {
     get({ path: route.path || '/', headers, signal, createConnection: () => stream }, (response) =>
       resolve(response.destroy().statusCode),
-    ).on('error', (error) => (signal.aborted ? resolve('silent') : reject(error)))
+    ).on('error', (error) => (signal.aborted ? resolve(undefined) : reject(error)))
   })
 }
