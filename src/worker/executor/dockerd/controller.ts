@@ -610,7 +610,7 @@ export class DockerController implements Controller {
   #statusOf(container: ContainerInspect): ContainerStatus {
     const { Pid, ExitCode } = container.State
     const proxyVersion = this.#proxyVersion
-    // A container that has exited at once is first reported as running. Its age must not end a short monitor period.
+    // A container that has exited at once is first reported as running, but has no age.
     const startedAtMs = container.State.Running || isCreated(container) ? this.#startedAtMs : undefined
     const volumes = isCreated(container) ? [] : anonymousVolumesAmong(container.Mounts ?? [])
     return {
