@@ -22,7 +22,7 @@ import { awaitsVerdict, isPaused } from '../../model/update-state.js'
 import { candidateOf, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { isPrepared } from '../policy/successors.js'
 import { isInvalidNode, belongsOn, meetsConstraints } from './node.js'
-import { isFinal, movedRestart, nextRestart, shouldRestart, withExcusedAttempts } from './restart-policy.js'
+import { isFailure, isFinal, movedRestart, nextRestart, shouldRestart, withExcusedAttempts } from './restart-policy.js'
 import {
   blocksSuccessor,
   hasEndedForGood,
@@ -51,6 +51,8 @@ export interface SlotView extends SlotContext {
   /** See `mayStopAnother`. */
   readonly mayStop: () => boolean
   readonly lacksDependency: () => boolean
+  /** See `isExcused`. */
+  readonly isExcused: (task: Task) => boolean
   /** Asks the scheduler whether `task` would fit if `old` were gone. */
   readonly fitsInsteadOf: (task: Task, old: Task) => boolean
 }
@@ -258,11 +260,18 @@ function replace(
     if (isFinal(task) && task.desiredState !== TaskState.Ready) return [stop(task)]
     return [stop(task), create({ ...next, ...movedRestart(origin.release, task) })]
   }
-  const counted = withExcusedAttempts(task, view.lacksDependency)
+  // A task may crash for want of another service even after it was healthy, such as when its connection times out.
+  const isLateCrash = task.verdict === 'healthy' && isFailure(task)
+  const judged = isLateCrash && view.isExcused(task) ? withoutVerdict(task) : task
+  const counted = withExcusedAttempts(judged, view.lacksDependency)
   if (!shouldRestart(counted) && !isNeeded) return [stop(task)]
   const hasFailedUpdate = view.failedUpdate.has(task.id)
   const { restart, delayMs } = nextRestart(origin.release, counted, view.ranMs(task), nowMs, hasFailedUpdate)
   return [stop(task), create({ ...next, restart, notBeforeMs: nowMs + delayMs })]
+}
+
+function withoutVerdict({ verdict: _verdict, ...task }: Task): Task {
+  return task
 }
 
 function hasEnded(task: Task): boolean {

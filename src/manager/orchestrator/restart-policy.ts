@@ -137,10 +137,12 @@ export function nextRestart(
   const sameSpec = task.specVersion === service.specVersion
   const before = sameSpec ? task.restart : undefined
   const ran = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
+  // A start that fails is no stable run, however long it takes.
+  const wasStable = ran >= Math.max(stableMs, rules.delayMs) && (!isMonitored(task) || task.verdict === 'healthy')
   // A lost container says nothing about its program.
   const quick = mayHaveEndedRound(task)
     ? !hasEndedRound(task, ranMs)
-    : isDead(task) && task.status.failure !== 'lost' && ran < Math.max(stableMs, rules.delayMs)
+    : isDead(task) && task.status.failure !== 'lost' && !wasStable
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const backoffMs = sameSpec ? nextBackoffMs(task) : undefined
   const delayMs = sameSpec ? (backoffMs ?? rules.delayMs) : 0

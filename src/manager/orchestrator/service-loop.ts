@@ -33,7 +33,7 @@ import { countFailedSlot, isOnTrial } from './update/failure.js'
 import { storeVersionOnData } from './update/good-release.js'
 import { confirmRollback, rollForwardIfFilesChanged } from './update/roll-forward.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
-import { failsSlot, judgeTask } from './update/verdict.js'
+import { failsSlot, isExcused, judgeTask } from './update/verdict.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import type { Work } from '../loop/work.js'
 import { awaitsDependents, planStop } from './stop.js'
@@ -284,6 +284,7 @@ class ServiceLoop implements Loop {
       failedUpdate: failed,
       mayStop: () => mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
       lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
+      isExcused: (task) => isExcused(tx, service, task),
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(timedViewOf(tx), task, old),
     }
     const actions = 'nodeId' in slotId ? planGlobalSlot(view, view.nodeOf(slotId.nodeId)) : planSlot(view)

@@ -48,8 +48,14 @@ export function judgeTask(view: View, service: Service, task: Task, ranMs?: numb
   if (isDockerUpdate(view, service))
     return failure === 'lost' && isJudgedByTraffic(service) ? undefined : 'failed'
   if (failure === 'lost') return undefined
+  return isExcused(view, service, task) ? undefined : 'failed'
+}
+
+/** Whether a task has crashed, and may only need another one that is still starting. */
+export function isExcused(view: View, service: Service, task: Task): boolean {
+  const { state, failure } = task.status
   const mayNeedAnother = state === TaskState.Failed && failure !== 'start' && shouldRestart(task)
-  return mayNeedAnother && isAnotherStarting(view, service, statusTimeMs(task)) ? undefined : 'failed'
+  return mayNeedAnother && isAnotherStarting(view, service, statusTimeMs(task))
 }
 
 /** Whether a task that has its verdict fails its slot, because it was the last try. */
@@ -60,7 +66,7 @@ export function failsSlot(view: View, service: Service, task: Task): boolean {
     : task.specVersion === service.specVersion
   if (!isOfRelease || task.restart?.failedUpdate) return false
   if (isDockerUpdate(view, service)) return task.verdict === 'failed'
-  if (!isFailure(task)) return false
+  if (!isFailure(task) || isExcused(view, service, task)) return false
   return countFailures(task) >= maxFailures || !shouldRestart(task) || wouldGiveBack(service, task)
 }
 

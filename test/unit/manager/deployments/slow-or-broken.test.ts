@@ -111,6 +111,26 @@ for (const [recovers, verdict] of [
     assert.equal(await shop.verdict(), verdict)
   })
 
+test('a worker whose connection times out after its monitor period keeps its new password too', async (t) => {
+  const shop = await openShop(t, { 'redis:2': { startMs: 55_000 }, 'worker:2': { endsAfterMs: 8000 } })
+  await shop.deploy([service('redis:1'), service('worker:1')])
+  await shop.begin([service('redis:2'), service('worker:2')])
+  await shop.h.run(45_000)
+  shop.h.behaviours.delete('worker:2')
+  assert.deepEqual([await shop.verdict(), shop.running()], ['done', ['redis:2', 'worker:2']])
+})
+
+test('two services that each crash after a long start do not excuse each other forever', async (t) => {
+  const shop = await openShop(t, {
+    'web:2': { startMs: 70_000, refuses: 'failed' },
+    'worker:2': { startMs: 80_000, refuses: 'failed' },
+  })
+  await shop.deploy([service('web:1'), service('worker:1')])
+  await shop.begin([service('web:2'), service('worker:2')])
+  await shop.h.run(300_000)
+  assert.deepEqual([shop.attempt().state, shop.running()], ['failed', ['web:1', 'worker:1']])
+})
+
 test('a release that crashes twice and then works stays, and leaves no problem', async (t) => {
   const shop = await openShop(t, { 'web:2': crashes })
   await shop.deploy([service('web:1')])

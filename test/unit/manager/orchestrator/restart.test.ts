@@ -345,6 +345,7 @@ test('a holder without a kept release that ends while its candidate starts gets 
     nodeOf: () => aNode(),
     mayStop: () => true,
     lacksDependency: () => false,
+    isExcused: () => false,
     fitsInsteadOf: () => false,
     isTied: () => false,
     nowMs: 0,
