@@ -298,6 +298,10 @@ export class DockerController implements Controller {
       throw startError('the engine ran the container without its networks')
     }
     if (isUnhealthy(started) && this.#task.origin?.fromCompose) {
+      // It may get a proxy's connections from now on, although it never reaches `listening`.
+      await this.#host.networks.afterStart?.(this.#task).catch((err: unknown) => {
+        this.#host.env.log.warn({ task: this.#task.id, err }, 'cannot connect a container to the proxies')
+      })
       this.#awaitsRecovery = true
       throw notHealthyYet(lastCheckOf(started))
     }

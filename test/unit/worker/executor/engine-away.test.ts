@@ -106,6 +106,17 @@ describe('an engine outage', () => {
     await assert.rejects(listening, { name: 'TimeoutError' })
   })
 
+  it("gives a container its address for the proxies when its health check gives up", async (t) => {
+    const afterStart = t.mock.method(EngineNetworks.prototype, 'afterStart')
+    const Labels = { 'skep.sim.health': 'unhealthy@10ms' }
+    const task = aTask({ Image: 'busybox', Labels, Healthcheck: { Test: ['CMD', 'false'] } })
+    const controller = executor.controller({ ...task, origin: { fromCompose: true } }, dependencies())
+    await controller.prepare(never)
+    await assert.rejects(controller.start(never), { failure: 'unhealthy', temporary: true })
+    assert.equal(afterStart.mock.callCount(), 1)
+    await controller.remove(never)
+  })
+
   it('does not lose the exit code of a container that ended meanwhile', async () => {
     const { controller, container } = await running({})
     const failed = assert.rejects(
