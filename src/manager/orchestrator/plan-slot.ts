@@ -22,7 +22,14 @@ import { awaitsVerdict, isPaused } from '../../model/update-state.js'
 import { candidateOf, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { isPrepared } from '../policy/successors.js'
 import { isInvalidNode, belongsOn, meetsConstraints } from './node.js'
-import { isFailure, isFinal, movedRestart, nextRestart, shouldRestart, withExcusedAttempts } from './restart-policy.js'
+import {
+  isFailure,
+  isFinal,
+  movedRestart,
+  nextRestart,
+  shouldRestart,
+  withExcusedAttempts,
+} from './restart-policy.js'
 import {
   blocksSuccessor,
   hasEndedForGood,

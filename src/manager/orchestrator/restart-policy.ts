@@ -138,7 +138,8 @@ export function nextRestart(
   const before = sameSpec ? task.restart : undefined
   const ran = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
   // A start that fails is no stable run, however long it takes.
-  const wasStable = ran >= Math.max(stableMs, rules.delayMs) && (!isMonitored(task) || task.verdict === 'healthy')
+  const wasStable =
+    ran >= Math.max(stableMs, rules.delayMs) && (!isMonitored(task) || task.verdict === 'healthy')
   // A lost container says nothing about its program.
   const quick = mayHaveEndedRound(task)
     ? !hasEndedRound(task, ranMs)

@@ -371,11 +371,13 @@ export class DataGuard {
    * Returns a failed task's stamps, and flags the mounts that it wrote to while starting. Takes its last status before
    * the failure.
    */
-  async #stampsAfterFailure({ state, portWait, timestampMs }: TaskReport, known: Stamps): Promise<Stamps> {
+  async #stampsAfterFailure(status: TaskReport, known: Stamps): Promise<Stamps> {
+    const { state, portWait, failure, timestampMs } = status
     const isStarting = state < TaskState.Running || portWait?.kind === 'starting'
-    // Init scripts may outlast the agent's wait for a port.
-    const mayRunScripts = portWait?.kind === 'timed-out' && this.#env.nowMs() - timestampMs < longestInitMs
-    if (!isStarting && !mayRunScripts) return this.#lastStamps(known)
+    // Init scripts may outlast the wait for a port or a health check. But a database may also serve for days after that.
+    const isOverdue = portWait?.kind === 'timed-out' || failure === 'unhealthy'
+    const mayRunScripts = isOverdue ? this.#env.nowMs() - timestampMs < longestInitMs : isStarting
+    if (!mayRunScripts) return this.#lastStamps(known)
     const written = new Set<number>()
     // A reboot may have ended the start.
     const found =

@@ -354,6 +354,26 @@ test('a reboot fails an init only if the task had written files, and did not lis
   }
 })
 
+test('a database that has served for a day with a broken health check has no failed init', async () => {
+  for (const [ageMs, init] of [
+    [60_000, 'failed'],
+    [24 * 3600_000, 'begun'],
+  ] as const) {
+    const { env, manager, task, inspector } = setUp({ ...right, hasFiles: true })
+    await manager.close()
+    const status: TaskStatus = {
+      state: TaskState.Starting,
+      timestampMs: env.nowMs() - ageMs,
+      message: 'starting',
+      failure: 'unhealthy',
+      data: { localMounts: [1], stamps: [{ index: 1, stamp: recorded, init: 'begun' }] },
+    }
+    const guard = new DataGuard(env, inspector, node, task, () => false)
+    const { stamps } = await guard.finish(status, { hasFailed: true })
+    assert.equal(stamps?.[0]?.init, init)
+  }
+})
+
 test('a first start that a user ends is no failed init', async () => {
   const origin = { fromCompose: true } as const
   const Mounts = [{ Source: '/nfs' }, { Source: '/srv/db', Target: '/var/lib/mysql' }]

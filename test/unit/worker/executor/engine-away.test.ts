@@ -106,7 +106,7 @@ describe('an engine outage', () => {
     await assert.rejects(listening, { name: 'TimeoutError' })
   })
 
-  it("gives a container its address for the proxies when its health check gives up", async (t) => {
+  it('gives a container its address for the proxies when its health check gives up', async (t) => {
     const afterStart = t.mock.method(EngineNetworks.prototype, 'afterStart')
     const Labels = { 'skep.sim.health': 'unhealthy@10ms' }
     const task = aTask({ Image: 'busybox', Labels, Healthcheck: { Test: ['CMD', 'false'] } })
