@@ -1,6 +1,7 @@
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import type { Service } from '../../../model/objects.js'
+import { releaseOf } from '../../../model/releases.js'
 import { isSite, routesOf } from '../../../model/sites.js'
 import { isLive, newestTask, servesAsDesired } from '../../../model/task-predicates.js'
 import { isUpdating } from '../../../model/update-state.js'
@@ -50,7 +51,8 @@ export function outageLoop(calleeOf: CalleeOf): LoopFactory {
       // Probes would count for or against a canary.
       if (newest === undefined || isUpdating(service)) return watch.restart()
       const answers: RouteAnswer[] = []
-      for (const route of routesOf(service.spec.Labels))
+      // An update that is held back may have routes that no task serves yet.
+      for (const route of routesOf(releaseOf(service, newest).spec.Labels))
         answers.push(await probe(view, calleeOf, service, route, 1))
       signal.throwIfAborted()
       const outage = watch.judge(service, answers, clock.nowMs())

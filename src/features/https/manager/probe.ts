@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../../model/errors.js'
 import { hostnameOf, type Service } from '../../../model/objects.js'
+import { liveReleases } from '../../../model/releases.js'
 import { isSimulatedNode } from '../../../model/simulated-nodes.js'
 import { routesOf, urlOf, type SiteOutage, type UrlPrefix } from '../../../model/sites.js'
 import { runsAsDesired } from '../../../model/task-predicates.js'
@@ -50,8 +51,11 @@ export async function probe(
   return { ...(worst ?? { fault: silence }), url: urlOf({ host, path }, spec.Labels) }
 }
 
-export const urlsOf = ({ spec: { Labels } }: Service): readonly string[] =>
-  routesOf(Labels).map((route) => urlOf(route, Labels))
+/** Lists the URLs of all releases that a site may run. */
+export function urlsOf(service: Service): readonly string[] {
+  const routes = liveReleases(service).flatMap(({ spec }) => routesOf(spec.Labels))
+  return [...new Set(routes.map((route) => urlOf(route, service.spec.Labels)))]
+}
 
 /** Whether a 5xx from this URL counts as a fault. Some healthy applications always answer their root with 5xx. */
 export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>

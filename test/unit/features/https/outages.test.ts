@@ -216,6 +216,21 @@ test('an accepted maintenance page passes deployments, and hides no other error'
   assert.notEqual(problem()?.id, id)
 })
 
+test('a site whose update is held back is probed at the routes that it still serves', async (t) => {
+  const { after, store, web } = await aSite(t)
+  const { spec, specVersion } = web()
+  await store.update((tx) =>
+    tx.update('services', 'web', {
+      spec: { ...spec, Labels: { 'skep.http': 'b.test:80' } },
+      specVersion: specVersion + 1,
+      good: { spec, specVersion, untilMs: 0 },
+      waitsFor: 'migrate',
+    }),
+  )
+  await after(60, { good: 1 })
+  assert.equal(await after(180, { status: 500, bad: 1 }), failing)
+})
+
 test('a site that is scaled to zero has no outage', async (t) => {
   const { store, after, check } = await aSite(t)
   await check(60, 500)
