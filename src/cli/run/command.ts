@@ -1,4 +1,5 @@
 import { relative } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { shellWords } from '../../compose/shell-words.js'
 import { escapedVariable } from '../../compose/stack/adapt/templates.js'
@@ -15,6 +16,7 @@ import {
 } from '../flags.js'
 import { cronLabel } from '../../model/cron.js'
 import { dataTargets } from '../../model/service-data.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
@@ -92,8 +94,9 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
         "--volume, --build and --pull need the service's name from the Compose file, in its folder",
       )
     else {
-      console.error(`Running ${name} as it is deployed, ${describeImage(deployed.Spec)}`)
-      process.exitCode = await run({ id: deployed.ID, spec: deployed.Spec })
+      const spec = await findRunningSpec(api, deployed)
+      console.error(`Running ${name} as it is deployed, ${describeImage(spec)}`)
+      process.exitCode = await run({ id: deployed.ID, spec })
     }
   })
 
@@ -112,6 +115,15 @@ function withMounts(key: string, texts: readonly string[]): object {
     services: { [key]: { volumes } },
     volumes: Object.fromEntries(externals.map((name) => [name, { external: true }])),
   }
+}
+
+/** Returns the previous spec while all tasks run that. The newest may wait for a migration that has failed. */
+async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: AnswerOf<'GET /services/{id}'>) {
+  if (PreviousSpec === undefined) return Spec
+  const tasks = (await listTasks(api, { service: [ID], 'desired-state': ['running'] })).filter(hasProcess)
+  const isRunning = ({ TaskTemplate }: ServiceSpec) =>
+    tasks.some((task) => isDeepStrictEqual(task.Spec.ContainerSpec, TaskTemplate?.ContainerSpec))
+  return !isRunning(Spec) && isRunning(PreviousSpec) ? PreviousSpec : Spec
 }
 
 /** A service's own command could start a second database on the same files. */

@@ -135,6 +135,7 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     ci.write('a.conf', 'held back')
     assert.match(await ci.run('restart web', 4), /a failed deployment holds back its new release/)
     assert.match(await ci.run('ps web'), /web:2/)
+    assert.match(await ci.run('run shop_web true'), /as it is deployed, with the image web:2/)
     await ci.run('rollback')
     ci.write('compose.yaml', composeFile(2))
     ci.write('a.conf', 'third')
