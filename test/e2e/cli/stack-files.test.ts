@@ -78,6 +78,12 @@ test('a stack remembers its files', async (t) => {
     assert.deepEqual(configs(await specs()), configs(deployed))
   })
 
+  await t.test('a removal warns that the stack forgets them', async () => {
+    const warning = /production\.yaml[^]*A removed stack forgets its files/
+    assert.match(await ci.run('skep --profile mail down --dry-run'), warning)
+    assert.doesNotMatch(await ci.run(`skep ${flags} down --dry-run`), warning)
+  })
+
   await t.test('a profile counts for deploy, and not for up', async () => {
     const others = flags.replace(' --profile mail', '')
     await ci.run(`skep ${others} up -d`)
