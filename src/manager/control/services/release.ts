@@ -1,4 +1,5 @@
 // Decides how a new spec changes a service's last good release, its previous spec and its update.
+import { isDeepStrictEqual } from 'node:util'
 import type { Release, Service } from '../../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
@@ -29,6 +30,9 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
   const { Mode = {} } = spec
   const scaled = (other: WithName<ServiceSpec>) =>
     sameValue(Mode, service.spec.Mode) ? other : { ...other, Mode }
+  // The tasks that stay have yet to prove their release, so its update goes on.
+  if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, spec))
+    return switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
   if (!sameRelease(spec, service.spec) || !isUnfinished(tx, service, tx.clusterMs))
     return {
       ...switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs, true)),
@@ -59,6 +63,12 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
     previousSpec: previousSpec && scaled(previousSpec),
     ...(resumes && resumeUpdate(tx, service)),
   }
+}
+
+function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean {
+  const { Placement = {} } = before.TaskTemplate ?? {}
+  const placed = (spec: ServiceSpec) => ({ ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement } })
+  return !sameRelease(before, after) && isDeepStrictEqual(placed(before), placed(after))
 }
 
 /** Whether the service, or its stack, is on its way back to an earlier release. */

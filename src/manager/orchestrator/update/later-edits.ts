@@ -8,7 +8,7 @@ import { targetOf } from '../../../model/local-volumes.js'
 import { networkLabelsOf, publishAddrLabel } from '../../../model/network-labels.js'
 import type { Service } from '../../../model/objects.js'
 import { hasRoute, routesOf } from '../../../model/sites.js'
-import { canonical, ServiceSpecSchema } from '../../../model/spec/index.js'
+import { canonical, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stack.js'
 import type { View } from '../../../store/schema.js'
 import { deploymentsOf, withNames } from '../../policy/deployments.js'
@@ -92,6 +92,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
       }),
       ContainerSpec: {
         ...container,
+        ...editPrivileges(edit),
         Env: edited(
           (spec) => containerOf(spec)?.Env,
           (entry) => entry.split('=')[0],
@@ -126,6 +127,24 @@ function editItems<Item>(
     result.push(replacement !== undefined && isDeepStrictEqual(item, old) ? replacement : item)
   }
   return result
+}
+
+const privilegeFields = [
+  'User',
+  'Groups',
+  'ReadOnly',
+  'CapabilityAdd',
+  'CapabilityDrop',
+  'Privileges',
+] as const
+
+/** Returns the container's privileges that the edit has changed, unless the release had changed them. */
+function editPrivileges({ target, before, after }: Edit<Spec>): ContainerSpec {
+  const changed = privilegeFields.flatMap((field) => {
+    const [own, old, value] = [target, before, after].map((spec) => spec.TaskTemplate?.ContainerSpec?.[field])
+    return isDeepStrictEqual(own, old) ? [[field, value]] : []
+  })
+  return Object.fromEntries(changed)
 }
 
 function editConstraints({ target, before, after }: Edit<Spec>): string[] {

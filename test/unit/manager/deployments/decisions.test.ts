@@ -189,6 +189,15 @@ const edits: Readonly<
     },
     breaks: (spec) => !spec.TaskTemplate?.ContainerSpec?.Env?.includes('PASSWORD=new'),
   },
+  'a read-only container without root': {
+    decide: (shop) => editTask(shop, { ContainerSpec: { User: 'nobody', ReadOnly: true } }),
+    breaks: ({ TaskTemplate: task }) =>
+      task?.ContainerSpec?.User !== 'nobody' || !task.ContainerSpec.ReadOnly,
+  },
+  'dropped capabilities': {
+    decide: (shop) => editTask(shop, { ContainerSpec: { CapabilityDrop: ['ALL'] } }),
+    breaks: (spec) => spec.TaskTemplate?.ContainerSpec?.CapabilityDrop?.[0] !== 'ALL',
+  },
   'a new constraint': {
     decide: (shop) => editTask(shop, { Placement: { Constraints: ['node.id!=node002'] } }),
     breaks: (spec) => spec.TaskTemplate?.Placement?.Constraints?.[0] !== 'node.id!=node002',
@@ -254,6 +263,21 @@ test('an edit during a failed update opens the previous release to nobody', asyn
   const { Labels = {} } = shop.named('web').spec
   assert.deepEqual([Labels['skep.http'], Labels['skep.publish-addr']], ['shop.test:80', '127.0.0.1,10.0.0.1'])
 })
+
+for (const by of ['a deployment', 'an update'])
+  test(`a constraint that keeps the new task does not end the monitor period of ${by}`, async (t) => {
+    const UpdateConfig = { FailureAction: 'rollback', Monitor: 10e9 }
+    const shop = await openStack(t, { 'web:2': { ...fails, endsAfterMs: 3000 } })
+    await shop.deploy([service('web:1', { UpdateConfig })])
+    if (by === 'a deployment') await shop.begin([service('web:2', { UpdateConfig })])
+    else await editTask(shop, { ContainerSpec: { Image: 'web:2' } })
+    await shop.h.until('the new task', () => shop.running().includes('web:2'))
+    await shop.h.run(500)
+    await editTask(shop, { Placement: { Constraints: ['node.id!=other'] } })
+    await shop.h.run(60_000)
+    const { ContainerSpec, Placement } = shop.named('web').spec.TaskTemplate ?? {}
+    assert.deepEqual([ContainerSpec?.Image, Placement?.Constraints], ['web:1', ['node.id!=other']])
+  })
 
 test('a start during the deployment outlasts its failure, and a start afterwards stays', async (t) => {
   const shop = await openShop(t, crash)
