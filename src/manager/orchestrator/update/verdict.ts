@@ -4,7 +4,6 @@ import { isOneOff } from '../../../model/one-off.js'
 import { stackOf } from '../../../model/stack.js'
 import {
   hasHealthCheck,
-  hasPlacementError,
   isActiveTask,
   isCandidate,
   isDead,
@@ -16,6 +15,7 @@ import {
 } from '../../../model/task-predicates.js'
 import { TaskState } from '../../../model/task-state.js'
 import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/update-state.js'
+import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { hasChanged, openDeployment } from '../../policy/deployments.js'
@@ -24,7 +24,14 @@ import { predecessorOf } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
 import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
-import { countFailures, hasEndedRound, isFailure, maxFailures, shouldRestart } from '../restart-policy.js'
+import {
+  countFailures,
+  followsRound,
+  hasEndedRound,
+  isFailure,
+  maxFailures,
+  shouldRestart,
+} from '../restart-policy.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import { extraWatchMs } from '../status/stage.js'
 
@@ -108,7 +115,7 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
     for (const task of view.tasks.by('service', other.id)) {
       if (createdClusterMs(task) < sinceMs) continue
       if (deployment && other.id !== service.id && mayOpenPort(task, nowMs)) return true
-      if (!isOnFirstTry(task)) continue
+      if (!isOnFirstTry(view, task)) continue
       if (!isServing(task) || mustComplete(view, other)) return true
       // A database opens its port, and then loads its data. Only a health check tells when that is over.
       if (dependencies.includes(other) && isMonitored(task) && !hasHealthCheck(task)) return true
@@ -128,11 +135,13 @@ function mayOpenPort(task: Task, nowMs: number): boolean {
   return isFirst && nowMs - statusTimeMs(task) < slowPortMs
 }
 
-/** Whether an undecided task is under way, and follows no crash. */
-function isOnFirstTry(task: Task): boolean {
+/** Whether an undecided task is under way, and follows neither a crash nor a round of work. */
+function isOnFirstTry(view: View, task: Task): boolean {
   if (!isActiveTask(task) || task.verdict !== undefined || task.restart?.quickFailures) return false
-  // These wait for a node, for their data, or for other slots to serve. That may never end.
+  if (followsRound(view.tasks.by('slot', slotKey(task)), task)) return false
+  // These wait for a node, for their image or data, or for other slots to serve. That may never end.
+  const { state, err, data } = task.status
   const isBlocked =
-    hasPlacementError(task) || task.status.data?.fault || (isCandidate(task) && standsBy(task))
+    (state < TaskState.Starting && err) || data?.fault || (isCandidate(task) && standsBy(task))
   return !isBlocked
 }
