@@ -14,6 +14,7 @@ import type { View } from '../../store/schema.js'
 import { findChangedFiles } from '../data/changed-files.js'
 import { droppedData, returningMounts, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
+import { hasReached } from '../orchestrator/status/stage.js'
 import { serviceState } from '../orchestrator/index.js'
 import { whyUndone } from '../orchestrator/status/service-state.js'
 import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
@@ -74,6 +75,11 @@ export function withDeployment(
   let advice = [...rollback, ...look, retry]
   if (ownReturn === 'works' || cause.kind === 'image-denied') advice = [retry, ...rollback]
   else if (risk !== undefined) advice = [retry, ...look, ...rollback]
+  if (!attempt.isRollback && hasRecovered(facts, cause))
+    advice = [
+      { text: `${culprit} has recovered. To finish the deployment, run 'skep deploy' again.` },
+      ...rollback,
+    ]
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -88,6 +94,13 @@ export function withDeployment(
     services: names,
   }
   return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
+}
+
+/** Whether crashes have paused the culprit's update, and all its replicas are healthy with the new release by now. */
+function hasRecovered({ view, nowMs }: ProblemFacts, { kind, serviceName }: DeploymentCause): boolean {
+  const [service] = view.services.by('name', serviceName.toLowerCase())
+  if (service === undefined || kind !== 'crashed' || !isPaused(service) || isRollback(service)) return false
+  return hasReached(view, service, 'watched', nowMs)
 }
 
 /** Says what is wrong with the service that has failed a deployment, and names it only once. */

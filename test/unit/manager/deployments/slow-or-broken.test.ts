@@ -131,6 +131,33 @@ test('two services that each crash after a long start do not excuse each other f
   assert.deepEqual([shop.attempt().state, shop.running()], ['failed', ['web:1', 'worker:1']])
 })
 
+for (const [what, behaviour] of [
+  ['waits an hour for its next run', { endsAfterMs: 200, endState: TaskState.Complete }],
+  ['cannot reach its registry', { pullMs: 1e9, pullError: 'the registry does not answer' }],
+] as const)
+  test(`a worker that ${what} excuses no crash`, async (t) => {
+    const shop = await openShop(t, { 'web:2': crashes, 'worker:2': behaviour })
+    const hourly = { TaskTemplate: { RestartPolicy: { Condition: 'any', Delay: 3600_000 * ms } } }
+    await shop.deploy([service('web:1'), service('worker:1', hourly)])
+    await shop.begin([service('web:2'), service('worker:2', hourly)])
+    await shop.h.run(10_000)
+    assert.deepEqual([shop.attempt().state, shop.running().includes('web:1')], ['failed', true])
+  })
+
+test('once a paused release has recovered, the next step is to finish its deployment', async (t) => {
+  const shop = await openShop(t, {})
+  await shop.deploy([service('web:1')])
+  shop.h.behaviours.set('web:1', crashes).set('web:2', crashes)
+  await shop.deploy([service('web:2')])
+  await shop.h.run(10_000)
+  const nextSteps = () => shop.problems().map(({ advice }) => advice[0]?.text)
+  assert.deepEqual(nextSteps(), ['Read its logs.'])
+  shop.h.behaviours.delete('web:2')
+  await shop.h.run(30_000)
+  assert.deepEqual(nextSteps(), ["web has recovered. To finish the deployment, run 'skep deploy' again."])
+  assert.deepEqual([await shop.deploy([service('web:2')]), shop.problems()], ['done', []])
+})
+
 test('a release that crashes twice and then works stays, and leaves no problem', async (t) => {
   const shop = await openShop(t, { 'web:2': crashes })
   await shop.deploy([service('web:1')])
