@@ -45,6 +45,9 @@ rm -r %{buildroot}/usr/share/zsh/vendor-completions
 getent group skep >/dev/null || groupadd --system skep
 
 %post
+# Node.js keeps the compiled code of `skep` here. That of an earlier version is of no use.
+rm -rf /usr/lib/skep/compile-cache
+mkdir -m 700 /usr/lib/skep/compile-cache
 systemctl daemon-reload >/dev/null 2>&1 || :
 if [ $1 -eq 1 ]; then
   # On these distributions, an administrator decides what starts at boot.
@@ -58,6 +61,7 @@ if [ $1 -eq 0 ]; then
   fi
   # Otherwise nothing would serve /var/run/docker.sock.
   skep socket off >/dev/null || :
+  rm -rf /usr/lib/skep/compile-cache
   systemctl --no-reload disable --now skepd.service >/dev/null 2>&1 || :
   # rpm 4.20 can give this script its own network and mounts, so systemd runs what must change those of the host.
   on_host='systemd-run --quiet --wait --pipe --collect'

@@ -19,9 +19,13 @@ import { manPage, skepdTopic, skepTopics } from './man.mjs'
  * The header that makes a program start with the package's own Node.js. The shell ignores what follows `#`, and Node.js
  * ignores the comment. It adds no line, because source maps depend on line numbers. Without `--`, Node.js would treat
  * the `--env-file` of `skep deploy` as its own flag.
+ * @param {string} setup shell code that runs first. `$prefix` is the installation's directory.
  */
-const launcher = `#!/bin/sh
-':' /*; program=$(readlink -f "$0"); exec "\${program%/dist/*}/bin/node" -- "$0" "$@" #*/; `
+const makeLauncher = (setup) => `#!/bin/sh
+':' /*; program=$(readlink -f "$0"); prefix=\${program%/dist/*}; ${setup} exec "$prefix/bin/node" -- "$0" "$@" #*/; `
+
+/** Saves a third of a short command's time. The package's scripts create the directory, and only root can enter it. */
+const useCompileCache = '[ -w "$prefix/compile-cache" ] && export NODE_COMPILE_CACHE="$prefix/compile-cache";'
 
 /**
  * @param {string} root
@@ -54,6 +58,7 @@ export function makeTree(root, { version, date, tarball, runtime }) {
 
   const programs = { skepd: join(skep, 'dist/bin/skepd.js'), skep: join(skep, 'dist/bin/skep.js') }
   for (const [name, path] of Object.entries(programs)) {
+    const launcher = makeLauncher(name === 'skep' ? useCompileCache : '')
     writeFileSync(path, readFileSync(path, 'utf8').replace('#!/usr/bin/env node\n', launcher))
     link(join(usr, 'bin', name), path)
   }

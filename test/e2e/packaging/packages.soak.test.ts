@@ -82,6 +82,14 @@ skep status`)
     assert.equal(session.match(/1 of 1 services healthy/g)?.length, 2)
   })
 
+  test("only root's commands keep compiled code, in the installation", async () => {
+    await debian.run('skep --version')
+    await asAdmin('skep --version')
+    const cache = '/usr/lib/skep/compile-cache'
+    assert.equal(await debian.run(`stat -c '%a %U' ${cache}`), '700 root\n')
+    assert.equal(await debian.run(`find ${cache} -type f -printf '%u\\n' | sort -u`), 'root\n')
+  })
+
   test('an upgrade keeps the containers of all tasks, and loses no request', async () => {
     await asAdmin('docker network create --driver overlay shop')
     await asAdmin(
