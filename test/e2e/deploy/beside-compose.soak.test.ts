@@ -113,7 +113,6 @@ const slowScenes: readonly Scene[] = [
     name: 'a release splits a column and crashes, and the old one would drop both halves',
     first: { web: web(1, { FITS_TABLES: 1 }, { volumes }) },
     second: { web: web(2, { FITS_TABLES: 1, CRASHES: 1 }, { volumes }) },
-    timeoutSeconds: 60,
     answers: both(undefined),
     skep: { exit: 2, says: /has changed volume \w+_data: 'skep rollback \w+' would start the old image/ },
     async checkData({ host, name }) {
@@ -154,7 +153,6 @@ const quickScenes: readonly Scene[] = [
     name: 'a release without a volume crashes at once',
     first: { web: web(1) },
     second: { web: web(2, { CRASHES: 1 }) },
-    timeoutSeconds: 20,
     answers: { Skep: 'release 1', Compose: undefined },
     skep: { exit: 2, says: /previous release/, maxSecondsDown: 0 },
   },
@@ -162,7 +160,6 @@ const quickScenes: readonly Scene[] = [
     name: 'a release changes the owners in its volume, opens its database, and crashes',
     first: { web: web(1, { HAS_NOTES: 1 }, { volumes }) },
     second: { web: web(2, { HAS_NOTES: 1, CRASHES: 1 }, { volumes }) },
-    timeoutSeconds: 20,
     answers: { Skep: 'release 1', Compose: undefined },
     skep: { exit: 2, says: /previous release/, maxSecondsDown: 5 },
   },
