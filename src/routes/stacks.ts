@@ -64,10 +64,18 @@ type Drafter = (view: View) => WantedStack | Promise<WantedStack>
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
-  serve(app, operations.history, async ({ access, params }, reply) => {
+  serve(app, operations.history, async ({ access, params, query }, reply) => {
     const { view } = await access.manager()
     const history = stackHistory(view, params.id)
-    if (history.length === 0) throw stackNotFound(params.id)
+    if (history.length === 0) {
+      const removed = query.includeRemoved ? view.removedStacks.get(params.id) : undefined
+      if (removed === undefined) throw stackNotFound(params.id)
+      return sendJson(reply, {
+        stackName: params.id,
+        deployments: [],
+        removed: { sources: removed.sources, deployedAt: formatTime(removed.deployedAtUnixMs) },
+      })
+    }
     // Each deployment may have a megabyte of specs, which must not pile up for a client that does not read.
     const encode = ([at, state]: readonly [number, StackState]) => {
       // A viewer's specs lack their values, so different ones may look alike.

@@ -98,6 +98,7 @@ const indexes = {
   revisions: { service: byValue(({ serviceId }: Revision) => serviceId) },
   deployments: { stack: byValue(({ stack }: Deployment) => stack) },
   removedServices: {},
+  removedStacks: {},
   users: {},
   stacks: {},
   audit: { log: byValue(({ log }: AuditRecord) => log) },

@@ -7,8 +7,14 @@ import type { StackSource } from '../../model/objects.js'
 import { commandLine } from '../../model/shell.js'
 import { parseTime } from '../../model/time.js'
 import { commandWith, projectFlags } from '../compose/flags.js'
-import { compareSources, standardInput, type Checkout, type Comparison } from './compare-sources.js'
-import type { Deployments } from './history.js'
+import {
+  compareSources,
+  hasAnyFile,
+  standardInput,
+  type Checkout,
+  type Comparison,
+} from './compare-sources.js'
+import type { Deployments, History } from './history.js'
 
 /** What a command does with the project's files. */
 export interface SourceUse {
@@ -26,11 +32,12 @@ export interface SourceCheck {
   readonly source: StackSource
 }
 
-/** @param deployments the stack's history. Without it, the command's own files replace the earlier ones. */
-export function checkSources(project: Project, deployments: Deployments, use: SourceUse): SourceCheck {
+/** @param history if it is empty, the command's own files replace the earlier ones. */
+export function checkSources(project: Project, history: History, use: SourceUse): SourceCheck {
+  const { deployments, removed } = history
   const { name } = project.model
   const here = describeCheckout(project)
-  const found = findSources(project, deployments, use)
+  const found = removed ? findRemovedSources(project, removed, here) : findSources(project, deployments, use)
   const comparisons = found.map((one) => compareSources(one.source, one.deployedAtMs, here, shownPath))
   const differences = new Set(comparisons.flatMap((one) => [...one.fileDifferences, ...one.envDifferences]))
 
@@ -104,6 +111,22 @@ function findSources({ model, inactive }: Project, deployments: Deployments, { s
     if (status !== 'failed') break
   }
   return found
+}
+
+/** Returns the sources of a removed stack that belong to this project, and not to another one with the same name. */
+function findRemovedSources(
+  { model, inactive }: Project,
+  { sources, deployedAt }: NonNullable<History['removed']>,
+  here: Checkout,
+) {
+  const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>
+    serviceNameOf(model.name, key),
+  )
+  return sources
+    .filter(
+      (source) => source.serviceNames.some((name) => declared.includes(name)) && hasAnyFile(source, here),
+    )
+    .map((source) => ({ source, deployedAtMs: parseTime(deployedAt) ?? 0 }))
 }
 
 const listDeployed = ([latest]: Deployments) => latest?.stack.services.map(({ Name = '' }) => Name) ?? []

@@ -84,6 +84,12 @@ function compareLists(
   return next === wanted.length ? [] : [`with its files in the order ${wanted.map(show).join(', ')}`]
 }
 
+/** Whether this checkout has any of a source's Compose files. */
+export function hasAnyFile(source: StackSource, here: Checkout): boolean {
+  const directory = findDirectory(source, here)
+  return source.files.some((path) => here.createdAtMs(resolve(directory, path)) !== undefined)
+}
+
 /** Finds the source's project directory in this checkout. `prod/compose.yaml` is another file than `compose.yaml`. */
 function findDirectory(source: StackSource, here: Checkout): string {
   let candidate = here.directory

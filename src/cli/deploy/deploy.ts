@@ -27,7 +27,7 @@ import {
 import { awaitDaemon } from './timeout.js'
 import { Builder, isBuilt } from './builder.js'
 import { checkSources, type SourceUse } from './check-sources.js'
-import { deploymentsOf } from './history.js'
+import { historyOf } from './history.js'
 import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
@@ -142,8 +142,8 @@ async function mustKeepSources(
   project: Project,
   options: SourceUse & Pick<DeployOptions, 'changeFiles'>,
 ) {
-  const deployments = options.changeFiles ? [] : await deploymentsOf(api, project.model.name)
-  const { obstacle, source } = checkSources(project, deployments, options)
+  const history = options.changeFiles ? { deployments: [] } : await historyOf(api, project.model.name)
+  const { obstacle, source } = checkSources(project, history, options)
   if (obstacle === undefined) return source
   throw new Error(`${obstacle}\nNothing has changed. If you mean to change the files, add --change-files`)
 }

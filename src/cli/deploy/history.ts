@@ -5,6 +5,14 @@ import type { StackHistory } from '../../routes/schema/types.js'
 /** The newest first. */
 export type Deployments = StackHistory['deployments']
 
+export type History = Pick<StackHistory, 'deployments' | 'removed'>
+
+/** Like `deploymentsOf`, but also finds the files of a stack that was removed. */
+export async function historyOf(api: Api, id: string): Promise<History> {
+  const request = call(api, 'GET /skep/v1/stacks/{id}/history', { id, query: { includeRemoved: true } })
+  return (await tolerating([404], request)) ?? { deployments: [] }
+}
+
 export async function deploymentsOf(api: Api, id: string): Promise<Deployments> {
   return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id })))?.deployments ?? []
 }

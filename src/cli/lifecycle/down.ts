@@ -22,8 +22,6 @@ import {
 import { UnknownName } from '../names/resolve.js'
 import { removeImages } from '../project/images.js'
 import { table } from '../table.js'
-import { checkSources } from '../deploy/check-sources.js'
-import { deploymentsOf } from '../deploy/history.js'
 import { effectLines } from '../deploy/text.js'
 import { dependentsFirst } from './order.js'
 import { activeProject, orphansOption, select } from './select.js'
@@ -66,7 +64,6 @@ terminal, only a full name needs --yes.`,
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
     const subjects = await select(api, names, { removeOrphans, find: findEvenIfRemoved })
-    if (names.length === 0 && subjects[0]?.kind === 'stack') await warnOfForgottenFiles(api)
     // Compose never asks, so a script that names only what Compose knows needs no `--yes`.
     const isScript = !process.stdin.isTTY && areOwn(names)
     const consent = (question: string) => !yes && !isScript && confirm(question)
@@ -98,20 +95,6 @@ export const rmCommand = new Command('rm')
     const consent = (question: string) => !force && confirm(question, '--force')
     await remove(api, subjects, { dryRun, consent, ...(own ?? { volumes }) })
   })
-
-/** A removed stack forgets its files, so nothing would stop the next `skep up` that leaves one out. */
-async function warnOfForgottenFiles(api: Api): Promise<void> {
-  const project = activeProject()
-  if (project === undefined) return
-  const { name, services } = project.model
-  const { obstacle } = checkSources(project, await deploymentsOf(api, name), {
-    selected: Object.keys(services),
-  })
-  if (obstacle !== undefined)
-    console.error(
-      `! ${obstacle}\n  A removed stack forgets its files. Name them all when you deploy it again`,
-    )
-}
 
 const areOwn = (names: readonly string[]) =>
   names.every((name) => declarationHere('services', name) !== undefined)

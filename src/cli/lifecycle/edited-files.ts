@@ -49,7 +49,7 @@ export async function applyEditedFiles(
   const selected = Object.keys(model.services).filter((key) =>
     services.some(({ name }) => name === serviceNameOf(model.name, key)),
   )
-  const { obstacle: leftOut } = checkSources(project, deployments, { selected })
+  const { obstacle: leftOut } = checkSources(project, { deployments }, { selected })
   if (leftOut !== undefined && !applies) return true
   if (leftOut !== undefined) console.error(`! this restart applies no edited file, because ${leftOut}`)
   const files = filesOf(project).filter((file) => services.some(({ spec }) => copyOf(spec, file)))

@@ -86,6 +86,7 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'revisions':
     case 'deployments':
     case 'removedServices':
+    case 'removedStacks':
     case 'localImages':
       return true
     case 'audit':

@@ -136,6 +136,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     })),
     revisions: where(view.revisions, isOwn, withSpec),
     removedServices: where(view.removedServices, isOwn, withSpec),
+    removedStacks: where(view.removedStacks, ({ id }) => sees(id)),
     deployments: where(
       view.deployments,
       ({ stack }) => sees(stack),

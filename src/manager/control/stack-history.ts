@@ -12,6 +12,7 @@ import {
   attemptsOf,
   deployedServices,
   deploymentsOf,
+  isAttempted,
   openDeployment,
   runningDeployment,
   storeVerdict,
@@ -25,6 +26,10 @@ import type { StackChange } from './interface.js'
 
 /** Number of deployments kept per stack, and of earlier runs kept per deployment. */
 const deploymentLimit = 10
+/** Number of removed stacks whose sources are kept. */
+const maxRemovedStacks = 100
+/** Of a removed stack's sources as JSON. Longer ones are not kept. */
+const longestRemovedSources = 32 * 1024
 
 type Content = Pick<Deployment, 'networks' | 'services' | 'dependencies' | 'composeServices'>
 
@@ -130,6 +135,7 @@ export function beginDeployment(
   const kept = deploymentsOf(tx, stack)
   const own = kept.at(-1)
   if (own === undefined) return
+  if (tx.removedStacks.get(stack) !== undefined) tx.remove('removedStacks', stack)
   const running = runningDeployment(tx, stack)
   if (running !== undefined && running.id !== own.id) storeVerdict(tx, running, { state: 'superseded' })
   const repeated = openDeployment(tx, stack)?.attempt
@@ -199,11 +205,25 @@ function keep(tx: Tx, state: StackState): void {
   tx.create('deployments', { id: `${state.stack}.${state.number}`, ...state })
 }
 
-/** Deletes a stack's history once its last service is removed. */
+/** Deletes a stack's history once its last service is removed. Only its sources stay. */
 export function forgetRemovedStack(tx: Tx, stack: string): void {
   const kept = deploymentsOf(tx, stack)
   if (kept.length === 0 || servicesOf(tx, stack).length > 0) return
+  rememberSources(tx, kept)
   for (const { id } of kept) tx.remove('deployments', id)
+}
+
+/** Keeps the sources of the last deployment or, if that has failed, of the last one that has worked. */
+function rememberSources(tx: Tx, history: readonly Deployment[]): void {
+  const last = history.findLast(isAttempted)
+  if (last === undefined) return
+  const { state, lastGood } = last.attempt
+  const good = state === 'failed' ? history.find(({ number }) => number === lastGood) : undefined
+  const { stack, sources, attempt, setAtMs } = good?.sources ? good : last
+  if (sources === undefined || JSON.stringify(sources).length > longestRemovedSources) return
+  const newestFirst = tx.removedStacks.list().toSorted((a, b) => b.version - a.version)
+  for (const { id } of newestFirst.slice(maxRemovedStacks - 1)) tx.remove('removedStacks', id)
+  tx.create('removedStacks', { id: stack, sources, deployedAtUnixMs: attempt?.startedAtUnixMs ?? setAtMs })
 }
 
 /** Leaves one-off tasks out, because a rollback must not run their commands again. */

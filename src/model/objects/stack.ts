@@ -46,6 +46,13 @@ export interface StackSource {
   readonly profiles: readonly string[]
 }
 
+/** The files of a stack that was removed, kept until it is deployed again. The ID is its name. */
+export interface RemovedStack extends Meta {
+  readonly sources: readonly StackSource[]
+  /** When it was last deployed from them. */
+  readonly deployedAtUnixMs: number
+}
+
 /** A service that was removed from a stack, but whose data still exists. The ID is its name in lower case. */
 export interface RemovedService extends Meta {
   /** See `ServiceData.spec`. */

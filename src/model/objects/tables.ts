@@ -8,7 +8,7 @@ import type { Network } from './network.js'
 import type { Node } from './node.js'
 import type { Config, Secret } from './secret.js'
 import type { Revision, Service } from './service.js'
-import type { Deployment, RemovedService } from './stack.js'
+import type { Deployment, RemovedService, RemovedStack } from './stack.js'
 import type { Task } from './task.js'
 import type { AuditRecord, StackAccess, User } from './user.js'
 import type { VolumeMove } from './volume-move.js'
@@ -19,6 +19,7 @@ export interface Tables {
   readonly revisions: Revision
   readonly deployments: Deployment
   readonly removedServices: RemovedService
+  readonly removedStacks: RemovedStack
   readonly tasks: Task
   readonly nodes: Node
   readonly networks: Network
@@ -54,6 +55,7 @@ export const tableNames = [
   'revisions',
   'deployments',
   'removedServices',
+  'removedStacks',
   'tasks',
   'users',
   'stacks',

@@ -228,6 +228,16 @@ export const StackHistorySchema = responseStruct(
   'StackHistory',
   {
     stackName: example('shop', text('Name of the stack.')),
+    removed: optional(
+      responseStruct(
+        'RemovedStack',
+        {
+          sources: list(StackSourceSchema, 'The files of its services.'),
+          deployedAt: time('When it was last deployed from them.'),
+        },
+        'What the swarm remembers of a removed stack, which has no deployments. Needs `includeRemoved`.',
+      ),
+    ),
     rollbackTo: optional(
       int64('The last working deployment before the current state. After a rollback, that rollback itself.'),
     ),
@@ -332,6 +342,11 @@ export const stackOperations = {
     summary: 'List the deployments of a stack',
     description:
       '`StackRollback` goes back to one of them. Secrets and configs are kept as long as a deployment in the list uses them.',
+    query: {
+      includeRemoved: flag(
+        'Answer with `removed` instead of 404 if the swarm remembers the files of a removed stack.',
+      ),
+    },
     responses: {
       200: { description: 'The deployments.', schema: StackHistorySchema },
     },

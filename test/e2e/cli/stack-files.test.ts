@@ -78,12 +78,6 @@ test('a stack remembers its files', async (t) => {
     assert.deepEqual(configs(await specs()), configs(deployed))
   })
 
-  await t.test('a removal warns that the stack forgets them', async () => {
-    const warning = /production\.yaml[^]*A removed stack forgets its files/
-    assert.match(await ci.run('skep --profile mail down --dry-run'), warning)
-    assert.doesNotMatch(await ci.run(`skep ${flags} down --dry-run`), warning)
-  })
-
   await t.test('a profile counts for deploy, and not for up', async () => {
     const others = flags.replace(' --profile mail', '')
     await ci.run(`skep ${others} up -d`)
@@ -126,5 +120,20 @@ test('a stack remembers its files', async (t) => {
     const piped = `echo 'services: { tool: { image: tool } }' | skep -p shop -f - up -d`
     await laptop.run(`${piped} && ${piped} && skep ${flags} up -d`)
     assert.match(await laptop.run(`skep ${flags} deploy --prune`, 1), /with standard input/)
+  })
+
+  await t.test('a removal keeps them for the next deployment of the same project', async () => {
+    await laptop.run('skep down shop --yes')
+    assert.equal((await skepd.request('GET', '/skep/v1/stacks/shop/history')).status, 404)
+    assert.equal(await laptop.refuse('skep up -d'), `skep -p shop ${flags} up -d`)
+    await laptop.run(`skep ${flags} deploy --dry-run`, 10)
+
+    const unrelated = checkout('unrelated')
+    for (const path of Object.keys(files)) rmSync(join(unrelated.cwd, path))
+    unrelated.write('docker-compose.yml', 'services: { web: { image: other } }')
+    await unrelated.run('skep -p shop deploy --dry-run', 10)
+
+    await laptop.run('skep up -d --change-files && skep down')
+    await laptop.run('skep deploy --dry-run', 10)
   })
 })

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testApp, type TestApp } from './fake-backend.js'
+import { ci, root, userApp } from './user-app.js'
+import { shopService } from '../../lib/attacks/ways-out.js'
 import { planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan } from '../../../src/routes/schema/types.js'
 
@@ -91,4 +93,38 @@ test('a plan names two builds of one tag by their messages', async (t) => {
   await post(context, '?message=first', build('a'))
   const { json } = await post(context, '/plan?message=second', build('b'))
   assert.match(planText(json as DeployPlan), /Image: app:1 \(first\) -> app:1 \(second\)$/m)
+})
+
+test('the files of the last removed stacks stay until the next deployment, for their own users', async (t) => {
+  const { app, store, control, callers, post: send } = await userApp(t)
+  async function deploy(name: string, files = ['compose.yaml']) {
+    const service = shopService(`${name}_web`, { Labels: { 'com.docker.stack.namespace': name } })
+    const source = { directory: '/', files, namesFiles: true, envFiles: [], profiles: [] }
+    const body = { services: [service], sources: [{ ...source, serviceNames: [`${name}_web`] }] }
+    assert.equal((await send(`/skep/v1/stacks/${name}/specs`, body)).statusCode, 200)
+  }
+  async function deployAndRemove(name: string, files?: string[]) {
+    await deploy(name, files)
+    await control.removeStack({ name, dryRun: false, withVolumes: false })
+  }
+  const history = async (name: string) =>
+    (await app.inject(`/skep/v1/stacks/${name}/history?includeRemoved=true`)).body
+  const kept = () => store.view.removedStacks.list().map(({ id }) => id)
+
+  callers.caller = root
+  for (const name of ['shop', 'other']) await deployAndRemove(name)
+  await deployAndRemove('long', Array(4000).fill('compose.yaml'))
+  callers.caller = ci
+  assert.match(await history('shop'), /compose\.yaml/)
+  assert.doesNotMatch(await history('other'), /compose\.yaml/)
+
+  callers.caller = root
+  await deploy('shop')
+  assert.deepEqual(kept(), ['other'])
+  await store.update((tx) => {
+    for (let at = 1; at < 100; at++)
+      tx.create('removedStacks', { id: `s${at}`, sources: [], deployedAtUnixMs: 0 })
+  })
+  await control.removeStack({ name: 'shop', dryRun: false, withVolumes: false })
+  assert.deepEqual([kept().length, kept().includes('other')], [100, false])
 })

@@ -38,6 +38,7 @@ const bounded = [
   // Tables of the store:
   'Object.audit', // `auditLimits`
   'Object.removedServices', // `maxRemovedServices`
+  'Object.removedStacks', // `maxRemovedStacks`
   'Object.localVolumes', // `maxUnusedRecords`, which `sim/orchestrator/local-data` reaches
 ]
 
