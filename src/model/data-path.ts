@@ -25,8 +25,8 @@ export interface DataPathDescription {
   readonly problem?: string
   /** Set for two kinds of `problem`: skepd runs as a plain user, or a slow engine has not tried its driver yet. */
   readonly cause?: 'not-root' | 'untried'
-  /** The public keys of the node's two WireGuard devices, in base64. Absent if it cannot carry encrypted networks. */
-  readonly publicKeys?: readonly string[]
+  /** The node's public WireGuard key, in base64. Absent if the node has no WireGuard. */
+  readonly publicKey?: string
   /** Set if the node's containers are simulated. Real nodes send them no traffic. */
   readonly simulated?: true
   /** Warnings for operators, one sentence each, such as a published port that another program uses. */
@@ -34,6 +34,9 @@ export interface DataPathDescription {
   /** The parts of the node's data plane that are broken now. Absent if there are none. */
   readonly faults?: readonly DataPathFault[]
 }
+
+/** The UDP port of every node's WireGuard device. */
+export const tunnelPort = 51820
 
 /** How often a node looks for faults. It reports a fault until its next search. */
 export const faultSearchMs = 30_000
@@ -49,6 +52,14 @@ export function isOnDataPath({ dataPath }: { readonly dataPath?: DataPathDescrip
   return dataPath !== undefined && (dataPath.simulated === true || dataPath.problem === undefined)
 }
 
+/** Whether the node still has the WireGuard key that `skep keys rotate` has told it to replace. */
+export function hasRetiredKey(node: {
+  readonly dataPath?: DataPathDescription
+  readonly retiredPublicKey?: string
+}): boolean {
+  return node.retiredPublicKey !== undefined && node.retiredPublicKey === node.dataPath?.publicKey
+}
+
 /** A node that can carry overlay traffic. */
 export interface DataPathNode {
   readonly id: string
@@ -56,7 +67,9 @@ export interface DataPathNode {
   readonly index: number
   readonly addr: string
   readonly ipv6?: true
-  readonly publicKeys?: readonly string[]
+  readonly publicKey?: string
+  /** Set if the node must replace `publicKey`. */
+  readonly isKeyRetired?: true
   readonly simulated?: true
 }
 

@@ -2,6 +2,7 @@
 export const keyKinds = [
   'root CA',
   'join tokens',
+  'WireGuard keys',
   'unlock key',
   "users' CA",
   'ACME account',

@@ -53,8 +53,8 @@ export function isPublicKey(text: string): boolean {
 }
 
 /**
- * Sanitizes the data path address and WireGuard keys that a node reports, before they are stored. With an invalid
- * address, the node cannot use overlay networks. With invalid keys, it cannot use encrypted ones.
+ * Sanitizes the data path address and WireGuard key that a node reports, before they are stored. With an invalid
+ * address, the node cannot use overlay networks. With an invalid key, it cannot use encrypted ones.
  * @returns the sanitized description and, in those two cases, an error message in `fault`.
  */
 export function checkedDataPath(reported: DataPathDescription): {
@@ -66,10 +66,9 @@ export function checkedDataPath(reported: DataPathDescription): {
     const fault = `${reported.addr} cannot be the address of a node: join again with another --data-path-addr`
     return { dataPath: { addr: '', problem: fault }, fault }
   }
-  const { publicKeys, ...rest } = reported
+  const { publicKey, ...rest } = reported
   const dataPath = { ...rest, addr }
-  if (publicKeys === undefined) return { dataPath }
-  if (publicKeys.every(isPublicKey) && new Set(publicKeys).size === publicKeys.length)
-    return { dataPath: { ...dataPath, publicKeys } }
-  return { dataPath, fault: 'its WireGuard keys are invalid, so it cannot use encrypted networks' }
+  if (publicKey === undefined) return { dataPath }
+  if (isPublicKey(publicKey)) return { dataPath: { ...dataPath, publicKey } }
+  return { dataPath, fault: 'its WireGuard key is invalid, so it cannot use encrypted networks' }
 }

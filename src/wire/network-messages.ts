@@ -20,9 +20,7 @@ export const maxHostAddresses = 32
 
 /** Validated strictly, because nodes write addresses into commands and packet filters. */
 const AddressSchema = Type.Union([Type.String({ format: 'ipv4' }), Type.String({ format: 'ipv6' })])
-const PublicKeysSchema = Type.Optional(
-  Type.Array(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' }), { minItems: 2, maxItems: 2 }),
-)
+const PublicKeySchema = Type.Optional(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' }))
 const FlagSchema = Type.Optional(Type.Literal(true))
 
 export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
@@ -36,7 +34,7 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
     problem: Type.Optional(Lines(maxDataPathTextLength)),
     cause: Type.Optional(Type.Enum(['not-root', 'untried'])),
     ipv6: FlagSchema,
-    publicKeys: PublicKeysSchema,
+    publicKey: PublicKeySchema,
     simulated: FlagSchema,
     warnings: Type.Optional(Type.Array(Lines(maxDataPathTextLength), { maxItems: maxDataPathWarnings })),
     faults: Type.Optional(
@@ -53,7 +51,8 @@ const NodeSchema = Type.Unsafe<DataPathNode>(
     index: Type.Integer({ minimum: 1, maximum: 65535 }),
     addr: AddressSchema,
     ipv6: FlagSchema,
-    publicKeys: PublicKeysSchema,
+    publicKey: PublicKeySchema,
+    isKeyRetired: FlagSchema,
     simulated: FlagSchema,
   }),
 )

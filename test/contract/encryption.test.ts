@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { deviceOf, periodMs, preferredSlot } from '../../src/worker/dataplane/encryption/slots.js'
 import type { DataPathNode } from '../../src/model/data-path.js'
 import { DataPathLab, endpoint, network, service } from '../lib/network/dataplane-lab.js'
 import type { TrafficClient } from '../lib/network/traffic.js'
@@ -35,7 +34,7 @@ const counters = `table inet wire {
   counter plain { }
   chain out {
     type filter hook postrouting priority 300; policy accept;
-    oifname "eth0" udp dport { 51820, 51821 } counter name encrypted accept
+    oifname "eth0" udp dport 51820 counter name encrypted accept
     oifname "eth0" meta l4proto { tcp, udp } counter name plain
   }
 }
@@ -47,9 +46,9 @@ const packets = (counter: string) =>
 async function sendKeys(...more: readonly DataPathNode[]): Promise<void> {
   const nodes = new Map(more.map((node) => [node.id, node]))
   for (const [index, node] of [...lab.nodes.values()].entries()) {
-    const { publicKeys } = (await lab.hosts[index]?.call('description')) ?? {}
-    assert.ok(publicKeys !== undefined)
-    nodes.set(node.id, { ...node, publicKeys })
+    const { publicKey } = (await lab.hosts[index]?.call('description')) ?? {}
+    assert.ok(publicKey !== undefined)
+    nodes.set(node.id, { ...node, publicKey })
   }
   const theirs = more.map(({ id, index }) => ({ ...endpoint(2, 20 + index), nodeId: id }))
   for (const [index, host] of lab.hosts.entries()) {
@@ -61,12 +60,6 @@ async function sendKeys(...more: readonly DataPathNode[]): Promise<void> {
   }
 }
 
-/** Whether the hosts have a session in both slots. */
-const isConnected = () => {
-  const times = lab.run(1, 'wg show all latest-handshakes').trim().split('\n')
-  return times.length === 2 && times.every((line) => !line.endsWith('\t0'))
-}
-
 test('packets of an encrypted network leave the host only inside the tunnel', { skip }, async () => {
   assert.equal(await client.call('request', server, port), 'c12 10.0.2.11')
   assert.ok(packets('encrypted') > 0)
@@ -76,8 +69,8 @@ test('packets of an encrypted network leave the host only inside the tunnel', { 
 test('a peer whose key wg refuses does not affect the others', { skip }, async () => {
   const [first] = lab.hosts
   assert.ok(first !== undefined)
-  const publicKeys = ['B', 'C'].map((letter) => `${letter.repeat(43)}=`)
-  await sendKeys({ id: 'evil', index: 9, addr: '10.77.0.9', publicKeys })
+  const publicKey = `${'B'.repeat(43)}=`
+  await sendKeys({ id: 'evil', index: 9, addr: '10.77.0.9', publicKey })
   const another = { ...encrypted, id: 'second00000000000000000a', vxlanId: 8_000_004 }
   await first.call('openNetwork', another)
   await first.call('closeNetwork', another.id)
@@ -87,39 +80,9 @@ test('a peer whose key wg refuses does not affect the others', { skip }, async (
   await sendKeys()
 })
 
-/** Advances the hosts' clocks, one host after the other. */
-async function advanceAll(ms: number): Promise<void> {
-  for (const host of lab.hosts) {
-    await host.call('advanceClock', ms)
-    await host.call('reconcile')
-  }
-}
-
-test('connections survive a change of keys', { skip }, async () => {
-  const endLoad = client.load(server, port, 'tcp', { timeoutMs: 10_000 })
-  const slots = new Set<number>()
-  const keys = new Set<string>()
-  for (let halfDay = 0; halfDay < 4; halfDay++) {
-    const nowMs = (await lab.hosts[0]?.call('now')) ?? 0
-    await advanceAll(periodMs - (nowMs % periodMs))
-    slots.add(preferredSlot((await lab.hosts[0]?.call('now')) ?? 0))
-    // Advances to a time at which every node has rotated the key of its idle slot.
-    await advanceAll(periodMs * (10.5 / 12))
-    await sendKeys()
-    for (const host of lab.hosts) keys.add((await host.call('description')).publicKeys?.join() ?? '')
-    await eventually('sessions with the new keys', isConnected)
-  }
-  const { asked, failures } = await endLoad()
-  assert.deepEqual(failures, [])
-  assert.ok(asked > 100, `${asked} connections`)
-  assert.equal(slots.size, 2)
-  assert.equal(keys.size, 8)
-})
-
 test('no packet leaves the host while the tunnel is missing', { skip }, async () => {
-  const nowMs = (await lab.hosts[0]?.call('now')) ?? 0
   const endLoad = client.load(server, port, 'tcp', { timeoutMs: 10_000 })
-  lab.run(1, `ip link del ${deviceOf(preferredSlot(nowMs))}`)
+  lab.run(1, 'ip link del skwg0')
   await lab.hosts[0]?.call('reconcile')
   await eventually('a response', async () => (await client.call('request', server, port)).startsWith('c12 '))
   await endLoad()

@@ -254,9 +254,9 @@ function firewallNote(
   const commands = {
     ufw: [
       'ufw allow proto tcp from $ip to any port 2377',
-      `ufw allow proto udp from $ip to any port ${dataPort},51820,51821`,
+      `ufw allow proto udp from $ip to any port ${dataPort},51820`,
     ],
-    firewalld: [`2377 protocol=tcp`, `${dataPort} protocol=udp`, '51820-51821 protocol=udp'].map(
+    firewalld: [`2377 protocol=tcp`, `${dataPort} protocol=udp`, '51820 protocol=udp'].map(
       (port) =>
         `firewall-cmd --permanent --add-rich-rule="rule family=${family} source address=$ip port port=${port} accept"`,
     ),
@@ -277,6 +277,6 @@ function firewallNote(
       tool === 'ufw' ? '  done' : '  done; firewall-cmd --reload',
     ]
   })
-  const ports = `2377/tcp, ${dataPort}/udp and 51820-51821/udp`
+  const ports = `2377/tcp, ${dataPort}/udp and 51820/udp`
   return [`Open ${ports} between the nodes only, also in your provider's firewall.`, ...blocks].join('\n')
 }

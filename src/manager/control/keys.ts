@@ -55,6 +55,10 @@ function start(env: Env, tx: Tx): void {
       'FailedPrecondition',
     )`manager ${name} is down, and would get the new keys when it returns: start it, or ${otherStep('demote it', argv('docker node demote', name))} and ${otherStep('remove it by force', argv('docker node rm --force', name))}`
   }
+  for (const node of tx.nodes.list()) {
+    const retiredPublicKey = node.dataPath?.publicKey
+    if (retiredPublicKey !== undefined) tx.update('nodes', node.id, { retiredPublicKey })
+  }
   const keyPem = rootObstacle(cluster) === undefined ? rootCa.keyPem : undefined
   tx.update('clusters', id, {
     // The end of the root's rotation replaces the tokens again, but a node that is down can delay that.

@@ -14,6 +14,7 @@ import * as given from './user-keys.js'
 const ofCore: KeyPart['keys'] = {
   'root CA': own.rootCa,
   'join tokens': own.joinTokens,
+  'WireGuard keys': own.wireGuardKeys,
   'unlock key': own.unlockKey,
   "users' CA": own.usersCa,
   'data keys': own.dataKeys,

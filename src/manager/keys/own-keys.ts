@@ -1,4 +1,5 @@
 import { normalizePem, parseCertificate } from '../../ca/index.js'
+import { hasRetiredKey } from '../../model/data-path.js'
 import { hostnameOf, type Cluster, type Node, type User } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
@@ -52,6 +53,13 @@ export const joinTokens: KeyFinder = () => ({
   step: 'root',
   advice: [{ text: 'Remove each node that you have not added yourself.', command: argv('docker node ls') }],
 })
+
+export const wireGuardKeys: KeyFinder = ({ view }) => {
+  const nodes = view.nodes.list().filter(({ dataPath }) => dataPath?.publicKey !== undefined)
+  if (nodes.length === 0) return undefined
+  const behind = sorted(nodes.filter(hasRetiredKey).map(hostnameOf))
+  return { step: 'root', waitsFor: behind.length === 0 ? [] : [`${behind.join(', ')} must create a new key`] }
+}
 
 export const unlockKey: KeyFinder = ({ cluster }) =>
   cluster.unlockKey === undefined

@@ -1,6 +1,7 @@
 // Sends the probes of `skep doctor`: before the switch from Docker's containers, and afterwards from Skep's.
 import Type from 'typebox'
 import { groupBy } from '../../env/group-by.js'
+import { tunnelPort } from '../../model/data-path.js'
 import { errorText } from '../../model/errors.js'
 import { filtersQuery } from '../../model/filters.js'
 import { Shape } from '../../model/shape.js'
@@ -8,7 +9,7 @@ import { FindingSchema } from '../../routes/schema/doctor.js'
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
 import type { Verdict } from '../../worker/doctor/finding.js'
-import { nodeProbe, tunnelPorts } from '../../worker/doctor/packets/plan.js'
+import { nodeProbe } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
 import { Prober } from '../../worker/doctor/packets/prober.js'
 import { goalChecks, verdictOf } from '../../worker/doctor/packets/verdicts.js'
@@ -93,15 +94,13 @@ async function overlayProbes(dockerd: DockerApi, networkId: string): Promise<rea
   )
 }
 
-/** Nothing listens on these ports yet, so a host refuses the datagram unless a firewall drops it first. */
+/** Nothing listens on this port yet, so a host refuses the datagram unless a firewall drops it first. */
 const tunnelProbes = (peers: readonly string[]): readonly PathProbe[] =>
   peers
     .filter((address) => !isIpv6(address))
-    .flatMap((address) =>
-      tunnelPorts.map((port) => ({
-        goal: 'node',
-        target: `${address}, port ${port}/udp, which Skep’s encrypted networks need,`,
-        packets: [{ protocol: 'udp', address, port }],
-        udpPorts: [port],
-      })),
-    )
+    .map((address) => ({
+      goal: 'node',
+      target: `${address}, port ${tunnelPort}/udp, which Skep’s encrypted networks need,`,
+      packets: [{ protocol: 'udp', address, port: tunnelPort }],
+      udpPort: tunnelPort,
+    }))

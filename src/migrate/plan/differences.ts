@@ -30,7 +30,7 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
     ({ usesMesh, networks }) => usesMesh && networks.length > 0 && networks.every(({ Internal }) => Internal),
   ],
   [
-    'Encrypted networks use WireGuard. Open 51820/udp and 51821/udp between the nodes',
+    'Encrypted networks use WireGuard. Open 51820/udp between the nodes',
     ({ networks }) => networks.some(isEncrypted),
   ],
   [

@@ -39,10 +39,12 @@ export interface Node extends Meta {
   /** The errors of the agent's loops. */
   readonly loopErrors?: readonly LoopError[]
   /**
-   * Maps each of the node's overlay addresses and WireGuard keys to the Raft index at which the node first reported it.
+   * Maps the node's overlay address and WireGuard key to the Raft index at which the node first reported it.
    * Breaks the tie if two nodes claim the same one.
    */
   readonly claimedSince?: Readonly<Record<string, number>>
+  /** The public WireGuard key that the node had when the last `skep keys rotate` began. */
+  readonly retiredPublicKey?: string
   /** The node's unique number in overlay networking, assigned by the allocator (see `DataPathNode`). */
   readonly index?: number
 }

@@ -44,6 +44,9 @@ export const taskSubnet6 = `${prefix6}:1::/64`
 /** The TCP port that peers probe. Each node refuses connections to it, which proves that it is reachable. */
 export const probePort = 9
 
+/** The host's WireGuard device. */
+export const tunnelDevice = 'skwg0'
+
 /** The subnet of all nodes' addresses inside the WireGuard tunnel. */
 export const tunnelSubnet = '243.0.0.0/16'
 

@@ -14,6 +14,7 @@ import type {
 import { errorText, wrongState } from '../../model/errors.js'
 import type { Harm } from '../../model/harm.js'
 import { proxyNetwork } from '../../model/sites.js'
+import { tunnelDevice } from './addresses.js'
 import { forgetUnaccepted, isOneOf, resetConnections } from './apply/connections.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled, routedSubnets } from './apply/host-addresses.js'
@@ -24,7 +25,6 @@ import { vethNames } from './attach/veth.js'
 import { BootFile } from './boot-file.js'
 import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
-import { deviceOf, slots } from './encryption/slots.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
@@ -218,7 +218,7 @@ export class KernelDataPath implements DataPath {
   }
 
   get description(): DataPathDescription {
-    const { publicKeys } = this.#tunnel
+    const { publicKey } = this.#tunnel
     const warnings = this.harms.map(({ text }) => text)
     return {
       addr: this.#addr,
@@ -230,7 +230,7 @@ export class KernelDataPath implements DataPath {
       }),
       ...(this.#routedSubnets.length > 0 && { routedSubnets: this.#routedSubnets }),
       ...(this.#hasIpv6Mesh && { ipv6: true }),
-      ...(publicKeys !== undefined && { publicKeys }),
+      ...(publicKey !== undefined && { publicKey }),
       ...(warnings.length > 0 && { warnings }),
     }
   }
@@ -297,7 +297,7 @@ export class KernelDataPath implements DataPath {
   }
 
   #updateZones(): Promise<void> {
-    const tunnels = this.#tunnel.isNeeded ? slots.map(deviceOf) : []
+    const tunnels = this.#tunnel.isNeeded ? [tunnelDevice] : []
     return this.#firewalld.update([this.gateway?.device ?? [], tunnels].flat())
   }
 

@@ -14,25 +14,25 @@ export interface UsableNodes {
 export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' | 'nodeId'>): UsableNodes {
   const nodes = new Map<string, DataPathNode>()
   const faults: string[] = []
-  const keys = new Set(all.get(nodeId)?.publicKeys)
+  const keys = new Set([all.get(nodeId)?.publicKey])
   for (const [id, node] of all) {
     if (id === nodeId || node.simulated === true) {
       nodes.set(id, node)
       continue
     }
-    const { publicKeys, ...rest } = node
+    const { publicKey, ...rest } = node
     const addr = peerAddress(node.addr)
     if (addr === undefined) {
       faults.push(`no traffic goes to node ${id}: ${node.addr} cannot be the address of another node`)
       continue
     }
-    const isCopied = publicKeys?.some((key) => keys.has(key)) === true
+    const isCopied = publicKey !== undefined && keys.has(publicKey)
     if (isCopied) faults.push(`no encrypted traffic goes to node ${id}: another node has its WireGuard key`)
-    else for (const key of publicKeys ?? []) keys.add(key)
+    keys.add(publicKey)
     nodes.set(id, {
       ...rest,
       addr,
-      ...(publicKeys !== undefined && !isCopied && { publicKeys }),
+      ...(publicKey !== undefined && !isCopied && { publicKey }),
     })
   }
   return { nodes, faults }

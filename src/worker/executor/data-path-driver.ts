@@ -79,9 +79,9 @@ export function isIsolated(
 ): boolean {
   const networks = overlayNetworks(task)
   if (networks.length === 0 && !isPublished(task)) return false
-  const { problem, publicKeys } = dataPath.description
+  const { problem, publicKey } = dataPath.description
   const needsKey = networks.some(({ network }) => dataPathNetwork(network).encrypted)
-  if (problem !== undefined || (needsKey && publicKeys === undefined)) return false
+  if (problem !== undefined || (needsKey && publicKey === undefined)) return false
   return !dataPath.endpoints().some(({ taskId }) => taskId === task.id)
 }
 

@@ -12,9 +12,8 @@ import { serveCalls } from '../hosts/call-process.js'
 /** The data path of one host, for `CallProcess`. Its only argument is the folder of its state. */
 
 const system = systemEnv(silentLog)
-let clockAheadMs = 0
 /** Timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */
-const env: Env = { ...system, nowMs: () => system.nowMs() + clockAheadMs, after: () => () => undefined }
+const env: Env = { ...system, after: () => () => undefined }
 
 let opened: DataPath | undefined
 
@@ -34,11 +33,6 @@ const calls = {
     }
   },
   description: () => dataplane().description,
-  /** Reads the wall clock. `advanceClock` does not affect the monotonic clock. */
-  now: () => env.nowMs(),
-  advanceClock(ms: number): void {
-    clockAheadMs += ms
-  },
   setTables: (tables: NetworkTables) => dataplane().setTables(tables),
   setSilentPeers: (ids: ReadonlySet<string>) => dataplane().setSilentPeers(ids),
   openNetwork: (network: DataPathNetwork) => dataplane().openNetwork(network),

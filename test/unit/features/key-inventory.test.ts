@@ -26,7 +26,10 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/^configs\.spec\.Data$/, 'configs'],
   [/\.(ContainerSpec\.Env|PluginSpec\.env)$/, 'variables and options'],
   // Certificates, public keys, addresses and references.
-  [/\.(cert|certificate|chain|csr|crossSigned|oldRoot)Pem$|\.(publicKeys|CertIssuerPublicKey)$/, 'no secret'],
+  [
+    /\.(cert|certificate|chain|csr|crossSigned|oldRoot)Pem$|\.(publicKey|retiredPublicKey|CertIssuerPublicKey)$/,
+    'no secret',
+  ],
   [/\.(order|acmeAccounts|backupTarget|formerBackupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
   [/^services\.(outage\.answer\.url|workingUrls)$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.(attempt\.)?author$/, 'no secret'],

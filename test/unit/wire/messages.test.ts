@@ -127,7 +127,7 @@ test('nodes can announce only valid addresses and keys, because other nodes writ
   const key = `${'A'.repeat(43)}=`
   const hello = (dataPath: object) =>
     JSON.stringify({ type: 'hello', protocol: epoch, description: {}, dataPath: { addr: '', ...dataPath } })
-  for (const good of [{ addr: '192.0.2.7' }, { addr: 'fd00::7', ipv6: true, publicKeys: [key, key] }])
+  for (const good of [{ addr: '192.0.2.7' }, { addr: 'fd00::7', ipv6: true, publicKey: key }])
     decodeAgentMessage(hello(good))
   const foreign = [
     'beef',
@@ -140,7 +140,7 @@ test('nodes can announce only valid addresses and keys, because other nodes writ
     `${key}\nEndpoint = 192.0.2.7:1`,
   ]
   for (const text of foreign) {
-    for (const dataPath of [{ addr: text }, { publicKeys: [key, text] }])
+    for (const dataPath of [{ addr: text }, { publicKey: text }])
       assert.throws(() => decodeAgentMessage(hello(dataPath)), /malformed hello/, JSON.stringify(dataPath))
   }
 })

@@ -27,8 +27,8 @@ export class Claims {
   }
 
   /**
-   * Replaces the address and keys that a node claims.
-   * @param row the node's reported address and keys; undefined if it is not on the data path.
+   * Replaces the address and key that a node claims.
+   * @param row the node's reported address and key; undefined if it is not on the data path.
    * @returns the other nodes that claim any of its old or new values.
    */
   set(nodeId: string, row: DataPathNode | undefined): ReadonlySet<string> {
@@ -61,12 +61,9 @@ export class Claims {
   }
 }
 
-/** Returns the values that must be unique to a node: its address and public keys. */
-export function claimsOf({
-  addr,
-  publicKeys = [],
-}: Pick<DataPathNode, 'addr' | 'publicKeys'>): readonly string[] {
-  return [addr, ...publicKeys]
+/** Returns the values that must be unique to a node: its address and public key. */
+export function claimsOf({ addr, publicKey }: Pick<DataPathNode, 'addr' | 'publicKey'>): readonly string[] {
+  return publicKey === undefined ? [addr] : [addr, publicKey]
 }
 
 /** Whether node `a` wins over node `b` when both claim the same address or public key. */

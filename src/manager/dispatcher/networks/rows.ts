@@ -1,11 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
 import { tryOr } from '../../../env/expected-errors.js'
 import { keptHostname } from '../../../model/compose-service.js'
-import type {
-  DataPathEndpoint,
-  DataPathNetwork,
-  DataPathNode,
-  DataPathService,
+import {
+  hasRetiredKey,
+  type DataPathEndpoint,
+  type DataPathNetwork,
+  type DataPathNode,
+  type DataPathService,
 } from '../../../model/data-path.js'
 import { dataPathNetwork } from '../../../model/data-path-network.js'
 import { fieldGroup } from '../../../model/field-group.js'
@@ -74,8 +75,9 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  const { ipv6, publicKeys, simulated } = dataPath
-  return { id, index, addr, ...fieldGroup({ ipv6, publicKeys, simulated }) }
+  const { ipv6, publicKey, simulated } = dataPath
+  const isKeyRetired = hasRetiredKey(node) ? (true as const) : undefined
+  return { id, index, addr, ...fieldGroup({ ipv6, publicKey, isKeyRetired, simulated }) }
 }
 
 /** Returns the address to which other nodes send packets for this node's containers. */

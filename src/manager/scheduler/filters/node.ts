@@ -138,7 +138,7 @@ function networkProblem(state: NodeInfo, { overlay, cutOffNodes }: Requirements)
   if (dataPath.simulated === true) return undefined
   if (dataPath.problem !== undefined) return `cannot use overlay networks: ${dataPath.problem}`
   if (cutOffNodes.includes(state.node.id)) return "is cut off from other nodes: 'skep doctor --all' says why"
-  const needsKey = overlay === 'encrypted' && dataPath.publicKeys === undefined
+  const needsKey = overlay === 'encrypted' && dataPath.publicKey === undefined
   return needsKey ? 'cannot use encrypted networks' : undefined
 }
 

@@ -1,9 +1,8 @@
 import { isIPv6 } from 'node:net'
-import type { DataPathNode, NetworkTables } from '../../../model/data-path.js'
+import { tunnelPort, type DataPathNode, type NetworkTables } from '../../../model/data-path.js'
 import { tunnelAddress } from '../addresses.js'
-import { deviceOf, portOf, slots, type KeySlot } from './slots.js'
 
-/** Another node as a peer of one of this node's WireGuard devices. */
+/** Another node as a peer of this node's WireGuard device. */
 export interface TunnelPeer {
   readonly publicKey: string
   /** The peer's address and UDP port, such as `10.77.0.2:51820`. */
@@ -16,7 +15,7 @@ export interface TunnelPeer {
  * Returns the other non-simulated nodes that share an encrypted network with this one. An encrypted ingress network
  * includes all nodes.
  */
-export function peerNodes({ nodeId, nodes, networks }: NetworkTables): readonly DataPathNode[] {
+function peerNodes({ nodeId, nodes, networks }: NetworkTables): readonly DataPathNode[] {
   const encrypted = [...networks.values()].filter(({ network }) => network.encrypted)
   const ids = new Set(
     encrypted.some(({ network }) => network.ingress)
@@ -24,44 +23,26 @@ export function peerNodes({ nodeId, nodes, networks }: NetworkTables): readonly 
       : encrypted.flatMap(({ endpoints }) => [...endpoints.values()].map((endpoint) => endpoint.nodeId)),
   )
   ids.delete(nodeId)
-  return [...ids]
-    .flatMap((id) => nodes.get(id) ?? [])
-    .filter(({ publicKeys, simulated }) => publicKeys !== undefined && simulated !== true)
+  return [...ids].flatMap((id) => nodes.get(id) ?? []).filter(({ simulated }) => simulated !== true)
 }
 
-export function peersOf(nodes: readonly DataPathNode[], slot: KeySlot): readonly TunnelPeer[] {
-  return nodes.flatMap(({ publicKeys, addr, index }) => {
-    const publicKey = publicKeys?.[slot]
-    if (publicKey === undefined) return []
+/** Returns the peers of this node's WireGuard device. A node without a key is left out, and so gets no packets. */
+export function listPeers(tables: NetworkTables): readonly TunnelPeer[] {
+  const peers: TunnelPeer[] = []
+  for (const { publicKey, addr, index } of peerNodes(tables)) {
+    if (publicKey === undefined) continue
     const host = isIPv6(addr) ? `[${addr}]` : addr
-    return [{ publicKey, endpoint: `${host}:${portOf(slot)}`, allowedIps: `${tunnelAddress(index)}/32` }]
-  })
+    peers.push({ publicKey, endpoint: `${host}:${tunnelPort}`, allowedIps: `${tunnelAddress(index)}/32` })
+  }
+  return peers
 }
 
 /** WireGuard renews a session that is in use after two minutes, and drops it after three. */
 const sessionMs = 180_000
 
 /** Whether the peer had a recent handshake. Ignores a timestamp that a clock change has left far in the future. */
-export const isConnected = (peer: PeerState | undefined, nowMs: number): boolean =>
-  peer !== undefined && Math.abs(nowMs - peer.handshakeMs) < sessionMs
-
-/**
- * Each node has two WireGuard devices, which take turns carrying the traffic. Returns the nodes that are reachable only
- * through the idle one. This happens if a firewall blocks the active device's port, or if a node has not yet received
- * our newest key.
- * @param preferred the device whose turn it is.
- * @param devices the WireGuard devices, by name.
- */
-export function strayNodes(
-  nodes: readonly DataPathNode[],
-  preferred: KeySlot,
-  devices: ReadonlyMap<string, DeviceState>,
-  nowMs: number,
-): readonly DataPathNode[] {
-  const responds = ({ publicKeys }: DataPathNode, slot: KeySlot) =>
-    isConnected(devices.get(deviceOf(slot))?.peers.get(publicKeys?.[slot] ?? ''), nowMs)
-  return nodes.filter((node) => slots.every((slot) => responds(node, slot) === (slot !== preferred)))
-}
+export const isConnected = (peer: PeerState, nowMs: number): boolean =>
+  Math.abs(nowMs - peer.handshakeMs) < sessionMs
 
 export interface PeerState {
   readonly endpoint: string

@@ -1,11 +1,11 @@
 import type { Env } from '../../../env/env.js'
-import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../../model/data-path.js'
+import { tunnelPort, type DataPathNetwork, type NetworkTables } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
+import { tunnelDevice } from '../addresses.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import { isConnected, peerNodes, peersOf, strayNodes, type DeviceState } from './peers.js'
-import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type KeySlot } from './slots.js'
-import { withTunnel, type TunnelRouting } from './tunnel-plan.js'
+import { isConnected, listPeers, type DeviceState } from './peers.js'
+import { withTunnel } from './tunnel-plan.js'
 import {
   keyPairOf,
   newKeyPair,
@@ -28,64 +28,53 @@ export interface TunnelInput {
   readonly tables: NetworkTables | undefined
   /** The networks that are currently set up on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
-  /** The MTU of the WireGuard devices. */
+  /** The MTU of the WireGuard device. */
   readonly mtu: number
 }
 
-/** A device's key pair, and the rotation period in which it was created (undefined if by an earlier skepd). */
-interface SlotKey extends KeyPair {
-  readonly period: number | undefined
-}
-
 /**
- * This node's end of the WireGuard tunnels that carry encrypted networks. The devices and their keys outlive skepd, so
+ * This node's end of the WireGuard tunnel that carries encrypted networks. The device and its key outlive skepd, so
  * traffic continues while it is stopped, and the next skepd adopts them.
  */
 export class Tunnel {
   readonly #env: Env
   readonly #kernel: Kernel
   readonly #kind: TunnelOptions['kind']
-  readonly #spread: number
-  readonly #keys: [SlotKey, SlotKey]
-  /** The names of the devices that were created or adopted, and so should exist. */
-  readonly #created: Set<string>
+  /** The key of the device. */
+  #key: KeyPair
+  /** The successor of a retired key. The device gets it when the managers send it to the peers. */
+  #nextKey: KeyPair | undefined
+  /** Whether the device was created or adopted, and so should exist. */
+  #hasDevice: boolean
   #mtu = 0
   #index: number | undefined
   #isNeeded = false
-  #routing: TunnelRouting
   #problem: string | undefined
   #refused: readonly string[] = []
 
-  private constructor({ env, kernel, kind }: TunnelOptions, devices: ReadonlyMap<string, DeviceState>) {
+  private constructor({ env, kernel, kind }: TunnelOptions, device?: DeviceState) {
     this.#env = env
     this.#kernel = kernel
     this.#kind = kind
-    this.#spread = env.randomInt(1000) / 1000
-    this.#routing = { preferred: preferredSlot(env.nowMs()), strays: [] }
-    this.#created = new Set(slots.map(deviceOf).filter((name) => devices.has(name)))
-    const keyIn = (slot: KeySlot): SlotKey => {
-      const device = devices.get(deviceOf(slot))
-      return device === undefined || device.privateKey === '(none)'
-        ? { ...newKeyPair(env), period: periodOf(env.nowMs()) }
-        : { ...keyPairOf(device.privateKey), period: undefined }
-    }
-    this.#keys = [keyIn(0), keyIn(1)]
+    this.#hasDevice = device !== undefined
+    this.#key =
+      device === undefined || device.privateKey === '(none)' ? newKeyPair(env) : keyPairOf(device.privateKey)
   }
 
   static async open(options: TunnelOptions): Promise<Tunnel> {
     const { env, kernel, kind } = options
-    if (kind === undefined) return new Tunnel(options, new Map())
+    if (kind === undefined) return new Tunnel(options)
     try {
-      return new Tunnel(options, await readDevices(kernel))
+      return new Tunnel(options, await readDevice(kernel))
     } catch (error) {
       env.log.warn({ error: errorText(error) }, 'encryption: cannot use WireGuard')
-      return new Tunnel({ env, kernel, kind: undefined }, new Map())
+      return new Tunnel({ env, kernel, kind: undefined })
     }
   }
 
-  /** Both devices' public keys, for other nodes. One changes per rotation period. Undefined without WireGuard. */
-  get publicKeys(): readonly string[] | undefined {
-    return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
+  /** The public key for other nodes. Undefined without WireGuard. */
+  get publicKey(): string | undefined {
+    return this.#kind === undefined ? undefined : (this.#nextKey ?? this.#key).publicKey
   }
 
   /** Whether this node had encrypted networks in the last `update`. */
@@ -106,17 +95,18 @@ export class Tunnel {
   }
 
   /**
-   * Creates and repairs the WireGuard devices, sets their peers, and rotates a key when due. Call it every few seconds
-   * and whenever the managers' network state changes, then call `plan`. It logs failures and reports them in `problem`
-   * instead of throwing, so that unencrypted networks keep working.
+   * Creates and repairs the WireGuard device, and sets its key and peers. Call it every few seconds and whenever the
+   * managers' network state changes, then call `plan`. It logs failures and reports them in `problem` instead of
+   * throwing, so that unencrypted networks keep working.
    */
   async update(input: TunnelInput): Promise<void> {
     const { tables, networks } = input
     this.#index = tables?.nodes.get(tables.nodeId)?.index
     this.#isNeeded = hasEncrypted(tables, networks)
     if (this.#kind === undefined) return
+    if (tables !== undefined) this.#replaceRetiredKey(tables)
     try {
-      await (this.#isNeeded ? this.#createDevices(input) : this.#removeDevices())
+      await (this.#isNeeded ? this.#setUpDevice(input) : this.#removeDevice())
       this.#problem = undefined
     } catch (error) {
       this.#problem = `cannot set up WireGuard: ${errorText(error)}`
@@ -130,93 +120,72 @@ export class Tunnel {
    */
   plan(host: DesiredNamespace): DesiredNamespace {
     const index = this.#kind === undefined ? undefined : this.#index
-    return this.#isNeeded ? withTunnel(host, index, this.#routing) : host
+    return this.#isNeeded ? withTunnel(host, index) : host
   }
 
-  async #removeDevices(): Promise<void> {
-    this.#refused = []
-    for (const name of this.#created) await this.#kernel.deleteLink(undefined, name)
-    this.#created.clear()
-  }
-
-  async #createDevices({ tables, mtu }: TunnelInput): Promise<void> {
-    const nowMs = this.#env.nowMs()
-    const devices = await readDevices(this.#kernel)
-    const nodes = tables === undefined ? [] : peerNodes(tables)
-    const preferred = preferredSlot(nowMs)
-    this.#routing = { preferred, strays: strayNodes(nodes, preferred, devices, nowMs) }
-    this.#renewKey(nowMs)
-
-    const refused: string[] = []
-    for (const slot of slots) {
-      const name = deviceOf(slot)
-      const device = devices.get(name)
-      if (device === undefined) {
-        if (this.#created.has(name))
-          this.#env.log.warn({ device: name }, 'encryption: device is missing; creating it again')
-        await this.#createDevice(name)
-      }
-      if (device === undefined || this.#mtu !== mtu) {
-        await changeAll(this.#kernel, undefined, [
-          { verb: 'set', entry: { kind: 'MTU', device: name, mtu } },
-          { verb: 'bring up', device: name },
-        ])
-      }
-      await this.#setKey(slot, device)
-      // After a restart of skepd, keep the existing peers until the managers' network state arrives.
-      if (tables !== undefined) refused.push(...(await this.#setPeers(slot, device, nodes, nowMs)))
-      this.#created.add(name)
+  /** Announces a new key first. This node and its peers then get it in the same update, and switch together. */
+  #replaceRetiredKey({ nodes, nodeId }: NetworkTables): void {
+    const listed = nodes.get(nodeId)
+    if (this.#nextKey !== undefined && listed?.publicKey === this.#nextKey.publicKey) {
+      this.#key = this.#nextKey
+      this.#nextKey = undefined
+      this.#env.log.info({ publicKey: listed.publicKey }, 'encryption: replaced the WireGuard key')
     }
-    this.#mtu = mtu
+    if (listed?.isKeyRetired === true && listed.publicKey === this.#key.publicKey)
+      this.#nextKey ??= newKeyPair(this.#env)
+  }
+
+  async #removeDevice(): Promise<void> {
+    this.#refused = []
+    if (this.#hasDevice) await this.#kernel.deleteLink(undefined, tunnelDevice)
+    this.#hasDevice = false
+  }
+
+  async #setUpDevice({ tables, mtu }: TunnelInput): Promise<void> {
+    const device = await readDevice(this.#kernel)
+    if (device === undefined) await this.#createDevice()
+    this.#hasDevice = true
+    // After a restart of skepd, the MTU and the peers stay as they are until the managers' network state arrives.
+    if (device === undefined || (tables !== undefined && this.#mtu !== mtu)) {
+      await changeAll(this.#kernel, undefined, [
+        { verb: 'set', entry: { kind: 'MTU', device: tunnelDevice, mtu } },
+        { verb: 'bring up', device: tunnelDevice },
+      ])
+      this.#mtu = mtu
+    }
+    const { privateKey } = this.#key
+    if (device?.privateKey !== privateKey || device.port !== tunnelPort)
+      await this.#configure(privateKey, 'set', tunnelDevice, 'listen-port', String(tunnelPort), 'private-key')
+    if (tables !== undefined) await this.#setPeers(tables, device)
+  }
+
+  /** Creates the WireGuard device. `wireguard-go` daemonizes itself, and exits when its device is deleted. */
+  async #createDevice(): Promise<void> {
+    if (this.#hasDevice)
+      this.#env.log.warn({ device: tunnelDevice }, 'encryption: device is missing; creating it again')
+    if (this.#kind === 'kernel')
+      await this.#kernel.addLink(undefined, { kind: 'wireguard', name: tunnelDevice })
+    else await this.#kernel.run('wireguard-go', [tunnelDevice])
+  }
+
+  async #setPeers(tables: NetworkTables, device: DeviceState | undefined): Promise<void> {
+    const nowMs = this.#env.nowMs()
+    const { set, remove } = peerChanges(listPeers(tables), device?.peers ?? new Map(), (peer) =>
+      isConnected(peer, nowMs),
+    )
+    // Removals come first, so that no failure leaves a removed node its access.
+    if (remove.length > 0)
+      await this.#kernel.run('wg', ['set', tunnelDevice, ...remove.flatMap((key) => ['peer', key, 'remove'])])
+    const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', tunnelDevice)
+    const reasons = await refusedOf(set, add)
+    // Find out whether the device is at fault rather than the peers: if so, even adding an empty peer list throws.
+    if (reasons.size > 0) await add([])
+    const refused = [...reasons].map(
+      ([{ endpoint }, reason]) => `no encrypted traffic goes to the node at ${endpoint}: ${reason}`,
+    )
     for (const what of refused)
       if (!this.#refused.includes(what)) this.#env.log.warn({ what }, 'encryption: left out a peer')
     this.#refused = refused
-  }
-
-  /** Rotates the idle WireGuard device's key when due, unless a peer is reachable only through that device. */
-  #renewKey(nowMs: number): void {
-    const { preferred, strays } = this.#routing
-    const idle: KeySlot = preferred === 0 ? 1 : 0
-    const period = periodOf(nowMs)
-    if (strays.length > 0 || this.#keys[idle].period === period || !isRenewalTime(nowMs, this.#spread)) return
-    this.#keys[idle] = { ...newKeyPair(this.#env), period }
-    this.#env.log.info({ device: deviceOf(idle) }, 'encryption: created a new key')
-  }
-
-  /** Creates a WireGuard device. `wireguard-go` daemonizes itself, and exits when its device is deleted. */
-  async #createDevice(name: string): Promise<void> {
-    if (this.#kind === 'kernel') await this.#kernel.addLink(undefined, { kind: 'wireguard', name })
-    else await this.#kernel.run('wireguard-go', [name])
-  }
-
-  async #setKey(slot: KeySlot, device: DeviceState | undefined): Promise<void> {
-    const { privateKey } = this.#keys[slot]
-    const port = portOf(slot)
-    if (device?.privateKey === privateKey && device.port === port) return
-    await this.#configure(privateKey, 'set', deviceOf(slot), 'listen-port', String(port), 'private-key')
-  }
-
-  /** @returns a message for each peer that WireGuard refused. */
-  async #setPeers(
-    slot: KeySlot,
-    device: DeviceState | undefined,
-    nodes: readonly DataPathNode[],
-    nowMs: number,
-  ): Promise<readonly string[]> {
-    const { set, remove } = peerChanges(peersOf(nodes, slot), device?.peers ?? new Map(), (peer) =>
-      isConnected(peer, nowMs),
-    )
-    const name = deviceOf(slot)
-    const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', name)
-    const refused = await refusedOf(set, add)
-    // Find out whether the device is at fault rather than the peers: if so, even adding an empty peer list throws.
-    if (refused.size > 0) await add([])
-    if (remove.length > 0) {
-      await this.#kernel.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
-    }
-    return [...refused].map(
-      ([{ endpoint }, reason]) => `no encrypted traffic goes to the node at ${endpoint}: ${reason}`,
-    )
   }
 
   /**
@@ -237,6 +206,6 @@ function hasEncrypted(
   return [...open.values(), ...known.filter(({ ingress }) => ingress)].some(({ encrypted }) => encrypted)
 }
 
-async function readDevices(kernel: Kernel): Promise<ReadonlyMap<string, DeviceState>> {
-  return parseDump(await kernel.run('wg', ['show', 'all', 'dump']))
+async function readDevice(kernel: Kernel): Promise<DeviceState | undefined> {
+  return parseDump(await kernel.run('wg', ['show', 'all', 'dump'])).get(tunnelDevice)
 }

@@ -58,10 +58,7 @@ export function peerChanges(
   }
 }
 
-/**
- * Returns the input for `wg addconf`. Keepalives hold stateful firewalls open. They also keep the standby device's
- * sessions established: a node has two WireGuard devices, and only one carries traffic at a time.
- */
+/** Returns the input for `wg addconf`. Keepalives hold stateful firewalls open. */
 export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers
     .map(

@@ -21,7 +21,7 @@ export function underlayOf(network: DataPathNetwork, node: DataPathNode): string
   return network.encrypted ? tunnelAddress(node.index) : node.addr
 }
 
-/** MTU of the WireGuard devices. */
+/** MTU of the WireGuard device. */
 export const tunnelMtu = (underlay: Underlay): number => underlay.mtu - tunnelOverhead
 
 export const hasIpv6 = ({ subnets }: DataPathNetwork): boolean => subnets.some(({ subnet }) => isIpv6(subnet))

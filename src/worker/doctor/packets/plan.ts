@@ -1,9 +1,14 @@
 // Chooses the probes between nodes and to services. Pure.
 import { groupBy } from '../../../env/group-by.js'
-import type { DataPathNode, DataPathService, NetworkTable, NetworkTables } from '../../../model/data-path.js'
+import {
+  tunnelPort,
+  type DataPathNode,
+  type DataPathService,
+  type NetworkTable,
+  type NetworkTables,
+} from '../../../model/data-path.js'
 import { proxyNetwork } from '../../../model/sites.js'
 import { isIpv6, nodeAddress, probePort } from '../../dataplane/addresses.js'
-import { portOf } from '../../dataplane/encryption/slots.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { ingressTable } from '../../dataplane/plan/mesh.js'
 import type { PathProbe } from './probe.js'
@@ -15,7 +20,6 @@ export interface ProbeTopology {
   readonly gatewayNamespace?: string | undefined
 }
 
-export const tunnelPorts = [portOf(0), portOf(1)]
 /** How many containers, virtual IPs or ports to try. */
 const sampleSize = 3
 
@@ -41,10 +45,10 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
     const inNetwork = (isEncrypted: boolean): readonly PathProbe[] => {
       const one = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
       const addresses = one?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
-      const details = { nodeId: id, udpPorts: isEncrypted ? tunnelPorts : [tables.port], isEncrypted }
+      const details = { nodeId: id, udpPort: isEncrypted ? tunnelPort : tables.port, isEncrypted }
       return nodeProbe(`${addr} in network ${one?.network.name}`, one?.namespace, addresses, details)
     }
-    const details = { nodeId: id, udpPorts: [tables.port] }
+    const details = { nodeId: id, udpPort: tables.port }
     return [
       ...(hasMesh ? nodeProbe(addr, gatewayNamespace, [nodeAddress(index)], details) : inNetwork(false)),
       ...inNetwork(true),
@@ -57,7 +61,7 @@ export function nodeProbe(
   target: string,
   namespace: string | undefined,
   addresses: readonly string[],
-  details: Pick<PathProbe, 'nodeId' | 'udpPorts' | 'isEncrypted'>,
+  details: Pick<PathProbe, 'nodeId' | 'udpPort' | 'isEncrypted'>,
 ): readonly PathProbe[] {
   const [first, ...others] = addresses
     .filter((address) => !isIpv6(address))

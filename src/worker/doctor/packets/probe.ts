@@ -12,8 +12,8 @@ export interface PathProbe {
   readonly packets: readonly [Packet, ...Packet[]]
   /** The other node. */
   readonly nodeId?: string
-  /** The UDP ports that the other node must have open, such as `4789`. */
-  readonly udpPorts?: readonly number[]
+  /** The UDP port that the other node must have open, such as `4789`. */
+  readonly udpPort?: number
   readonly isEncrypted?: boolean
 }
 

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
 import { mapLimit } from '../../../env/map-limit.js'
+import { tunnelPort } from '../../../model/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import type { Programs } from '../../dataplane/apply/programs.js'
 import { libc } from '../../../env/libc.js'
@@ -73,7 +74,7 @@ export class Prober {
       .filter(({ outcome }) => outcome === 'lost' || outcome === 'refused')
       .slice(0, maxTraces)
     if (lost.length === 0 || this.#isClosed) return results
-    const tunnelPorts = [...new Set(lost.flatMap(({ probe }) => (probe.isEncrypted && probe.udpPorts) || []))]
+    const tunnelPorts = lost.some(({ probe }) => probe.isEncrypted) ? [tunnelPort] : []
     const options = { table: this.#table, mark: this.#mark(), tunnelPorts }
     const traced = new Map<PathProbeResult, PathProbeResult>()
     this.#tracing = withTrace(this.#programs, options, async (trace) => {

@@ -88,8 +88,8 @@ export function verdictOf(result: PathProbeResult): Verdict {
     return skip(`cannot tell: ${lost}`)
   if (goal !== 'node')
     return fail(lost, 'Compare the kernel with the networks’ tables: `skep doctor --network`')
-  const ports = probe.udpPorts?.map((port) => `${port}/udp`).join(' and ') ?? 'the data path’s port'
-  return fail(lost, `Open ${ports} on that node, and in the firewalls between the nodes`)
+  const port = probe.udpPort === undefined ? 'the data path’s port' : `${probe.udpPort}/udp`
+  return fail(lost, `Open ${port} on that node, and in the firewalls between the nodes`)
 }
 
 function packetText({ protocol, port, source, destination, isReply }: PacketEnd): string {

@@ -88,7 +88,7 @@ test("the explanation says why a node cannot use a task's networks", async () =>
   const options = { encrypted: '' }
   tables.networks.set('vault', aNetwork({ id: 'vault', driverState: { name: 'overlay', options } }))
   for (const [id, dataPath] of Object.entries({
-    a: { addr: '', publicKeys: ['k', 'l'] },
+    a: { addr: '', publicKey: 'k' },
     b: { addr: '', problem: 'this kernel has no VXLAN' },
     c: { addr: '' },
   }))

@@ -502,7 +502,7 @@ test("the description has the host's keys", async (t) => {
   const addr_info = ['192.0.2.1', '192.0.2.99'].map((local) => ({ local, scope: 'global' }))
   kernel.outputs['-j addr show'] = JSON.stringify([{ ifname: 'eth0', mtu: 1400, addr_info }])
   assert.notDeepEqual(await dataPath.reconcile(), [])
-  assert.equal(dataPath.description.publicKeys?.length, 2)
+  assert.equal(dataPath.description.publicKey?.length, 44)
   kernel.take()
   await dataPath.openNetwork({ ...network, encrypted: true })
   assert.match(kernel.take().join(), /add link skwg0.*MTU skwg0 1320.*add link vx0/s)

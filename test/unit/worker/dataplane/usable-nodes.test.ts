@@ -4,11 +4,11 @@ import { usableNodes } from '../../../../src/worker/dataplane/usable-nodes.js'
 
 test('invalid addresses and duplicate keys of peers are dropped, and the rest is kept', () => {
   const rows = [
-    { id: 'thief', index: 2, addr: '10.0.0.2', publicKeys: ['x', 'own'] },
-    { id: 'self', index: 1, addr: '127.0.0.1', publicKeys: ['own', 'own2'] },
+    { id: 'thief', index: 2, addr: '10.0.0.2', publicKey: 'own' },
+    { id: 'self', index: 1, addr: '127.0.0.1', publicKey: 'own' },
     { id: 'zone', index: 3, addr: 'fe80::1%eth0' },
-    { id: 'good', index: 4, addr: 'FD00::4', ipv6: true as const, publicKeys: ['a', 'b'] },
-    { id: 'twin', index: 5, addr: '10.0.0.5', publicKeys: ['a', 'c'] },
+    { id: 'good', index: 4, addr: 'FD00::4', ipv6: true as const, publicKey: 'a' },
+    { id: 'twin', index: 5, addr: '10.0.0.5', publicKey: 'a' },
   ]
   const { nodes, faults } = usableNodes({ nodeId: 'self', nodes: new Map(rows.map((row) => [row.id, row])) })
   assert.deepEqual(
@@ -16,7 +16,7 @@ test('invalid addresses and duplicate keys of peers are dropped, and the rest is
     [
       { id: 'thief', index: 2, addr: '10.0.0.2' },
       rows[1],
-      { id: 'good', index: 4, addr: 'fd00::4', ipv6: true as const, publicKeys: ['a', 'b'] },
+      { id: 'good', index: 4, addr: 'fd00::4', ipv6: true as const, publicKey: 'a' },
       { id: 'twin', index: 5, addr: '10.0.0.5' },
     ],
   )

@@ -95,11 +95,11 @@ test('each node watches those that follow it, in the mesh and in an encrypted ne
     gatewayNamespace: '/out',
   }
   assert.deepEqual(
-    nodeProbes(topology, 2).map(({ packets: [one], udpPorts }) => [one.namespace, one.address, udpPorts]),
+    nodeProbes(topology, 2).map(({ packets: [one], udpPort }) => [one.namespace, one.address, udpPort]),
     [
-      ['/out', '240.0.0.4', [4789]],
-      ['/out', '240.0.0.1', [4789]],
-      ['/task', '10.1.0.5', [51820, 51821]],
+      ['/out', '240.0.0.4', 4789],
+      ['/out', '240.0.0.1', 4789],
+      ['/task', '10.1.0.5', 51820],
     ],
   )
 })

@@ -5,7 +5,7 @@ import { buildIndex, completeTables } from '../../../../lib/fakes/told-tables.js
 import { Fixture } from '../fixture.js'
 import { balanced, carrier, overlay, runs } from './objects.js'
 
-const keys = (name: string) => [`${name}0`, `${name}1`].map((key) => `${key.padEnd(43, 'A')}=`)
+const aKey = (name: string) => `${name.padEnd(43, 'A')}=`
 
 /** `n3` runs a published container, so it learns of all nodes. `n1` and `n2` connect from 10.1.2.3 and 10.1.2.4. */
 async function cluster() {
@@ -51,21 +51,15 @@ test('if two nodes name the same private address, the first one keeps it', async
   assert.deepEqual(others(), ['n2 192.168.7.2'])
 })
 
-test("a node cannot take another node's key, even after the owner rotates its keys", async () => {
+test("a node cannot take another node's key, even after the owner replaces it", async () => {
   const { fixture, others } = await cluster()
-  const owner = await fixture.open('n2', { addr: '', publicKeys: keys('a') })
-  const [first = '', second = ''] = keys('a')
-  const [third = ''] = keys('b')
+  const owner = await fixture.open('n2', { addr: '', publicKey: aKey('a') })
   const description = { Hostname: 'h', Resources: {} }
-  owner.say({ type: 'description', description, dataPath: { addr: '', publicKeys: [third, second] } })
+  owner.say({ type: 'description', description, dataPath: { addr: '', publicKey: aKey('b') } })
   await fixture.run(10)
-  const liar = await fixture.open('n1', { addr: '', publicKeys: [third, keys('c')[0] ?? ''] })
+  const liar = await fixture.open('n1', { addr: '', publicKey: aKey('b') })
   assert.deepEqual(others(), ['n2 10.1.2.4'])
-  // The owner changes its other key, and still owns the key that n1 copied.
-  owner.say({ type: 'description', description, dataPath: { addr: '', publicKeys: [third, first] } })
-  await fixture.run(10)
-  assert.deepEqual(others(), ['n2 10.1.2.4'])
-  liar.say({ type: 'description', description, dataPath: { addr: '', publicKeys: keys('c') } })
+  liar.say({ type: 'description', description, dataPath: { addr: '', publicKey: aKey('c') } })
   await fixture.run(10)
   assert.deepEqual(others().sort(), ['n1 10.1.2.3', 'n2 10.1.2.4'])
 })
@@ -101,7 +95,7 @@ test('unusable addresses and keys are not sent to other nodes', async () => {
   await fixture.open('n1', { addr: '127.0.0.1' })
   assert.deepEqual(others(), [])
   assert.equal(sent('n1')?.addr, '127.0.0.1')
-  await fixture.open('n1', { addr: '', ipv6: true, publicKeys: [`${'B'.repeat(43)}=`, keys('a')[0] ?? ''] })
+  await fixture.open('n1', { addr: '', ipv6: true, publicKey: `${'B'.repeat(43)}=` })
   assert.deepEqual(sent('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', ipv6: true })
-  assert.equal(fixture.node('n1')?.dataPath?.publicKeys, undefined)
+  assert.equal(fixture.node('n1')?.dataPath?.publicKey, undefined)
 })

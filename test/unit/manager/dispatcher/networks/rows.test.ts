@@ -57,7 +57,7 @@ test("a node's row includes its keys and additional addresses", () => {
   assert.deepEqual(nodeRow(carrier('n1', 1)), known)
   const more = {
     ipv6: true as const,
-    publicKeys: [`${'k'.padEnd(43, 'A')}=`],
+    publicKey: `${'k'.padEnd(43, 'A')}=`,
     simulated: true as const,
   }
   assert.deepEqual(nodeRow(carrier('n1', 1, { dataPath: { addr: '', ...more } })), { ...known, ...more })

@@ -16,19 +16,11 @@ const host: DesiredNamespace = {
   rules: [],
   nftables: 'chain other {\n}\n',
 }
-const stray = { id: 'node-3', index: 3, addr: '10.77.0.3' }
-const plan = withTunnel(host, 2, { preferred: 1, strays: [stray] })
+const plan = withTunnel(host, 2)
 
-test('encrypted packets use the preferred device, and the other one for nodes that respond only there', () => {
-  assert.deepEqual(plan.routes, [
-    { destination: '243.0.0.0/16', family: 4, device: 'skwg1' },
-    { destination: '243.0.0.3/32', family: 4, device: 'skwg0' },
-  ])
-  assert.deepEqual(plan.addresses, [
-    ...host.addresses,
-    { device: 'skwg0', address: '243.0.0.2/32' },
-    { device: 'skwg1', address: '243.0.0.2/32' },
-  ])
+test('packets for the other nodes’ tunnel addresses use the WireGuard device', () => {
+  assert.deepEqual(plan.routes, [{ destination: '243.0.0.0/16', family: 4, device: 'skwg0' }])
+  assert.deepEqual(plan.addresses, [...host.addresses, { device: 'skwg0', address: '243.0.0.2/32' }])
 })
 
 test(
@@ -40,7 +32,7 @@ test(
       input: `table inet skep {\n${plan.nftables}}\n`,
     })
     assert.equal(loaded.stderr, '')
-    assert.equal(withTunnel(host, undefined, { preferred: 0, strays: [] }).nftables, plan.nftables)
-    assert.match(loaded.stdout, /oifname != \{ "skwg0", "skwg1" \} ip daddr 243\.0\.0\.0\/16 drop/)
+    assert.equal(withTunnel(host, undefined).nftables, plan.nftables)
+    assert.match(loaded.stdout, /oifname != "skwg0" ip daddr 243\.0\.0\.0\/16 drop/)
   },
 )

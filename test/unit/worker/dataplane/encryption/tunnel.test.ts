@@ -2,16 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
 import { ProgramError } from '../../../../../src/worker/dataplane/apply/programs.js'
-import { periodMs, preferredSlot } from '../../../../../src/worker/dataplane/encryption/slots.js'
 import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
 import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
-import type { NetworkTables } from '../../../../../src/model/data-path.js'
+import type { DataPathNode, NetworkTables } from '../../../../../src/model/data-path.js'
 import { keyPairOf, peerChanges } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { ScriptedKernel } from '../scripted-kernel.js'
-
-const hourMs = 3_600_000
 
 interface FakeDevice {
   key: string
@@ -74,13 +71,13 @@ function clamped(key: string): string {
   return bytes.toString('base64')
 }
 
-const tablesWith = (...publicKeys: readonly string[]) => ({
+const tablesWith = (publicKey: string, own: Partial<DataPathNode> = {}) => ({
   ...networkTables([
     networkTable({ id: 'safe', encrypted: true }, [endpoint('t', ['10.0.1.3'], { nodeId: 'node-2' })]),
   ]),
   nodes: new Map([
-    ['node-1', { id: 'node-1', index: 1, addr: '10.77.0.1' }],
-    ['node-2', { id: 'node-2', index: 2, addr: '10.77.0.2', publicKeys }],
+    ['node-1', { id: 'node-1', index: 1, addr: '10.77.0.1', ...own }],
+    ['node-2', { id: 'node-2', index: 2, addr: '10.77.0.2', publicKey }],
   ]),
 })
 
@@ -92,112 +89,75 @@ const input = (tables?: NetworkTables): TunnelInput => {
   return { tables, networks: new Map([[network.id, network]]), mtu: 1420 }
 }
 
-const start = () => new SimulatedEnv(1, { startMs: 1000 * periodMs })
+const start = () => new SimulatedEnv()
 
-test('devices get their keys, and the peer of each slot', async () => {
+test('the device gets its key, its port and its peers', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
-  await tunnel.update(input(tablesWith('a=', 'b=')))
-  const devices = [...host.devices]
-  assert.deepEqual(
-    devices.map(([name, { port }]) => [name, port]),
-    [
-      ['skwg0', '51820'],
-      ['skwg1', '51821'],
-    ],
-  )
-  assert.deepEqual(
-    devices.map(([, { key }]) => keyPairOf(key).publicKey),
-    tunnel.publicKeys,
-  )
-  assert.deepEqual(
-    devices.map(([, { peers }]) => [...peers.keys()]),
-    [['a='], ['b=']],
-  )
-  assert.ok(
-    !host.commands.some((line) => devices.some(([, { key }]) => line.includes(key))),
-    'private keys are no arguments',
-  )
+  await tunnel.update(input(tablesWith('a=')))
+  assert.deepEqual([...host.devices.keys()], ['skwg0'])
+  const { key, port, peers } = host.devices.get('skwg0') ?? assert.fail()
+  assert.deepEqual([keyPairOf(key).publicKey, port, [...peers.keys()]], [tunnel.publicKey, '51820', ['a=']])
+  assert.ok(!host.commands.some((line) => line.includes(key)), 'the private key is no argument')
 
   host.commands.length = 0
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   assert.deepEqual(host.commands, [], 'nothing is touched that is right')
-  await tunnel.update(input(tablesWith('a=', 'c=')))
-  assert.deepEqual(host.commands, ['wg addconf skwg1', 'wg set skwg1 peer b= remove'])
+  await tunnel.update(input(tablesWith('c=')))
+  assert.deepEqual(host.commands, ['wg set skwg0 peer a= remove', 'wg addconf skwg0'])
 })
 
 test('a deleted device is created again with its old key', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   const key = host.devices.get('skwg0')?.key
   host.devices.delete('skwg0')
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   assert.equal(host.devices.get('skwg0')?.key, key)
 })
 
-test('the next skepd continues with the keys of the devices', async () => {
+test('the next skepd continues with the key of the device', async () => {
   const host = new FakeHost()
   const first = await open(start(), host)
   await first.update(input())
-  assert.deepEqual((await open(new SimulatedEnv(2), host)).publicKeys, first.publicKeys)
+  assert.deepEqual((await open(new SimulatedEnv(2), host)).publicKey, first.publicKey)
 })
 
-test('each key is replaced once a day, while the other slot carries the traffic', async () => {
-  const env = start()
-  const tunnel = await open(env, new FakeHost())
-  const changes: string[] = []
-  let before = tunnel.publicKeys ?? []
-  for (let hour = 0; hour < 48; hour++) {
-    await tunnel.update(input())
-    const now = tunnel.publicKeys ?? []
-    for (const slot of [0, 1]) {
-      if (now[slot] === before[slot]) continue
-      assert.notEqual(slot, preferredSlot(env.nowMs()))
-      changes.push(`slot ${slot} in period ${Math.floor(hour / 12)}`)
-    }
-    before = now
-    env.advance(hourMs)
-  }
-  assert.deepEqual(changes, ['slot 0 in period 1', 'slot 1 in period 2', 'slot 0 in period 3'])
-})
-
-test('a key that a peer depends on is not replaced', async () => {
-  const env = start()
+test('a retired key stays on the device until the managers list its successor', async () => {
   const host = new FakeHost()
-  const tunnel = await open(env, host)
-  const tables = tablesWith('a=', 'b=')
-  await tunnel.update(input(tables))
-  env.advance(periodMs)
-  const before = tunnel.publicKeys
-  const peer = host.devices.get('skwg0')?.peers.get('a=')
-  assert.ok(peer)
-  for (let hour = 0; hour < 12; hour++) {
-    peer.handshake = env.nowMs() / 1000
-    await tunnel.update(input(tables))
-    const [, stray] = tunnel.plan(emptyNamespace).routes
-    assert.deepEqual(stray, { destination: '243.0.0.2/32', family: 4, device: 'skwg0' })
-    env.advance(hourMs)
-  }
-  assert.deepEqual(tunnel.publicKeys, before)
+  const tunnel = await open(start(), host)
+  const onDevice = () => keyPairOf(host.devices.get('skwg0')?.key ?? '').publicKey
+  const old = tunnel.publicKey ?? ''
+  await tunnel.update(input(tablesWith('a=', { publicKey: old })))
+  assert.equal(tunnel.publicKey, old)
+
+  const retired = input(tablesWith('a=', { publicKey: old, isKeyRetired: true }))
+  await tunnel.update(retired)
+  const next = tunnel.publicKey ?? ''
+  assert.notEqual(next, old)
+  await tunnel.update(retired)
+  assert.deepEqual([tunnel.publicKey, onDevice()], [next, old])
+  await tunnel.update(input(tablesWith('a=', { publicKey: next })))
+  assert.deepEqual([tunnel.publicKey, onDevice()], [next, next])
 })
 
 test('a host without WireGuard reports what to install, and sends no unencrypted packets', async () => {
   const tunnel = await Tunnel.open({ env: start(), kernel: new FakeHost(), kind: undefined })
-  assert.equal(tunnel.publicKeys, undefined)
+  assert.equal(tunnel.publicKey, undefined)
   assert.match(tunnel.problem ?? '', /install wireguard-tools/)
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   const { nftables, routes } = tunnel.plan(emptyNamespace)
   assert.match(nftables, /ip daddr 243\.0\.0\.0\/16 drop/)
   assert.deepEqual(routes, [])
 })
 
-test('the devices are removed with the last encrypted network', async () => {
+test('the device is removed with the last encrypted network', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
   await tunnel.update(input())
   await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420 })
-  assert.deepEqual(host.commands.slice(-2), ['host: delete link skwg0', 'host: delete link skwg1'])
+  assert.deepEqual(host.commands.slice(-1), ['host: delete link skwg0'])
   assert.equal(tunnel.plan(emptyNamespace), emptyNamespace)
 })
 
@@ -209,7 +169,7 @@ test('a peer that wg refuses does not affect the others', async () => {
     id: key,
     index: at + 2,
     addr: `10.77.0.${at + 2}`,
-    publicKeys: [`${key}=`, `x${key}=`],
+    publicKey: `${key}=`,
   }))
   const table = networkTable(
     { id: 'safe', encrypted: true },
@@ -220,56 +180,47 @@ test('a peer that wg refuses does not affect the others', async () => {
   )
   assert.equal(tunnel.problem, undefined)
   assert.deepEqual([...(host.devices.get('skwg0')?.peers.keys() ?? [])], ['a=', 'c=', 'd='])
-  assert.equal(host.devices.get('skwg1')?.peers.size, 4)
   assert.match(
     tunnel.refused.join(),
     /^no encrypted traffic goes to the node at 10\.77\.0\.3:51820: wg: Key is not/,
   )
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   assert.deepEqual(tunnel.refused, [])
 })
 
-test('kernel devices are created once, follow the MTU, and get their key and port back', async () => {
+test('a kernel device is created once, follows the MTU, and gets its port back', async () => {
   const kernel = new ScriptedKernel()
   const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
   await tunnel.update(input())
-  assert.deepEqual(
-    kernel.take(/^host/),
-    ['skwg0', 'skwg1'].flatMap((name) => [
-      `host: add link ${name} type wireguard`,
-      `host: set MTU ${name} 1420`,
-      `host: bring up ${name}`,
-    ]),
-  )
+  assert.deepEqual(kernel.take(/^host/), [
+    'host: add link skwg0 type wireguard',
+    'host: set MTU skwg0 1420',
+    'host: bring up skwg0',
+  ])
 
   const host = new FakeHost()
   const running = await open(start(), host)
-  await running.update(input(tablesWith('a=', 'b=')))
+  await running.update(input(tablesWith('a=')))
   Object.assign(host.devices.get('skwg0') ?? {}, { port: '1' })
-  Object.assign(host.devices.get('skwg1') ?? {}, { key: '(none)' })
   host.commands.length = 0
-  await running.update({ ...input(), mtu: 1300 })
+  await running.update({ ...input(tablesWith('a=')), mtu: 1300 })
   assert.deepEqual(host.commands, [
     'host: set MTU skwg0 1300',
     'host: bring up skwg0',
     'wg set skwg0 listen-port 51820 private-key',
-    'host: set MTU skwg1 1300',
-    'host: bring up skwg1',
-    'wg set skwg1 listen-port 51821 private-key',
   ])
 })
 
-test('the next skepd removes the devices that remain, but not those of other programs', async () => {
+test('the next skepd removes the device that remains, but not those of other programs', async () => {
   const host = new FakeHost()
-  for (const name of ['skwg0', 'skwg1', 'vpn'])
-    host.devices.set(name, { key: '(none)', port: '0', peers: new Map() })
+  for (const name of ['skwg0', 'vpn']) host.devices.set(name, { key: '(none)', port: '0', peers: new Map() })
   const tunnel = await open(start(), host)
   assert.equal(tunnel.isNeeded, false)
   host.devices.delete('skwg0')
   for (let round = 0; round < 2; round++) await tunnel.update({ ...input(), networks: new Map() })
   assert.deepEqual(
     [host.commands, tunnel.refused, tunnel.problem],
-    [['host: delete link skwg0', 'host: delete link skwg1'], [], undefined],
+    [['host: delete link skwg0'], [], undefined],
   )
 })
 
@@ -290,30 +241,24 @@ test('a network that is not open needs the tunnel only if it is an encrypted ing
     const isNeeded = ingress && encrypted
     assert.deepEqual([tunnel.isNeeded, kernel.take(/PublicKey/).length], [isNeeded, isNeeded ? 1 : 0])
   }
-  const { sysctls, addresses, routes } = tunnel.plan(emptyNamespace)
-  assert.deepEqual(sysctls, { 'net.ipv4.conf.skwg0.rp_filter': '2', 'net.ipv4.conf.skwg1.rp_filter': '2' })
-  assert.deepEqual(
-    addresses,
-    ['skwg0', 'skwg1'].map((device) => ({ device, address: '243.0.0.1/32' })),
-  )
-  assert.deepEqual(routes, [{ destination: '243.0.0.0/16', family: 4, device: 'skwg0' }])
+  assert.deepEqual(tunnel.plan(emptyNamespace).addresses, [{ device: 'skwg0', address: '243.0.0.1/32' }])
 })
 
 test('a device that refuses every change is a problem until it works again', async () => {
   const broken = new ProgramError('wg', '', 1, 'No such device')
   const kernel = new ScriptedKernel({ addconf: broken })
   const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   assert.match(tunnel.problem ?? '', /^cannot set up WireGuard: .*No such device/)
   kernel.outputs['addconf'] = ''
-  await tunnel.update(input(tablesWith('a=', 'b=')))
+  await tunnel.update(input(tablesWith('a=')))
   assert.equal(tunnel.problem, undefined)
 
   kernel.outputs['show all'] = broken
   const unusable = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
   kernel.take()
   await unusable.update(input())
-  assert.deepEqual([unusable.publicKeys, kernel.take()], [undefined, []])
+  assert.deepEqual([unusable.publicKey, kernel.take()], [undefined, []])
 })
 
 test('a peer is set again if its allowed IPs differ, or if it is not connected at its other address', () => {
@@ -336,11 +281,11 @@ test('the log reports a refused peer once, and a device that was deleted', async
   const warn = t.mock.method(silentLog, 'warn')
   const host = new FakeHost()
   const tunnel = await open(start(), host)
-  await tunnel.update(input(tablesWith('bad=', 'b=')))
-  host.devices.delete('skwg1')
-  await tunnel.update(input(tablesWith('bad=', 'b=')))
+  await tunnel.update(input(tablesWith('bad=')))
+  host.devices.delete('skwg0')
+  await tunnel.update(input(tablesWith('bad=')))
   assert.deepEqual(
     warn.mock.calls.map((call) => call.arguments[0]),
-    [{ what: tunnel.refused[0] }, { device: 'skwg1' }],
+    [{ what: tunnel.refused[0] }, { device: 'skwg0' }],
   )
 })
