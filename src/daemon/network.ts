@@ -19,12 +19,26 @@ export function hostNetwork(
   return {
     get description() {
       const faults = examiner?.faults ?? []
-      return { ...network.description, ...(faults.length > 0 && { faults }) }
+      const encryption = examiner?.switchCheck.progress
+      return {
+        ...network.description,
+        ...(faults.length > 0 && { faults }),
+        ...(encryption && { encryption }),
+      }
     },
-    setTables: (tables) => network.setTables(tables),
+    async setTables(tables) {
+      await network.setTables(tables)
+      examiner?.switchCheck.update(tables)
+    },
     watchSilentPeers: (listener) => network.watchSilentPeers(listener),
-    watchHost: (listener) => network.dataPath?.watchHost?.(listener),
-    remove: () => network.remove(),
+    watchHost(listener) {
+      network.dataPath?.watchHost?.(listener)
+      examiner?.switchCheck.watch(listener)
+    },
+    remove() {
+      examiner?.switchCheck.update(undefined)
+      return network.remove()
+    },
   }
 }
 

@@ -39,6 +39,7 @@ import { volumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca/ca-server.js'
 import { bootstrap, completeRecovery, type LeaderNode, type NewCluster, type Recovery } from './bootstrap.js'
+import { encryptionLoop } from './encryption-loop.js'
 import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './forwarding-control.js'
 import { hasNotReachedLeader, LeaderAccess, noLeaderError } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
@@ -435,6 +436,7 @@ export class Manager implements ManagerContext {
         parts,
       ),
       versionLoop,
+      encryptionLoop,
       acknowledgementLoop(this),
       ...parts.flatMap((part) => part.loops?.(this) ?? []),
       roleLoop(this.members, this.nodeId),

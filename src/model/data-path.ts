@@ -1,3 +1,4 @@
+import type { EncryptionPhase, EncryptionProgress } from './encryption.js'
 import type { Route } from './labels/http.js'
 import type { PortConfig } from './spec/index.js'
 
@@ -27,6 +28,8 @@ export interface DataPathDescription {
   readonly cause?: 'not-root' | 'untried'
   /** The node's public WireGuard key, in base64. Absent if the node has no WireGuard. */
   readonly publicKey?: string
+  /** Absent unless the swarm is switching its encryption on or off. */
+  readonly encryption?: EncryptionProgress
   /** Set if the node's containers are simulated. Real nodes send them no traffic. */
   readonly simulated?: true
   /** Warnings for operators, one sentence each, such as a published port that another program uses. */
@@ -82,6 +85,7 @@ export interface DataPathNetwork {
   /** True for the ingress network (routing mesh). Addresses in its subnet are never configured on an interface. */
   readonly ingress: boolean
   readonly internal: boolean
+  /** True for `--opt encrypted`. The swarm can also encrypt all networks: see `NetworkTables.encryption`. */
   readonly encrypted: boolean
   /** If absent, the MTU is as large as the path between the nodes allows. */
   readonly mtu?: number
@@ -185,6 +189,8 @@ export interface NetworkTables {
   readonly nodeId: string
   /** UDP port of the data path, the same on all nodes. */
   readonly port: number
+  /** Absent means `off`. */
+  readonly encryption?: EncryptionPhase
   /** Keyed by node ID. Includes this node. */
   readonly nodes: ReadonlyMap<string, DataPathNode>
   /** Keyed by network ID. */

@@ -141,3 +141,19 @@ export function commonSubnets(first: readonly string[], second: readonly string[
   if (ofSecond.length === second.length) return second
   return [...ofFirst, ...ofSecond]
 }
+
+/** Ranges that the internet does not route: private, shared (as in Tailscale), loopback and link-local. */
+const privateSubnets = [
+  ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10', '127.0.0.0/8', '169.254.0.0/16'],
+  ['fc00::/7', '::1/128', 'fe80::/10'],
+].flat()
+
+/** Whether `text` is an IP address outside the private ranges. */
+export function isPublicAddress(text: string): boolean {
+  const address = parseIp(text)
+  if (address === undefined) return false
+  return !privateSubnets.some((range) => {
+    const subnet = parseIpSubnet(range)
+    return subnet !== undefined && isInSubnet(subnet, address)
+  })
+}

@@ -30,6 +30,7 @@ const problemTraits = {
   'manager-unreachable': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'node-simulated': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'disk-pressure': { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
+  encryption: { deployment: 'reports', acknowledgement: 'lasts', needsAction: true },
   'network-broken': {
     deployment: 'reports',
     acknowledgement: 'lasts',

@@ -6,6 +6,8 @@ import { judgeService } from '../manager/deployments/service-verdict.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
+import { clusterOf } from '../model/cluster-of.js'
+import { getEncryptionPhase } from '../model/encryption.js'
 import { clusterVersion, type VersionView } from '../model/cluster-version.js'
 import { hasCode, notFound } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
@@ -81,6 +83,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
       disconnectedNodes,
       services: states,
       versions,
+      encryption: getEncryptionPhase(clusterOf(view)),
     })
   })
   serve(app, operations.acknowledge, async ({ access, params: { id } }, reply) => {

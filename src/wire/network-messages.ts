@@ -6,6 +6,7 @@ import type {
   DataPathNode,
   DataPathService,
 } from '../model/data-path.js'
+import { encryptionPhases } from '../model/encryption.js'
 import { schemes } from '../model/labels/http.js'
 import type { Sites } from '../model/sites.js'
 import { PortConfigSchema } from '../model/spec/index.js'
@@ -35,6 +36,12 @@ export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
     cause: Type.Optional(Type.Enum(['not-root', 'untried'])),
     ipv6: FlagSchema,
     publicKey: PublicKeySchema,
+    encryption: Type.Optional(
+      Type.Object({
+        phase: Type.Enum(encryptionPhases),
+        unreachable: Type.Array(Id, { maxItems: maxDataPathWarnings }),
+      }),
+    ),
     simulated: FlagSchema,
     warnings: Type.Optional(Type.Array(Lines(maxDataPathTextLength), { maxItems: maxDataPathWarnings })),
     faults: Type.Optional(
@@ -141,6 +148,8 @@ const NetworkTablesSchema = Type.Object({
   revision: Type.Integer(),
   /** UDP port of the data path. */
   port: Type.Integer(),
+  /** Only in a `complete` message. Absent means `off`. */
+  encryption: Type.Optional(Type.Enum(encryptionPhases)),
   nodes: Type.Array(NodeSchema),
   removedNodes: Type.Array(Type.String()),
   networks: Type.Array(NetworkChangeSchema),

@@ -1,10 +1,13 @@
 import { Command } from 'commander'
-import { labelDefinitions } from '../../model/labels/index.js'
+import { labelDefinitions, readLabel } from '../../model/labels/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
+import { pause } from '../env.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 
 type Labels = Readonly<Record<string, string>>
+
+const pollMs = 250
 
 const labelLines = [...labelDefinitions]
   .filter(([, { of }]) => of.includes('swarm'))
@@ -17,6 +20,7 @@ export const labelCommand = new Command('label')
   .summary('Set, remove or list labels of the swarm')
   .description(
     `Sets labels of the swarm, or lists them if there are no arguments. All other settings of the swarm stay as they are.
+For skep.encrypt, it waits until all nodes have switched.
 
 Skep reads these labels:
 ${labelLines.join('\n')}`,
@@ -26,10 +30,30 @@ ${labelLines.join('\n')}`,
   .addOption(hostOption())
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
   .action(async (added, { rm, host, format }) => {
-    const labels = await relabelSwarm(new DaemonClient(host), added, rm)
+    const api = new DaemonClient(host)
+    const labels = await relabelSwarm(api, added, rm)
+    if (rm.includes('skep.encrypt') || added.some((text) => text.startsWith('skep.encrypt=')))
+      await awaitEncryption(api)
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
     else for (const [key, value] of Object.entries(labels)) console.log(`${key}=${value}`)
   })
+
+/**
+ * Waits until all nodes follow the label `skep.encrypt`.
+ * @throws {Error} if the switch is stuck. It continues by itself once the cause is gone.
+ */
+async function awaitEncryption(api: DaemonClient): Promise<void> {
+  for (;;) {
+    const { Spec } = await call(api, 'GET /swarm')
+    const { encryption, problems, acknowledged } = await call(api, 'GET /skep/v1/status')
+    if (encryption === readLabel(Spec.Labels, 'skep.encrypt')) return
+    const problem = [...problems, ...acknowledged].find(
+      ({ kind }) => kind === 'encryption' || kind === 'no-leader',
+    )
+    if (problem !== undefined) throw new Error(`the label is set, but ${problem.text}. See "skep status"`)
+    await pause(pollMs)
+  }
+}
 
 /** Changes the swarm's labels as `changedLabels` does, and returns all of them. */
 export async function relabelSwarm(

@@ -3,12 +3,14 @@ import { createJoinToken, createUnlockKey } from '../../ca/index.js'
 import { formatDuration } from '../../model/duration.js'
 import { checkLabels } from '../../model/labels/index.js'
 import { existingCluster } from '../../model/cluster-of.js'
-import { badRequest, badSpec } from '../../model/errors.js'
-import type { Cluster, RootCa } from '../../model/objects.js'
+import { wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
+import { badRequest, badSpec, wrongState } from '../../model/errors.js'
+import { hostnameOf, type Cluster, type RootCa } from '../../model/objects.js'
 import { canonical, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
 import type { Tx } from '../../store/store.js'
 import { withHiddenUrl } from '../../model/notify-url.js'
+import { listNodesWithoutWireGuard } from '../policy/encryption.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { unexpired } from './nodes.js'
@@ -40,6 +42,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     const cluster = existingCluster(tx)
     checkVersion(cluster, args.version)
     if (!isDeepStrictEqual(cluster.rootCa, before)) return false
+    if (wantsEncryption({ spec }) && !wantsEncryption(cluster)) requireWireGuard(tx)
     tx.update('clusters', cluster.id, {
       notify: undefined,
       heartbeat: undefined,
@@ -53,6 +56,13 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     if (spec.Labels?.['skep.access.listen'] !== undefined) accessCaOf(context.env, tx)
     return true
   }
+}
+
+/** @throws {SwarmError} FailedPrecondition if encryption would cut a node off. */
+function requireWireGuard(tx: Tx): void {
+  const names = listNodesWithoutWireGuard(tx).map(hostnameOf).sort()
+  if (names.length > 0)
+    throw wrongState(`skep.encrypt=on needs WireGuard on ${names.join(', ')}: ${wireGuardRemedy}`)
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   replacedDataWarnings,
 } from './data.js'
 import { withDeployment } from './deployments.js'
+import { findEncryptionProblems } from './encryption.js'
 import { harmFindings } from './harms.js'
 import { keyProblems } from './keys.js'
 import { loopProblem, loopProblems } from './loop-errors.js'
@@ -71,6 +72,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   }
   const findings: readonly Findings[] = [
     ...[check(wholeCluster, () => harmFindings(view))].flat(),
+    ...[check(wholeCluster, () => findEncryptionProblems(facts))].flat(),
     ...services.flatMap((service) => check(service.id, () => listeningProblems(view, service))),
     ...parts.flatMap((part) => check(wholeCluster, () => part.findInSwarm?.(facts))),
     ...parts.flatMap((part) =>

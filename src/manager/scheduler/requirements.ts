@@ -16,7 +16,10 @@ import type { Platform } from '../../model/spec/index.js'
 import { allowsSimulatedNodes } from '../../model/simulated-nodes.js'
 import { stackOf } from '../../model/stack.js'
 import { isRunning } from '../../model/task-predicates.js'
+import { clusterOf } from '../../model/cluster-of.js'
+import { wantsEncryption } from '../../model/encryption.js'
 import { cutOffNodeIds } from '../policy/broken-networks.js'
+import { listDataPathNodes } from '../policy/encryption.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
@@ -254,6 +257,7 @@ function overlayOf(task: Task, facts: ClusterFacts): Requirements['overlay'] {
     .map(({ networkId }) => facts.view.networks.get(networkId)?.driverState)
     .filter((driver) => driver?.name === 'overlay')
   if (overlays.length === 0) return 'none'
+  if (wantsEncryption(clusterOf(facts.view)) && listDataPathNodes(facts.view).length > 1) return 'encrypted'
   return overlays.some((driver) => driver?.options['encrypted'] !== undefined) ? 'encrypted' : 'plain'
 }
 

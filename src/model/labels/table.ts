@@ -76,6 +76,12 @@ export const labelTable = {
     default: '80%',
     doc: 'The use of its disk above which a node [removes old images](../routine.md#prune)',
   },
+  'skep.encrypt': {
+    ...ofSwarm,
+    value: oneOf('on', 'off'),
+    default: 'off',
+    doc: '[Encrypts all traffic between servers](../networks.md#encrypt-traffic-between-servers). `skep host add` turns it on',
+  },
   'skep.http.acme': {
     ...ofSwarm,
     value: httpsUrl,

@@ -1,3 +1,4 @@
+import type { EncryptionPhase } from '../encryption.js'
 import type { KeyRotation } from '../key-rotation.js'
 import type { LoopError } from '../loop-errors.js'
 import type { SwarmSpec } from '../spec/index.js'
@@ -26,6 +27,8 @@ export interface Cluster extends Meta {
   readonly defaultAddressPools: readonly string[] | null
   readonly subnetSize: number
   readonly dataPathPort: number
+  /** How far the nodes have followed the label `skep.encrypt`, and since when, in cluster time. Absent means `off`. */
+  readonly encryption?: { readonly phase: EncryptionPhase; readonly sinceMs: number }
   /** Removed nodes, whose certificates are no longer accepted. Maps node ID to certificate expiry time (Unix ms). */
   readonly blacklistedCertificates: Readonly<Record<string, number>>
   /** When a complete backup was last taken from a manager. */

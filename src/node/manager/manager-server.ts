@@ -4,7 +4,8 @@ import type { Control } from '../../manager/control/interface.js'
 import { dataPathAddress, type HostProbe } from '../../manager/dispatcher/index.js'
 import { Manager, noLeaderError } from '../../manager/manager.js'
 import type { ManagerContext, ManagerPart } from '../../manager/part.js'
-import { isOnDataPath } from '../../model/data-path.js'
+import { isOnDataPath, tunnelPort } from '../../model/data-path.js'
+import { sendsEncrypted } from '../../model/encryption.js'
 import type { Recovery } from '../../manager/bootstrap.js'
 import { hostnameOf, type Cluster } from '../../model/objects.js'
 import type { Store, View } from '../../store/store.js'
@@ -251,7 +252,8 @@ export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)
   if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined
   const addr = dataPathAddress(node)
-  const port = view.clusters.list()[0]?.dataPathPort
+  const [cluster] = view.clusters.list()
+  const port = sendsEncrypted(cluster?.encryption?.phase) ? tunnelPort : cluster?.dataPathPort
   if (addr === undefined || port === undefined) return undefined
   return (signal) => probeHost({ nodeId, port }, addr, signal)
 }

@@ -1,5 +1,6 @@
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
+import { encryptionPhases } from '../../model/encryption.js'
 import { problemKinds } from '../../model/problem-kinds.js'
 import { nodeRef } from './objects.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
@@ -184,6 +185,10 @@ export const SwarmStateSchema = responseStruct(
     ),
     services: list(ServiceStateSchema, 'The worst states first, then by name.'),
     versions: VersionsSchema,
+    encryption: oneOf(
+      encryptionPhases,
+      'Whether the swarm encrypts all traffic between nodes. After a change of the label `skep.encrypt`, it passes through two phases.',
+    ),
   },
   'Whether the swarm runs as it should.',
 )

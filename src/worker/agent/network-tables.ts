@@ -18,7 +18,7 @@ export interface NetworkConsumer {
   setTables(tables: NetworkTables): Promise<void>
   /** Reports the nodes that do not respond on the data path, now and after each change. */
   watchSilentPeers?(listener: (nodeIds: ReadonlySet<string>) => void): void
-  /** Calls `listener` when the host's addresses or routes may have changed. */
+  /** Calls `listener` when `description` may have changed, as after a change of the host's addresses. */
   watchHost?(listener: () => void): void
 }
 
@@ -183,7 +183,9 @@ export function changedTables(before: NetworkTables, message: NetworkTablesMessa
     const table = changedTable(networks.get(change.id), change)
     if (table !== undefined) networks.set(change.id, table)
   }
-  return { nodeId, port, nodes: changedRows(base.nodes, message.nodes, removedNodes), networks }
+  const nodes = changedRows(base.nodes, message.nodes, removedNodes)
+  const { encryption } = message.kind === 'complete' ? message : before
+  return { nodeId, port, ...(encryption !== undefined && { encryption }), nodes, networks }
 }
 
 function changedTable(
@@ -214,12 +216,15 @@ function changedRows<T extends { readonly id: string }>(
 
 /** Truncates the texts and lists in this node's data path description to the sizes that managers accept. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
-  const { problem, warnings, faults, hostAddresses, routedSubnets } = description
+  const { problem, warnings, faults, hostAddresses, routedSubnets, encryption } = description
   return {
     ...description,
     ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
     ...(hostAddresses !== undefined && { hostAddresses: hostAddresses.slice(0, maxHostAddresses) }),
     ...(routedSubnets !== undefined && { routedSubnets: routedSubnets.slice(0, maxHostAddresses) }),
+    ...(encryption !== undefined && {
+      encryption: { ...encryption, unreachable: encryption.unreachable.slice(0, maxDataPathWarnings) },
+    }),
     ...(faults !== undefined && {
       faults: faults
         .slice(0, maxDataPathWarnings)

@@ -9,6 +9,7 @@ import type {
   DataPathService,
   NetworkTables,
 } from '../../model/data-path.js'
+import type { EncryptionPhase } from '../../model/encryption.js'
 import type { TaskReport } from '../../model/objects.js'
 
 /** Persists the agent's overlay network state (nodes, networks, endpoints and services) across restarts. */
@@ -19,7 +20,7 @@ export interface TableStorage {
 
 /**
  * Each overlay network has one row. An extra row with an empty `id` holds the data that all networks share: this node's
- * ID, the data path's UDP port and the list of nodes.
+ * ID, the data path's UDP port, the swarm's encryption and the list of nodes.
  */
 const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
     id TEXT PRIMARY KEY, data TEXT NOT NULL
@@ -28,6 +29,7 @@ const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
 interface HeadRow {
   readonly nodeId: string
   readonly port: number
+  readonly encryption?: EncryptionPhase
   readonly nodes: readonly DataPathNode[]
 }
 
@@ -141,10 +143,9 @@ export class TaskDatabase implements TaskStorage {
     const rows = await this.#db.read('SELECT id, data FROM networks ORDER BY id')
     const [head, ...networks] = rows.map((row) => textColumn(row, 'data'))
     if (head === undefined) return undefined
-    const { nodeId, port, nodes } = JSON.parse(head) as HeadRow
+    const { nodes, ...settings } = JSON.parse(head) as HeadRow
     this.#stored = {
-      nodeId,
-      port,
+      ...settings,
       nodes: byId(nodes),
       networks: new Map(
         networks.map((text) => {
@@ -158,10 +159,15 @@ export class TaskDatabase implements TaskStorage {
 
   async putTables(tables: NetworkTables): Promise<void> {
     const known = this.#stored?.networks ?? new Map()
-    const { nodeId, port, nodes, networks } = tables
+    const { nodeId, port, encryption, nodes, networks } = tables
     const isHeadSame =
-      this.#stored?.nodes === nodes && this.#stored.nodeId === nodeId && this.#stored.port === port
-    const ops = isHeadSame ? [] : [put('', { nodeId, port, nodes: [...nodes.values()] })]
+      this.#stored?.nodes === nodes &&
+      this.#stored.nodeId === nodeId &&
+      this.#stored.port === port &&
+      this.#stored.encryption === encryption
+    const ops = isHeadSame
+      ? []
+      : [put('', { nodeId, port, ...(encryption && { encryption }), nodes: [...nodes.values()] })]
     for (const id of known.keys())
       if (!networks.has(id)) ops.push({ sql: 'DELETE FROM networks WHERE id = ?', params: [id] })
     for (const [id, table] of networks) {

@@ -53,6 +53,8 @@ export const tunnelSubnet = '243.0.0.0/16'
 /** A node's address inside the WireGuard tunnel that carries encrypted networks. */
 export const tunnelAddress = (index: number): string => addressIn(243, index)
 
+export const isTunnelAddress = (address: string): boolean => address.startsWith('243.0.')
+
 /** The address ranges of the routing mesh. They exist only in the gateway namespace. */
 export const meshSubnets = [nodeSubnet, taskSubnet]
 export const meshSubnets6 = [`${prefix6}::/48`]

@@ -11,11 +11,13 @@ import type {
   NetworkTable,
   NetworkTables,
 } from '../../model/data-path.js'
+import { hasTunnels } from '../../model/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { Harm } from '../../model/harm.js'
 import { proxyNetwork } from '../../model/sites.js'
 import { tunnelDevice } from './addresses.js'
 import { forgetUnaccepted, isOneOf, resetConnections } from './apply/connections.js'
+import { ContainerMtus } from './apply/container-mtus.js'
 import { Firewalld } from './apply/firewalld.js'
 import { findUnderlay, isIpv6Enabled, routedSubnets } from './apply/host-addresses.js'
 import type { HostFacts } from './apply/probe.js'
@@ -25,6 +27,7 @@ import { vethNames } from './attach/veth.js'
 import { BootFile } from './boot-file.js'
 import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
+import { hasEncryptedPeers } from './encryption/peers.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
@@ -134,6 +137,7 @@ export class KernelDataPath implements DataPath {
   readonly #hostReads = new SerialQueue()
   readonly #gateway: SavedGateway
   readonly #firewalld: Firewalld
+  readonly #containerMtus: ContainerMtus
   /** The update that tells firewalld about the current gateway's interface. Containers wait for it. */
   #zoneJoin: Promise<void> | undefined
   #underlay: Underlay
@@ -183,6 +187,7 @@ export class KernelDataPath implements DataPath {
       this.#parts.apply([gatewayNetworkId]),
     )
     this.#firewalld = new Firewalld(kernel)
+    this.#containerMtus = new ContainerMtus(kernel)
     this.#release = release
     this.#watch = new DriftWatch(env, kernel, {
       parts: () => this.#parts,
@@ -322,8 +327,12 @@ export class KernelDataPath implements DataPath {
     const tables = { ...sent, nodes: this.#usableNodes(sent) }
     const before = this.#tables
     const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
-    if (addrOf(before) === addrOf(tables)) this.#tables = tables
+    const isNewPhase = before?.encryption !== tables.encryption
+    if (addrOf(before) === addrOf(tables) && !isNewPhase) this.#tables = tables
     else await this.#readHost(tables)
+    // The tunnel and its rules must exist before a VXLAN device uses them.
+    if (isNewPhase && hasTunnels(tables.encryption)) await this.#parts.apply([hostPart])
+    if (isNewPhase) await this.#updateContainerMtus()
     const isSame = haveSameNodes(before, tables)
     const changed = [...this.#networks.keys()].filter(
       (id) => !isSame || before?.networks.get(id) !== tables.networks.get(id),
@@ -331,6 +340,17 @@ export class KernelDataPath implements DataPath {
     const parts = [...changed, ...this.#sharedIf(concernsHost(before, tables))]
     await Promise.all([this.#apply(parts), this.#updateDns()])
     await this.#resetStalledProxies(ingressTable(before), ingressTable(tables))
+  }
+
+  /** Never rejects, because a container with its old MTU still works. Each sweep tries again. */
+  async #updateContainerMtus(): Promise<void> {
+    if (this.#tables === undefined) return
+    for (const network of this.networks()) {
+      const endpoints = this.endpoints().filter(({ networkId }) => networkId === network.id)
+      await this.#containerMtus
+        .update(network.id, endpoints, this.mtu(network))
+        .catch((error: unknown) => this.#logRetry(error))
+    }
   }
 
   /**
@@ -584,10 +604,11 @@ export class KernelDataPath implements DataPath {
       return { networkId, what: `cannot set up ${part}: ${reason}` }
     })
     const { problem } = this.#firewalld
+    const ofTunnel = hasEncryptedPeers(this.#tables) ? (this.#tunnel.problem ?? []) : []
     return [
       ...ofParts,
       ...this.#parts.refused,
-      ...[...(this.#usable?.faults ?? []), ...this.#tunnel.refused].map((what) => ({
+      ...[...(this.#usable?.faults ?? []), ...this.#tunnel.refused].concat(ofTunnel).map((what) => ({
         networkId: hostPart,
         what,
       })),
@@ -643,7 +664,8 @@ export class KernelDataPath implements DataPath {
   /** True if nothing on this node needs a network. The host's network is then left unchanged. */
   get #isUnused(): boolean {
     const known = this.#tables?.networks.size ?? 0
-    return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0 && !this.#gateway.isOpen
+    if (known > 0 || this.#networks.size > 0 || this.#endpoints.size > 0 || this.#gateway.isOpen) return false
+    return !hasEncryptedPeers(this.#tables)
   }
 
   /**
@@ -655,7 +677,9 @@ export class KernelDataPath implements DataPath {
     return this.#hostReads.run(async () => {
       this.#routedSubnets = await routedSubnets(this.#kernel)
       const query = this.#hostQuery(next ?? this.#tables)
-      this.#underlay = await findUnderlay(this.#kernel, query.own, query.peer)
+      const underlay = await findUnderlay(this.#kernel, query.own, query.peer)
+      const encryption = (next ?? this.#tables)?.encryption
+      this.#underlay = encryption === undefined ? underlay : { ...underlay, encryption }
       this.#hostIpv6 = this.#facts.ipv6 && isIpv6Enabled()
       this.#sources = sourceAddresses()
       this.#lastQuery = query
@@ -697,12 +721,14 @@ export class KernelDataPath implements DataPath {
       if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
     if (this.#isUnused) return
     await this.#discardEnded()
+    await this.#updateContainerMtus()
     const isStale = !isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))
     if (isStale || this.#firewalld.problem !== undefined) this.#watch.invalidateHost()
     const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')
-    const isDue = (await this.#proxy.hasDied()) || this.#tunnel.isNeeded || this.#ports.harms.length > 0
+    const isDue = (await this.#proxy.hasDied()) || this.#ports.harms.length > 0
     if (isDue) this.#reservation = undefined
     if (isDue || lacksUplink) await this.#apply(sharedParts)
+    else if (this.#tunnel.isNeeded) await this.#apply([hostPart])
   }
 
   #partIds(): readonly string[] {
@@ -749,7 +775,12 @@ export class KernelDataPath implements DataPath {
     const [tables, underlay, input] = [this.#tables, this.#underlay, this.#meshInput()]
     const isIncomplete = tables === undefined
     const hadTunnel = this.#tunnel.isNeeded
-    await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
+    await this.#tunnel.update({
+      tables,
+      networks: this.#networks,
+      mtu: tunnelMtu(underlay),
+      isInUse: !this.#isUnused,
+    })
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
     // A port may open at more addresses only after its balancer has dropped the tasks that forbid them.
     if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], portsOf(input)))

@@ -133,6 +133,11 @@ export class NodeNetwork {
     return this.#applied.until(() => taskIds.every(isRouted), signal)
   }
 
+  /** The IDs of the nodes that do not respond on the data path. */
+  get silentPeers(): ReadonlySet<string> {
+    return this.#probes.silent
+  }
+
   /** Reports the nodes that do not respond on the data path, now and after each change. Replaces the last listener. */
   watchSilentPeers(listener: (nodeIds: ReadonlySet<string>) => void): void {
     this.#onSilent = listener

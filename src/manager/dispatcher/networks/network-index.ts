@@ -4,6 +4,7 @@ import { getOrInsert, deleteFrom } from '../../../env/maps.js'
 import { clusterOf } from '../../../model/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
+import { getEncryptionPhase, hasTunnels, type EncryptionPhase } from '../../../model/encryption.js'
 import { awaySinceMs, isOutOfService } from '../../../model/node-absence.js'
 import type { Network, Node, Service, Task } from '../../../model/objects.js'
 import { peerAddress } from '../../../model/peer-checks.js'
@@ -75,6 +76,10 @@ export class NetworkIndex {
     return clusterOf(this.#view)?.dataPathPort ?? defaultDataPathPort
   }
 
+  get encryption(): EncryptionPhase {
+    return getEncryptionPhase(clusterOf(this.#view))
+  }
+
   /** Nodes that can carry traffic, by ID. */
   get nodes(): ReadonlyMap<string, DataPathNode> {
     return this.#nodes
@@ -104,9 +109,11 @@ export class NetworkIndex {
 
   /**
    * Whether this node must be told about every other node. That is the case if it runs tasks in the ingress network,
-   * because any node may then send it traffic.
+   * because any node may then send it traffic. In an encrypted swarm, all nodes are peers, so that a new task never
+   * waits for a handshake.
    */
   needsAllNodes(nodeId: string): boolean {
+    if (hasTunnels(this.encryption) && this.#nodes.get(nodeId)?.simulated !== true) return true
     return this.#ingress?.members.has(nodeId) === true
   }
 
@@ -147,7 +154,10 @@ export class NetworkIndex {
             for (const task of this.#view.tasks.by('node', change.id)) this.setTask(task.id, task)
           break
         case 'clusters':
-          if (change.before?.dataPathPort !== change.after?.dataPathPort)
+          if (
+            change.before?.dataPathPort !== change.after?.dataPathPort ||
+            getEncryptionPhase(change.before) !== getEncryptionPhase(change.after)
+          )
             for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
           break
         default:
@@ -255,6 +265,8 @@ export class NetworkIndex {
       this.#markAffected(networkId)
     }
     for (const nodeId of this.#ingress?.members.keys() ?? []) this.#effect.nodeIds.add(nodeId)
+    if (!this.isBuilt || !hasTunnels(this.encryption) || row?.simulated === true) return
+    for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
   }
 
   #addTable(row: DataPathNetwork): void {

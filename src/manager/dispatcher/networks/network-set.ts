@@ -1,10 +1,11 @@
 import type { DataPathNode } from '../../../model/data-path.js'
+import type { EncryptionPhase } from '../../../model/encryption.js'
 import type { NetworkChange, NetworkTablesMessage } from '../../../wire/index.js'
 import type { NetworkIndex } from './network-index.js'
 
 export type TableChanges = Pick<
   NetworkTablesMessage,
-  'kind' | 'revision' | 'port' | 'nodes' | 'removedNodes' | 'networks' | 'removedNetworks'
+  'kind' | 'revision' | 'port' | 'encryption' | 'nodes' | 'removedNodes' | 'networks' | 'removedNetworks'
 >
 
 /**
@@ -19,6 +20,7 @@ export class NetworkSet {
   /** The revision last sent to the node. Undefined if the node needs the full state rather than an update. */
   #revision: number | undefined
   #port = 0
+  #encryption: EncryptionPhase = 'off'
   #self: DataPathNode | undefined
   #hasAllNodes = false
 
@@ -43,6 +45,7 @@ export class NetworkSet {
     this.#revision = this.#index.revision
     this.#sent = new Set(this.#index.tablesOf(this.#nodeId))
     this.#port = this.#index.port
+    this.#encryption = this.#index.encryption
     this.#self = self
     this.#hasAllNodes = this.#index.needsAllNodes(this.#nodeId)
     const { kind, nodes, removedNodes, networks, removedNetworks } = changes
@@ -54,14 +57,24 @@ export class NetworkSet {
     const networkIds = this.#index.tablesOf(this.#nodeId)
     const networks = [...networkIds].flatMap((id) => this.#index.table(id)?.whole() ?? [])
     const nodes = [...this.#index.nodes.values()].filter(({ id }) => this.#needs(id, networkIds))
-    const { revision, port } = this.#index
-    return { kind: 'complete', revision, port, nodes, removedNodes: [], networks, removedNetworks: [] }
+    const { revision, port, encryption } = this.#index
+    return {
+      kind: 'complete',
+      revision,
+      port,
+      ...(encryption !== 'off' && { encryption }),
+      nodes,
+      removedNodes: [],
+      networks,
+      removedNetworks: [],
+    }
   }
 
   /** Returns the incremental changes, or undefined if the node needs the full state. */
   #changes(self: DataPathNode): TableChanges | undefined {
     const since = this.#revision
     if (since === undefined || this.#port !== this.#index.port) return undefined
+    if (this.#encryption !== this.#index.encryption) return undefined
     const networkIds = this.#index.tablesOf(this.#nodeId)
     const networks: NetworkChange[] = []
     const nodeIds = new Set<string>()

@@ -1,3 +1,4 @@
+import { wireGuardRemedy } from '../../../model/encryption.js'
 import { nodeHasFeature, nodeVersion } from '../../../model/cluster-version.js'
 import { constrainedValue, constraintHolds, nodeMatches } from '../../../model/constraint.js'
 import { pressureText } from '../../../model/disk.js'
@@ -139,7 +140,7 @@ function networkProblem(state: NodeInfo, { overlay, cutOffNodes }: Requirements)
   if (dataPath.problem !== undefined) return `cannot use overlay networks: ${dataPath.problem}`
   if (cutOffNodes.includes(state.node.id)) return "is cut off from other nodes: 'skep doctor --all' says why"
   const needsKey = overlay === 'encrypted' && dataPath.publicKey === undefined
-  return needsKey ? 'cannot use encrypted networks' : undefined
+  return needsKey ? `cannot use encrypted networks: ${wireGuardRemedy}` : undefined
 }
 
 export const constraints: Filter = {

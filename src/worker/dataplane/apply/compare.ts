@@ -1,11 +1,18 @@
-import { textOf, type NetworkEntry, type Link, type KernelOperation } from '../netlink/entries.js'
+import { isIpv6, isTunnelAddress } from '../addresses.js'
+import {
+  textOf,
+  type EntryOf,
+  type NetworkEntry,
+  type Link,
+  type KernelOperation,
+} from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
 
 /** The steps that take a network namespace from one state to another, in the order in which they run. */
 export interface Changes {
   /** Sets the sysctls that belong to no device. New devices inherit some of them. */
   readonly prepare: readonly KernelOperation[]
-  /** Names of the links to delete. A link whose settings differ is deleted and created again. */
+  /** Names of the links to delete. A link whose settings differ is deleted and created again, unless it `switchesPath`. */
   readonly deletedLinks: readonly string[]
   readonly newLinks: readonly Link[]
   readonly add: readonly KernelOperation[]
@@ -18,9 +25,12 @@ const kinds = ['link', 'MTU', 'sysctl', 'address', 'neighbour', 'fdb entry', 'ro
 const byKind = (a: NetworkEntry, b: NetworkEntry) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind)
 
 export function changesBetween(before: Entries, desired: Entries): Changes {
-  const deletedLinks = [...before].flatMap(([id, entry]) =>
-    entry.kind === 'link' && !isSame(entry, desired.get(id)) ? entry.device : [],
-  )
+  const deletedLinks: string[] = []
+  for (const [id, entry] of before) {
+    const next = desired.get(id)
+    if (entry.kind === 'link' && !isSame(entry, next) && !switchesPath(entry, next))
+      deletedLinks.push(entry.device)
+  }
   const { missing, changed, foreign } = compare(withoutDevices(before, new Set(deletedLinks)), desired)
   const needed = [...missing, ...changed].sort(byKind)
   const settings = needed.filter((entry) => entry.kind !== 'link')
@@ -31,12 +41,15 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
   return {
     prepare: settings.filter(isGlobal).map((entry) => ({ verb: 'set', entry })),
     deletedLinks,
-    newLinks: needed.filter((entry) => entry.kind === 'link').map(({ link }) => link),
+    newLinks: missing.filter((entry) => entry.kind === 'link').map(({ link }) => link),
     add: [
       ...[...new Set(raised.map(({ device }) => device))].map((device): KernelOperation => ({
         verb: 'bring up',
         device,
       })),
+      ...changed
+        .filter((entry) => entry.kind === 'link')
+        .map((entry): KernelOperation => ({ verb: 'set source', entry })),
       ...settings
         .filter((entry) => !isGlobal(entry))
         .map((entry): KernelOperation => ({ verb: 'set', entry })),
@@ -46,6 +59,18 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
       .sort((a, b) => byKind(b, a))
       .map((entry) => ({ verb: 'delete', entry })),
   }
+}
+
+/**
+ * Whether a VXLAN device only moves into the tunnel or out of it. It then keeps its routes, so no connection is refused.
+ * The kernel cannot change a device's IP family. It also caches the source for each peer until that peer's address
+ * changes, which a switch of the path ensures.
+ */
+function switchesPath({ link }: EntryOf<'link'>, next: NetworkEntry | undefined): boolean {
+  if (link.kind !== 'vxlan' || next?.kind !== 'link' || next.link.kind !== 'vxlan') return false
+  const [from, to] = [link.local, next.link.local]
+  if (isIpv6(from) || isIpv6(to) || isTunnelAddress(from) === isTunnelAddress(to)) return false
+  return isSame({ ...next, link: { ...link, local: to } }, next)
 }
 
 /** Returns only the changes that add or replace something. Links are deleted only if they must be recreated. */

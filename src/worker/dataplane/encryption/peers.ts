@@ -1,5 +1,6 @@
 import { isIPv6 } from 'node:net'
 import { tunnelPort, type DataPathNode, type NetworkTables } from '../../../model/data-path.js'
+import { hasTunnels } from '../../../model/encryption.js'
 import { tunnelAddress } from '../addresses.js'
 
 /** Another node as a peer of this node's WireGuard device. */
@@ -12,19 +13,23 @@ export interface TunnelPeer {
 }
 
 /**
- * Returns the other non-simulated nodes that share an encrypted network with this one. An encrypted ingress network
- * includes all nodes.
+ * Returns the other non-simulated nodes that share an encrypted network with this one. An encrypted swarm or ingress
+ * network includes all nodes.
  */
-function peerNodes({ nodeId, nodes, networks }: NetworkTables): readonly DataPathNode[] {
+function peerNodes({ nodeId, nodes, networks, encryption }: NetworkTables): readonly DataPathNode[] {
   const encrypted = [...networks.values()].filter(({ network }) => network.encrypted)
   const ids = new Set(
-    encrypted.some(({ network }) => network.ingress)
+    hasTunnels(encryption) || encrypted.some(({ network }) => network.ingress)
       ? nodes.keys()
       : encrypted.flatMap(({ endpoints }) => [...endpoints.values()].map((endpoint) => endpoint.nodeId)),
   )
   ids.delete(nodeId)
   return [...ids].flatMap((id) => nodes.get(id) ?? []).filter(({ simulated }) => simulated !== true)
 }
+
+/** Whether the swarm encrypts its traffic, and has another node to send it to. */
+export const hasEncryptedPeers = (tables: NetworkTables | undefined): boolean =>
+  tables !== undefined && hasTunnels(tables.encryption) && peerNodes(tables).length > 0
 
 /** Returns the peers of this node's WireGuard device. A node without a key is left out, and so gets no packets. */
 export function listPeers(tables: NetworkTables): readonly TunnelPeer[] {

@@ -1,10 +1,11 @@
 import type { Env } from '../../../env/env.js'
 import { tunnelPort, type DataPathNetwork, type NetworkTables } from '../../../model/data-path.js'
+import { hasTunnels, wireGuardRemedy } from '../../../model/encryption.js'
 import { errorText } from '../../../model/errors.js'
 import { tunnelDevice } from '../addresses.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import { isConnected, listPeers, type DeviceState } from './peers.js'
+import { hasEncryptedPeers, isConnected, listPeers, type DeviceState } from './peers.js'
 import { withTunnel } from './tunnel-plan.js'
 import {
   keyPairOf,
@@ -30,6 +31,8 @@ export interface TunnelInput {
   readonly networks: ReadonlyMap<string, DataPathNetwork>
   /** The MTU of the WireGuard device. */
   readonly mtu: number
+  /** False if nothing on this node needs a network, as after it has left its swarm. */
+  readonly isInUse: boolean
 }
 
 /**
@@ -49,6 +52,7 @@ export class Tunnel {
   #mtu = 0
   #index: number | undefined
   #isNeeded = false
+  #isSwarmEncrypted = false
   #problem: string | undefined
   #refused: readonly string[] = []
 
@@ -77,16 +81,14 @@ export class Tunnel {
     return this.#kind === undefined ? undefined : (this.#nextKey ?? this.#key).publicKey
   }
 
-  /** Whether this node had encrypted networks in the last `update`. */
+  /** Whether this node needed the device in the last `update`. */
   get isNeeded(): boolean {
     return this.#isNeeded
   }
 
   /** The reason why this node currently cannot carry encrypted networks, if any. */
   get problem(): string | undefined {
-    return this.#kind === undefined
-      ? 'encrypted networks need WireGuard: install wireguard-tools, and wireguard-go if the kernel lacks its module'
-      : this.#problem
+    return this.#kind === undefined ? `encrypted networks need WireGuard: ${wireGuardRemedy}` : this.#problem
   }
 
   /** One message for each peer that WireGuard refused. The other peers are not affected. */
@@ -102,7 +104,10 @@ export class Tunnel {
   async update(input: TunnelInput): Promise<void> {
     const { tables, networks } = input
     this.#index = tables?.nodes.get(tables.nodeId)?.index
-    this.#isNeeded = hasEncrypted(tables, networks)
+    this.#isSwarmEncrypted = hasTunnels(tables?.encryption)
+    // Until the tables arrive, the device of an earlier skepd may carry the traffic of the whole swarm.
+    const isInherited = tables === undefined && this.#hasDevice && input.isInUse
+    this.#isNeeded = isInherited || hasEncryptedPeers(tables) || hasEncrypted(tables, networks)
     if (this.#kind === undefined) return
     if (tables !== undefined) this.#replaceRetiredKey(tables)
     try {
@@ -119,8 +124,8 @@ export class Tunnel {
    * packets is added even if WireGuard is unavailable.
    */
   plan(host: DesiredNamespace): DesiredNamespace {
-    const index = this.#kind === undefined ? undefined : this.#index
-    return this.#isNeeded ? withTunnel(host, index) : host
+    if (this.#isNeeded) return withTunnel(host, this.#kind === undefined ? undefined : this.#index)
+    return this.#isSwarmEncrypted ? withTunnel(host, undefined) : host
   }
 
   /** Announces a new key first. This node and its peers then get it in the same update, and switch together. */

@@ -1,6 +1,6 @@
 import type { DesiredAddress, DesiredForwarding, DesiredNeighbour, DesiredRule } from '../plan/desired.js'
 
-/** The settings with which a network device is created. A change of them needs a new device. */
+/** The settings with which a network device is created. A change of them needs a new device, except for `set source`. */
 export type Link = { readonly name: string } & (
   | { readonly kind: 'bridge' | 'wireguard' }
   | {
@@ -51,6 +51,8 @@ export type EntryOf<Kind extends NetworkEntry['kind']> = Extract<NetworkEntry, {
 export type KernelOperation =
   | { readonly verb: 'set'; readonly entry: Exclude<NetworkEntry, EntryOf<'link'>> }
   | { readonly verb: 'delete'; readonly entry: Exclude<NetworkEntry, EntryOf<'link' | 'MTU' | 'sysctl'>> }
+  /** Gives an existing VXLAN device the `local` address of this link. */
+  | { readonly verb: 'set source'; readonly entry: EntryOf<'link'> }
   | { readonly verb: 'bring up'; readonly device: string; readonly entry?: undefined }
 
 /** The routing protocol number that marks Skep's routes and rules. List them with `ip route show proto 83`. */

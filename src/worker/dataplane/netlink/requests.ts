@@ -42,6 +42,8 @@ export function requestOf(operation: KernelOperation, index: number): NetlinkReq
   }
   if (verb === 'bring up') return change(RTM.LINK, [link({ name: operation.device, isUp: true })], 0)
   switch (entry.kind) {
+    case 'link':
+      return change(RTM.LINK, [link({ name: entry.device }), vxlanSource(entry.link)], 0)
     case 'MTU':
       return change(RTM.LINK, [link({ name: entry.device, mtu: entry.mtu })], 0)
     case 'address':
@@ -108,6 +110,13 @@ function linkData(added: Link, fdOf: FdOf): readonly Buffer[] | undefined {
     attribute(IFLA_VXLAN.LEARNING, Buffer.of(0)),
     attribute(IFLA_VXLAN.PORT, Buffer.of(added.port >> 8, added.port & 0xff)),
   ]
+}
+
+/** Encodes only the source address, because the kernel refuses a change that names the port. */
+function vxlanSource(changed: Link): Buffer {
+  if (changed.kind !== 'vxlan') throw new TypeError(`${changed.name} has no source address`)
+  const data = attribute(IFLA.INFO_DATA, [attribute(IFLA_VXLAN.LOCAL, ipBytes(changed.local))])
+  return attribute(IFLA.LINKINFO, [attribute(IFLA.INFO_KIND, changed.kind), data])
 }
 
 interface LinkFields {

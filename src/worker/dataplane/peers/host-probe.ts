@@ -1,12 +1,14 @@
 /**
  * Distinguishes a dead daemon from a dead host. skepd loads an nftables rule that rejects one particular datagram with
- * an unusual ICMP error. The rule outlives skepd, but not a reboot. The datagram goes to the data path's port, the only
- * one that firewalls must open on workers.
+ * an unusual ICMP error. The rule outlives skepd, but not a reboot. The datagram goes to the port of the data path or
+ * of the tunnel, whichever the swarm uses, because firewalls need not open any other on workers.
  */
 import { createHash } from 'node:crypto'
 import { createSocket } from 'node:dgram'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
+import { tunnelPort, type NetworkTables } from '../../../model/data-path.js'
+import { hasTunnels } from '../../../model/encryption.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError, type Programs } from '../apply/programs.js'
 import { nftChain } from '../plan/nft.js'
@@ -15,8 +17,10 @@ import { TableWatch } from '../watch/table-watch.js'
 
 export interface ProbedNode {
   readonly nodeId: string
-  /** UDP port of the data path. */
+  /** The UDP port that gets the datagram. */
   readonly port: number
+  /** Makes the host answer only if its own firewall accepts the datagram. */
+  readonly passesFirewall?: boolean
 }
 
 /**
@@ -31,12 +35,15 @@ const retryMs = 30_000
  * Returns a 64-bit probe payload that is not a valid VXLAN header. It identifies the node, because another host may
  * take over its address.
  */
-function payloadOf(nodeId: string): Buffer {
-  return Buffer.concat([Buffer.from('skep'), createHash('sha256').update(nodeId).digest()], 8)
+function payloadOf({ nodeId, passesFirewall }: Omit<ProbedNode, 'port'>): Buffer {
+  return Buffer.concat(
+    [Buffer.from(passesFirewall ? 'open' : 'skep'), createHash('sha256').update(nodeId).digest()],
+    8,
+  )
 }
 
 /** Probes a node's host. Resolves to true if its kernel responds at `addr` before `signal` aborts. Never rejects. */
-export function probeHost({ nodeId, port }: ProbedNode, addr: string, signal: AbortSignal): Promise<boolean> {
+export function probeHost(node: ProbedNode, addr: string, signal: AbortSignal): Promise<boolean> {
   const [type, expected] = isIpv6(addr) ? (['udp6', 'EACCES'] as const) : (['udp4', 'ENOPROTOOPT'] as const)
   const socket = createSocket(type)
   return new Promise<boolean>((resolve) => {
@@ -44,9 +51,17 @@ export function probeHost({ nodeId, port }: ProbedNode, addr: string, signal: Ab
     socket.on('error', ({ code, syscall }: NodeJS.ErrnoException) =>
       resolve(syscall === 'recvmsg' && code === expected),
     )
-    socket.once('connect', () => socket.send(payloadOf(nodeId)))
-    socket.connect(port, addr)
+    socket.once('connect', () => socket.send(payloadOf(node)))
+    socket.connect(node.port, addr)
   }).finally(() => socket.close())
+}
+
+function answerRules(node: ProbedNode): readonly string[] {
+  const match = `udp dport ${node.port} @th,64,64 0x${payloadOf(node).toString('hex')}`
+  return [
+    `${match} reject with icmp type prot-unreachable`,
+    `${match} reject with icmpv6 type admin-prohibited`,
+  ]
 }
 
 /** Installs the nftables rule that makes this host's kernel answer `probeHost`, and restores the rule if it is lost. */
@@ -72,15 +87,27 @@ export class ProbeResponder {
   }
 
   /** Loads the rule, unless it is unchanged. After a failure, it logs the reason and retries later. */
-  async respondAs({ nodeId, port }: ProbedNode): Promise<void> {
-    const match = `udp dport ${port} @th,64,64 0x${payloadOf(nodeId).toString('hex')}`
-    const chain = nftChain('sk_in', [
-      // Runs before Skep's other rules, which drop datagrams from nodes that share no network with this one.
-      'type filter hook input priority -10; policy accept;',
-      `${match} reject with icmp type prot-unreachable`,
-      `${match} reject with icmpv6 type admin-prohibited`,
-    ])
-    const script = `${deleteTable}table ${table} {\n${chain}}\n`
+  async respondAs({
+    nodeId,
+    port,
+    encryption,
+  }: Pick<NetworkTables, 'nodeId' | 'port' | 'encryption'>): Promise<void> {
+    const ports = hasTunnels(encryption) ? [port, tunnelPort] : [port]
+    const chains = [
+      nftChain('sk_in', [
+        // Runs before Skep's other rules, which drop datagrams from nodes that share no network with this one.
+        'type filter hook input priority -10; policy accept;',
+        ...ports.flatMap((one) => answerRules({ nodeId, port: one })),
+      ]),
+    ]
+    if (encryption === 'preparing-off')
+      chains.push(
+        nftChain('sk_after-firewall', [
+          'type filter hook input priority 1000; policy accept;',
+          ...answerRules({ nodeId, port, passesFirewall: true }),
+        ]),
+      )
+    const script = `${deleteTable}table ${table} {\n${chains.join('')}}\n`
     if (script !== this.#script) await this.#keepLoaded(script)
   }
 

@@ -14,9 +14,12 @@ export function concernsHost(before: NetworkTables | undefined, after: NetworkTa
   })
 }
 
-/** Whether the node list, the data path port and this node's ID are unchanged. All networks depend on these. */
+/** Whether the node list, the data path port, the encryption and this node's ID are unchanged. All networks depend on these. */
 export const haveSameNodes = (before: NetworkTables | undefined, after: NetworkTables): boolean =>
-  before?.nodes === after.nodes && before.port === after.port && before.nodeId === after.nodeId
+  before?.nodes === after.nodes &&
+  before.port === after.port &&
+  before.encryption === after.encryption &&
+  before.nodeId === after.nodeId
 
 /** Returns the sorted IDs of the nodes that have containers in these networks, joined into one string for comparison. */
 export function nodesOf(...tables: readonly NetworkTable[]): string {

@@ -18,7 +18,7 @@ import { nodesOf } from './host-tables.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { meshAddresses } from './published.js'
 import { memoize } from '../../../env/memoize.js'
-import { mtuOf, underlayOf, type Underlay } from './underlay.js'
+import { chooseDestination, chooseSource, mtuOf, usesTunnel, type Underlay } from './underlay.js'
 import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
 
 /** The VXLAN device between the hosts, which carries connections to published ports. */
@@ -64,7 +64,7 @@ export function meshOf(
   const self = tables.nodes.get(tables.nodeId)
   if (self === undefined || ingress === undefined) return undefined
   const { network } = ingress
-  const local = network.encrypted ? underlayOf(network, self) : underlay.address
+  const local = chooseSource(network, self, underlay)
   const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
   // If a task on this node publishes a port, every node must be a peer, because clients can connect through any node.
   // That includes a task without a container, because the nodes already probe each other then.
@@ -84,7 +84,7 @@ export function meshOf(
     peers: peersOf(
       tables.nodes,
       self,
-      network,
+      usesTunnel(network, underlay),
       isIpv6(local),
       serves ? undefined : nodesOf(...tables.networks.values()),
     ),
@@ -100,7 +100,7 @@ const peersOf = memoize(
   (
     nodes: NetworkTables['nodes'],
     self: DataPathNode,
-    network: DataPathNetwork,
+    isInTunnel: boolean,
     isOverIpv6: boolean,
     contacts: string | undefined,
   ): readonly MeshPeer[] => {
@@ -108,7 +108,7 @@ const peersOf = memoize(
     return (
       [...nodes.values()]
         .filter(({ id, simulated }) => id !== self.id && simulated !== true && ids.has(id))
-        .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
+        .map((node) => ({ index: node.index, destination: chooseDestination(node, isInTunnel) }))
         // A VXLAN device can reach only peers in the IP family of its own address.
         .filter(({ destination }) => isIpv6(destination) === isOverIpv6)
     )

@@ -149,7 +149,9 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     nftables: [
       meshRules(gateway, mesh, ports),
       ...gatewayFirewall(gateway, gatewayEndpoints, published),
-      ...(mesh === undefined ? [] : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers)),
+      ...(mesh === undefined
+        ? []
+        : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers, input.underlay.encryption)),
     ].join(''),
     udpDestinations: ports
       .filter(({ protocol }) => protocol === 'udp')

@@ -11,7 +11,7 @@ import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
 import { proxyNetworkRules } from './proxy-network.js'
-import { hasIpv6, mtuOf, underlayOf } from './underlay.js'
+import { chooseDestination, chooseSource, hasIpv6, mtuOf, usesTunnel } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
 import { heldBy, type DesiredNamespace } from './desired.js'
 
@@ -66,7 +66,11 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     neighbours: [...local, ...between.neighbours],
     forwarding: between.forwarding,
     rules: [],
-    nftables: [nftables, ...guards, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
+    nftables: [
+      nftables,
+      ...guards,
+      ...vxlanReceiverRules(overlayDevice, network, between.peers, input.underlay.encryption),
+    ].join(''),
     udpDestinations,
     addressUse: {
       subnets: network.subnets.map(({ subnet }) => subnet).filter(usable),
@@ -131,9 +135,12 @@ function betweenNodes(
   // The managers assign each node an index, from which its VXLAN MAC address is derived. Until we have received ours,
   // we cannot create the VXLAN device.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
-  const local = network.encrypted ? underlayOf(network, self) : underlay.address
+  const local = chooseSource(network, self, underlay)
   const peers = [...new Set(remote.map(({ node }) => node))]
-    .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
+    .map((node) => ({
+      index: node.index,
+      destination: chooseDestination(node, usesTunnel(network, underlay)),
+    }))
     // A VXLAN device can reach only peers in the IP family of its own address.
     .filter(({ destination }) => isIpv6(destination) === isIpv6(local))
   return {

@@ -1,5 +1,6 @@
 import { isIpv6, minIpv6Mtu, tunnelAddress } from '../addresses.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
+import { hasTunnels, sendsEncrypted, type EncryptionPhase } from '../../../model/encryption.js'
 
 /** The host's network path over which this node's VXLAN packets reach other nodes. */
 export interface Underlay {
@@ -9,6 +10,8 @@ export interface Underlay {
   readonly device?: string
   /** The MTU of the outgoing interface. */
   readonly mtu: number
+  /** The swarm's encryption. Absent means `off`. */
+  readonly encryption?: EncryptionPhase
 }
 
 /** Bytes that VXLAN adds, by IP version: outer IP, UDP, VXLAN and inner Ethernet headers. */
@@ -16,9 +19,18 @@ const vxlanOverhead = { 4: 50, 6: 70 }
 /** Bytes that WireGuard adds over IPv6, the worst case. `wg-quick` uses the same value. */
 const tunnelOverhead = 80
 
-/** Returns the address to send a node's VXLAN packets to: its tunnel address if the network is encrypted. */
-export function underlayOf(network: DataPathNetwork, node: DataPathNode): string {
-  return network.encrypted ? tunnelAddress(node.index) : node.addr
+/** Whether this node sends the network's packets through the tunnel. */
+export const usesTunnel = (network: DataPathNetwork, { encryption }: Pick<Underlay, 'encryption'>): boolean =>
+  network.encrypted || sendsEncrypted(encryption)
+
+/** Returns the source address of this node's VXLAN packets in a network. */
+export function chooseSource(network: DataPathNetwork, self: DataPathNode, underlay: Underlay): string {
+  return usesTunnel(network, underlay) ? tunnelAddress(self.index) : underlay.address
+}
+
+/** Returns the address to which this node sends another node's VXLAN packets. */
+export function chooseDestination(node: DataPathNode, isInTunnel: boolean): string {
+  return isInTunnel ? tunnelAddress(node.index) : node.addr
 }
 
 /** MTU of the WireGuard device. */
@@ -31,8 +43,10 @@ export const hasIpv6 = ({ subnets }: DataPathNetwork): boolean => subnets.some((
  * even if the kernel must then fragment its VXLAN packets.
  */
 export function mtuOf(network: DataPathNetwork, underlay: Underlay): number {
-  const fitting = network.encrypted
-    ? tunnelMtu(underlay) - vxlanOverhead[4]
-    : underlay.mtu - vxlanOverhead[isIpv6(underlay.address) ? 6 : 4]
+  // Containers get the smaller MTU before the swarm sends through the tunnel, and keep it until that has ended.
+  const fitting =
+    network.encrypted || hasTunnels(underlay.encryption)
+      ? tunnelMtu(underlay) - vxlanOverhead[4]
+      : underlay.mtu - vxlanOverhead[isIpv6(underlay.address) ? 6 : 4]
   return Math.max(network.mtu ?? fitting, hasIpv6(network) ? minIpv6Mtu : 0)
 }

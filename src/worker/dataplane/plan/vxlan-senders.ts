@@ -1,5 +1,6 @@
-import { tunnelAddress } from '../addresses.js'
+import { tunnelAddress, tunnelSubnet } from '../addresses.js'
 import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../../model/data-path.js'
+import { hasTunnels, type EncryptionPhase } from '../../../model/encryption.js'
 import { firstVxlanId } from '../../../model/reserved-ranges.js'
 import { families } from './families.js'
 import { meshDevice } from './mesh-nodes.js'
@@ -33,11 +34,13 @@ const foreignTtl = 32
 const tagOf = (index: number, isInTunnel: boolean) => `${isInTunnel ? '5b02' : '5b01'}:${index.toString(16)}`
 const unknownSenderTag = '5b00:1'
 
+const ourDevices = `{ "${overlayDevice}", "${meshDevice}" }`
+
 /**
  * Matches packets that were not sent by Skep's VXLAN devices. In the postrouting hook, a packet from a VXLAN device has
  * that device as its input interface, whereas a packet from a socket has none.
  */
-const isNotOurDevice = `iifname != { "${overlayDevice}", "${meshDevice}" }`
+const isNotOurDevice = `iifname != ${ourDevices}`
 
 /**
  * Returns the nftables rules for the host's namespace. They cap the TTL of VXLAN packets that other programs send, and
@@ -50,16 +53,27 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
     ({ ttl }) => `udp dport ${port} ${ttl} > ${foreignTtl} ${ttl} set ${foreignTtl}`,
   )
   const lowIds = networks.map(({ vxlanId }) => vxlanId).filter((id) => id < firstVxlanId)
+  const hasOurId = `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...lowIds].join(', ')} }`
+  const { encryption } = underlay
+  // The nodes of an encrypted swarm check the tunnel with pings.
+  const acceptPings = (side: 'iifname' | 'oifname') =>
+    hasTunnels(encryption)
+      ? [`${side} "skwg*" ip daddr ${tunnelSubnet} icmp type { echo-request, echo-reply } accept`]
+      : []
+  // Even a device that has missed the switch sends no clear text.
+  const dropPlain = `iifname ${ourDevices} oifname != "skwg*" udp dport ${port} ${hasOurId} drop`
+  const tagPlain = [
+    ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
+    'iifname != "lo" fib saddr . iif oif exists jump sk_tag',
+  ]
   return [
-    ...tagMaps(
-      nodes,
-      nodeId,
-      networks.some(({ encrypted }) => encrypted),
-    ),
+    ...tagMaps(nodes, nodeId, hasTunnels(encryption) || networks.some(({ encrypted }) => encrypted)),
     nftChain('sk_guard-vxlan-forward', ['type filter hook forward priority -2; policy accept;', ...lowerTtl]),
     nftChain('sk_guard-vxlan-out', [
       'type filter hook postrouting priority 105; policy accept;',
+      ...acceptPings('oifname'),
       `${isNotOurDevice} oifname "skwg*" drop`,
+      ...(encryption === 'on' ? [dropPlain] : []),
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
       // Drop a container's outgoing flow if masquerading gave it the VXLAN port as its source port. Otherwise conntrack
       // would mistake other nodes' VXLAN packets for replies, and deliver them to that container.
@@ -68,17 +82,17 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
     nftChain('sk_guard-vxlan-in', [
       'type filter hook input priority -6; policy accept;',
       `udp dport ${port} goto sk_vxlan`,
+      ...acceptPings('iifname'),
       'iifname "skwg*" drop',
     ]),
     nftChain('sk_vxlan', [
       `meta priority set ${unknownSenderTag}`,
       // Trust the source address only on the expected interfaces, because local containers and users can spoof it.
       'iifname "skwg*" jump sk_tag',
-      ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
-      'iifname != "lo" fib saddr . iif oif exists jump sk_tag',
+      ...(encryption === 'on' ? [] : tagPlain),
       // Packets that get here are untrusted. Drop them only if they carry one of Skep's VXLAN IDs, because other
       // programs may share this port, using lower IDs.
-      `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...lowIds].join(', ')} } drop`,
+      `${hasOurId} drop`,
     ]),
     nftChain(
       'sk_tag',
@@ -114,9 +128,11 @@ export function vxlanReceiverRules(
   device: string,
   { encrypted }: DataPathNetwork,
   peers: readonly Pick<DataPathNode, 'index'>[],
+  encryption?: EncryptionPhase,
 ): readonly string[] {
+  const acceptsPlain = !encrypted && encryption !== 'on'
   return [
-    peersSet(peers, encrypted),
+    peersSet(peers, acceptsPlain, encrypted || hasTunnels(encryption)),
     nftChain('sk_guard-peers', [
       'type filter hook prerouting priority -470; policy accept;',
       `iifname "${device}" meta priority != @sk_peers drop`,
@@ -124,7 +140,10 @@ export function vxlanReceiverRules(
   ]
 }
 
-const peersSet = memoize((peers: readonly Pick<DataPathNode, 'index'>[], encrypted: boolean) => {
-  const tags = peers.map(({ index }) => tagOf(index, encrypted))
-  return nftSet('sk_peers', 'classid', encrypted ? tags : ['none', ...tags])
-})
+const peersSet = memoize(
+  (peers: readonly Pick<DataPathNode, 'index'>[], acceptsPlain: boolean, acceptsTunnel: boolean) => {
+    const plain = acceptsPlain ? ['none', ...peers.map(({ index }) => tagOf(index, false))] : []
+    const inTunnel = acceptsTunnel ? peers.map(({ index }) => tagOf(index, true)) : []
+    return nftSet('sk_peers', 'classid', [...plain, ...inTunnel])
+  },
+)

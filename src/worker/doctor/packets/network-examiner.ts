@@ -10,6 +10,7 @@ import type { NodeNetwork } from '../../dataplane/node-network.js'
 import { nodeProbes, portProbes, virtualIpProbes, type ProbeTopology } from './plan.js'
 import type { PathProbe, PathProbeResult, ProbeGoal } from './probe.js'
 import { Prober } from './prober.js'
+import { probeNextPath, SwitchCheck } from './switch-check.js'
 import { verdictOf } from './verdicts.js'
 
 /** How many other nodes each node tries regularly. */
@@ -20,6 +21,7 @@ const confirmMs = 5000
 
 /** Probes this node's data plane. `examine` sends all probes, and a periodic search those that disturb no service. */
 export class NetworkExaminer {
+  readonly switchCheck: SwitchCheck
   readonly #network: NodeNetwork
   readonly #probers: Readonly<Record<'doctor' | 'watch', Prober>>
   readonly #watch: FaultWatch
@@ -30,6 +32,7 @@ export class NetworkExaminer {
     const programs = new HostPrograms()
     this.#probers = { doctor: new Prober(env, programs, 'doctor'), watch: new Prober(env, programs, 'watch') }
     this.#network = network
+    this.switchCheck = new SwitchCheck(env, probeNextPath(env), () => network.silentPeers)
     this.#watch = new FaultWatch(env, () => this.#findFaults())
   }
 
@@ -56,6 +59,7 @@ export class NetworkExaminer {
 
   async close(): Promise<void> {
     this.#watch.close()
+    this.switchCheck.update(undefined)
     await Promise.all(Object.values(this.#probers).map((prober) => prober.close()))
   }
 

@@ -7,8 +7,9 @@ import {
   type NetworkTable,
   type NetworkTables,
 } from '../../../model/data-path.js'
+import { hasTunnels, sendsEncrypted } from '../../../model/encryption.js'
 import { proxyNetwork } from '../../../model/sites.js'
-import { isIpv6, nodeAddress, probePort } from '../../dataplane/addresses.js'
+import { isIpv6, nodeAddress, probePort, tunnelAddress } from '../../dataplane/addresses.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { ingressTable } from '../../dataplane/plan/mesh.js'
 import type { PathProbe } from './probe.js'
@@ -24,7 +25,8 @@ export interface ProbeTopology {
 const sampleSize = 3
 
 /**
- * Returns a probe of full size for each other node, and another for each that shares an encrypted network.
+ * Returns a probe of full size for each other node, and another for each that shares an encrypted network. In an
+ * encrypted swarm, each node also gets a ping through the tunnel, even if it shares no network with this one.
  * @param limit how many nodes to try. They follow this one by index, so each node is tried by as many others.
  */
 export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly PathProbe[] {
@@ -36,6 +38,11 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
     .sort((a, b) => distance(a) - distance(b))
     .slice(0, limit)
   const hasMesh = gatewayNamespace !== undefined && ingressTable(tables) !== undefined
+  const meshPeerIds = hasTunnels(tables.encryption) ? listMeshPeerIds(tables) : undefined
+  const describePath = (isNetworkEncrypted: boolean) => {
+    const isEncrypted = isNetworkEncrypted || sendsEncrypted(tables.encryption)
+    return { udpPort: isEncrypted ? tunnelPort : tables.port, isEncrypted }
+  }
   const shared = sharedNetworks(topology).map(({ network, endpoints, namespace }) => ({
     network,
     namespace,
@@ -45,15 +52,33 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
     const inNetwork = (isEncrypted: boolean): readonly PathProbe[] => {
       const one = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
       const addresses = one?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
-      const details = { nodeId: id, udpPort: isEncrypted ? tunnelPort : tables.port, isEncrypted }
+      const details = { nodeId: id, ...describePath(isEncrypted) }
       return nodeProbe(`${addr} in network ${one?.network.name}`, one?.namespace, addresses, details)
     }
-    const details = { nodeId: id, udpPort: tables.port }
-    return [
-      ...(hasMesh ? nodeProbe(addr, gatewayNamespace, [nodeAddress(index)], details) : inNetwork(false)),
-      ...inNetwork(true),
-    ]
+    const probes: PathProbe[] = []
+    if (hasTunnels(tables.encryption)) {
+      const details = { nodeId: id, ...describePath(true) }
+      probes.push(...nodeProbe(`${addr} through WireGuard`, undefined, [tunnelAddress(index)], details))
+    }
+    if (!hasMesh) probes.push(...inNetwork(false))
+    else if (meshPeerIds?.has(id) !== false)
+      probes.push(
+        ...nodeProbe(addr, gatewayNamespace, [nodeAddress(index)], { nodeId: id, ...describePath(false) }),
+      )
+    return [...probes, ...inNetwork(true)]
   })
+}
+
+/** Lists the nodes with which this one exchanges traffic of the routing mesh. See `meshOf`. */
+function listMeshPeerIds(tables: NetworkTables): ReadonlySet<string> {
+  const ids = new Set<string>()
+  for (const { network, endpoints } of tables.networks.values()) {
+    for (const { nodeId } of endpoints.values()) {
+      if (network.ingress && nodeId === tables.nodeId) return new Set(tables.nodes.keys())
+      ids.add(nodeId)
+    }
+  }
+  return ids
 }
 
 /** Returns a probe that pings some of a node's addresses with full size, or none if it has no IPv4 address. */

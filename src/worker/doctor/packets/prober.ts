@@ -20,6 +20,9 @@ const reductions = [8, 20, 40, 50, 60, 80, 100, 120, 150, 220]
 /** Addresses that are reserved for documentation, so they follow the default route. */
 const [outsideAddress, outsideAddress6] = ['192.0.2.1', '2001:db8::1']
 
+/** Returns a port above those that the kernel chooses. */
+export const chooseMark = (env: Env): number => 61_000 + env.randomInt(4000)
+
 /** Sends probes, and finds out where on this host the lost ones end. */
 export class Prober {
   readonly #env: Env
@@ -75,7 +78,7 @@ export class Prober {
       .slice(0, maxTraces)
     if (lost.length === 0 || this.#isClosed) return results
     const tunnelPorts = lost.some(({ probe }) => probe.isEncrypted) ? [tunnelPort] : []
-    const options = { table: this.#table, mark: this.#mark(), tunnelPorts }
+    const options = { table: this.#table, mark: chooseMark(this.#env), tunnelPorts }
     const traced = new Map<PathProbeResult, PathProbeResult>()
     this.#tracing = withTrace(this.#programs, options, async (trace) => {
       for (const result of lost) {
@@ -122,12 +125,7 @@ export class Prober {
   }
 
   #send(packet: Packet) {
-    return sendPacket(this.#env, packet, this.#mark(), answerMs)
-  }
-
-  /** Returns a port above those that the kernel chooses. */
-  #mark(): number {
-    return 61_000 + this.#env.randomInt(4000)
+    return sendPacket(this.#env, packet, chooseMark(this.#env), answerMs)
   }
 
   /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */

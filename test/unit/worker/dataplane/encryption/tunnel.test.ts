@@ -86,7 +86,7 @@ const open = (env: SimulatedEnv, kernel: FakeHost) => Tunnel.open({ env, kernel,
 /** Returns the input of `Tunnel.update` for a node with an encrypted network. */
 const input = (tables?: NetworkTables): TunnelInput => {
   const { network } = networkTable({ id: 'safe', encrypted: true })
-  return { tables, networks: new Map([[network.id, network]]), mtu: 1420 }
+  return { tables, networks: new Map([[network.id, network]]), mtu: 1420, isInUse: true }
 }
 
 const start = () => new SimulatedEnv()
@@ -156,7 +156,7 @@ test('the device is removed with the last encrypted network', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
   await tunnel.update(input())
-  await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420 })
+  await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420, isInUse: false })
   assert.deepEqual(host.commands.slice(-1), ['host: delete link skwg0'])
   assert.equal(tunnel.plan(emptyNamespace), emptyNamespace)
 })
@@ -217,7 +217,8 @@ test('the next skepd removes the device that remains, but not those of other pro
   const tunnel = await open(start(), host)
   assert.equal(tunnel.isNeeded, false)
   host.devices.delete('skwg0')
-  for (let round = 0; round < 2; round++) await tunnel.update({ ...input(), networks: new Map() })
+  for (let round = 0; round < 2; round++)
+    await tunnel.update({ ...input(tablesWith('a=')), networks: new Map() })
   assert.deepEqual(
     [host.commands, tunnel.refused, tunnel.problem],
     [['host: delete link skwg0'], [], undefined],
@@ -237,7 +238,12 @@ test('a network that is not open needs the tunnel only if it is an encrypted ing
       networkTable({ id: 'plain' }),
       networkTable({ id: 'n', ingress, encrypted }),
     ])
-    await tunnel.update({ tables: { ...tablesWith('a='), networks }, networks: new Map(), mtu: 1420 })
+    await tunnel.update({
+      tables: { ...tablesWith('a='), networks },
+      networks: new Map(),
+      mtu: 1420,
+      isInUse: true,
+    })
     const isNeeded = ingress && encrypted
     assert.deepEqual([tunnel.isNeeded, kernel.take(/PublicKey/).length], [isNeeded, isNeeded ? 1 : 0])
   }

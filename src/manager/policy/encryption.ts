@@ -1,0 +1,33 @@
+import { isOnDataPath } from '../../model/data-path.js'
+import type { EncryptionPhase } from '../../model/encryption.js'
+import type { Node } from '../../model/objects.js'
+import { isRealNode } from '../../model/simulated-nodes.js'
+import type { View } from '../../store/schema.js'
+
+/** Lists the nodes that send real overlay traffic, including those that are down. */
+export function listDataPathNodes(view: Pick<View, 'nodes'>): readonly Node[] {
+  return view.nodes
+    .unsorted()
+    .filter((node) => isRealNode(node) && isOnDataPath(node) && node.witness !== true)
+}
+
+/** Lists the running nodes that would need WireGuard, but lack it. An only node needs none. */
+export function listNodesWithoutWireGuard(view: Pick<View, 'nodes'>): readonly Node[] {
+  const nodes = listDataPathNodes(view)
+  if (nodes.length < 2) return []
+  return nodes.filter(({ dataPath, status }) => dataPath?.publicKey === undefined && status.state !== 'down')
+}
+
+/**
+ * Lists the nodes that have not finished a phase of the switch. A disconnected node counts, because its containers may
+ * still run. A node that is down gets the current phase when it returns.
+ */
+export function listAwaitedNodes(view: Pick<View, 'nodes'>, phase: EncryptionPhase): readonly Node[] {
+  const nodes = listDataPathNodes(view)
+  if (nodes.length < 2) return []
+  return nodes.filter(({ dataPath, status }) => {
+    if (status.state === 'down') return false
+    const progress = dataPath?.encryption
+    return progress?.phase !== phase || progress.unreachable.length > 0
+  })
+}

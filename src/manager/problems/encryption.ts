@@ -1,0 +1,76 @@
+import { clusterOf } from '../../model/cluster-of.js'
+import { tunnelPort } from '../../model/data-path.js'
+import { isSwitching, wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
+import { isPublicAddress } from '../../model/ip.js'
+import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
+import { argv, inline } from '../../model/shell.js'
+import type { View } from '../../store/schema.js'
+import { listAwaitedNodes, listDataPathNodes, listNodesWithoutWireGuard } from '../policy/encryption.js'
+import { nodeArgument } from '../policy/node-argument.js'
+import { examine } from './harms.js'
+import { problemId, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
+
+/** How long a phase of the switch may take before it is a problem. A lost handshake is repeated after 5 s. */
+const slowPhaseMs = 20_000
+
+export const encryptCommand = argv('skep label', 'skep.encrypt=on')
+
+/** Finds what keeps the swarm from following the label `skep.encrypt`, and warns of clear text on the internet. */
+export function findEncryptionProblems({ view, nowMs }: ProblemFacts): Findings {
+  const cluster = clusterOf(view)
+  if (cluster === undefined) return {}
+  const problems: Problem[] = []
+  if (wantsEncryption(cluster))
+    for (const node of listNodesWithoutWireGuard(view)) problems.push(describeMissingWireGuard(view, node))
+  const stuck = findStuckSwitch(view, cluster, nowMs)
+  if (stuck !== undefined) problems.push(stuck)
+  return { problems, warnings: wantsEncryption(cluster) ? [] : warnOfClearText(view) }
+}
+
+function describeMissingWireGuard(view: View, node: Node): Problem {
+  return {
+    id: problemId('wireguard', node.id),
+    kind: 'encryption',
+    text: `node ${hostnameOf(node)} has no WireGuard, so it exchanges no container traffic with other nodes`,
+    advice: [{ text: `On ${nodeArgument(view, node)}, ${wireGuardRemedy}.` }],
+    services: [],
+  }
+}
+
+function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem | undefined {
+  if (cluster.encryption === undefined) return undefined
+  const { phase, sinceMs } = cluster.encryption
+  if (!isSwitching(phase) || nowMs - sinceMs < slowPhaseMs) return undefined
+  const [node, ...others] = listAwaitedNodes(view, phase)
+  if (node === undefined) return undefined
+  const isTurningOn = phase === 'preparing-on' || phase === 'switching-on'
+  const state = isTurningOn ? 'traffic between nodes is not encrypted yet' : 'encryption is not off yet'
+  const more = others.length === 0 ? '' : `, and the switch waits for ${others.length} more`
+  const problem = { id: problemId('encryption', phase, sinceMs), kind: 'encryption', services: [] } as const
+  const progress = node.dataPath?.encryption
+  const peer = progress?.phase === phase ? view.nodes.get(progress.unreachable[0]) : undefined
+  if (peer === undefined)
+    return {
+      ...problem,
+      text: `${state}: node ${hostnameOf(node)} has not confirmed the switch${more}`,
+      advice: [examine],
+    }
+  const port = `${isTurningOn ? tunnelPort : cluster.dataPathPort}/udp`
+  return {
+    ...problem,
+    text: `${state}: ${hostnameOf(node)} does not reach ${hostnameOf(peer)} on port ${port}${more}`,
+    advice: [
+      { text: `Open ${port} between the nodes. The switch then continues by itself.` },
+      { text: 'Or cancel it.', command: argv('skep label', `skep.encrypt=${isTurningOn ? 'off' : 'on'}`) },
+    ],
+  }
+}
+
+/** Returns one warning for the whole swarm, however many nodes have public addresses. */
+function warnOfClearText(view: View): readonly Warning[] {
+  const nodes = listDataPathNodes(view)
+  const isPublic = ({ dataPath, status }: Node) => isPublicAddress(dataPath?.addr || status.addr)
+  if (nodes.length < 2 || !nodes.some(isPublic)) return []
+  const text = `nodes have public addresses, and the traffic between them is not encrypted. To encrypt it, run ${inline(encryptCommand)}`
+  return [{ text, services: [] }]
+}

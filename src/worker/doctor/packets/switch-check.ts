@@ -1,0 +1,105 @@
+import { isDeepStrictEqual } from 'node:util'
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { mapLimit } from '../../../env/map-limit.js'
+import type { DataPathNode, NetworkTables } from '../../../model/data-path.js'
+import { isSwitching, type EncryptionProgress } from '../../../model/encryption.js'
+import { tunnelAddress } from '../../dataplane/addresses.js'
+import { probeHost } from '../../dataplane/peers/host-probe.js'
+import { chooseMark } from './prober.js'
+import { sendPacket } from './send.js'
+
+const answerMs = 1500
+const retryMs = 1000
+const probesAtOnce = 100
+
+/** Resolves to whether the peer answers on the path to which the swarm is about to switch. */
+export type NextPathProbe = (tables: NetworkTables, peer: DataPathNode) => Promise<boolean>
+
+/** Pings the peer through the tunnel at full size. Before encryption ends, probes the peer's VXLAN port instead. */
+export function probeNextPath(env: Env): NextPathProbe {
+  return async ({ encryption, port }, { id, index, addr }) => {
+    if (encryption === 'preparing-off')
+      return withDeadline(env, answerMs, (signal) =>
+        probeHost({ nodeId: id, port, passesFirewall: true }, addr, signal),
+      )
+    const packet = { protocol: 'icmp', address: tunnelAddress(index), bytes: 'full' } as const
+    return (await sendPacket(env, packet, chooseMark(env), answerMs)).outcome === 'answered'
+  }
+}
+
+/** Finds out whether this node is ready for the next phase, while the swarm switches its encryption on or off. */
+export class SwitchCheck {
+  readonly #env: Env
+  readonly #probe: NextPathProbe
+  readonly #silentPeers: () => ReadonlySet<string>
+  #onChange: () => void = () => undefined
+  #tables: NetworkTables | undefined
+  #progress: EncryptionProgress | undefined
+  /** Aborts when the phase ends. */
+  #phase = new AbortController()
+
+  /** @param silentPeers returns the nodes that do not respond on the current path either. */
+  constructor(env: Env, probe: NextPathProbe, silentPeers: () => ReadonlySet<string>) {
+    this.#env = env
+    this.#probe = probe
+    this.#silentPeers = silentPeers
+  }
+
+  /** Undefined outside a switch, and until the first probes of a phase have ended. */
+  get progress(): EncryptionProgress | undefined {
+    return this.#progress
+  }
+
+  /** Calls `listener` after each change of `progress`. Replaces the last listener. */
+  watch(listener: () => void): void {
+    this.#onChange = listener
+  }
+
+  /** @param tables the tables that the kernel has now. Undefined ends all probes. */
+  update(tables: NetworkTables | undefined): void {
+    const phase = tables?.encryption ?? 'off'
+    const isNewPhase = phase !== (this.#tables?.encryption ?? 'off')
+    this.#tables = tables
+    if (!isNewPhase) return
+    this.#phase.abort()
+    this.#phase = new AbortController()
+    const isPreparing = phase === 'preparing-on' || phase === 'preparing-off'
+    this.#report(isSwitching(phase) && !isPreparing ? { phase, unreachable: [] } : undefined)
+    if (isPreparing) void this.#check(this.#phase.signal)
+  }
+
+  /** Probes the peers until all of them answer. */
+  async #check(signal: AbortSignal): Promise<void> {
+    const tables = this.#tables
+    if (signal.aborted || tables?.encryption === undefined) return
+    const peers = listNeededPeers(tables, this.#silentPeers())
+    // A local error, such as a missing tunnel, would also stop the containers' packets.
+    const answers = await Promise.all(
+      mapLimit(peers, probesAtOnce, (peer) => this.#probe(tables, peer).catch(() => false)),
+    )
+    if (signal.aborted) return
+    const unreachable = peers.filter((_, at) => answers[at] !== true).map(({ id }) => id)
+    this.#report({ phase: tables.encryption, unreachable })
+    if (unreachable.length > 0) this.#env.after(retryMs, () => void this.#check(signal))
+  }
+
+  #report(progress: EncryptionProgress | undefined): void {
+    if (isDeepStrictEqual(progress, this.#progress)) return
+    this.#progress = progress
+    this.#onChange()
+  }
+}
+
+/** Lists the nodes to which this one can send connections now. A path that is already broken delays no switch. */
+function listNeededPeers(tables: NetworkTables, silent: ReadonlySet<string>): readonly DataPathNode[] {
+  const peers = new Set<DataPathNode>()
+  for (const { endpoints } of tables.networks.values()) {
+    for (const { nodeId, serving } of endpoints.values()) {
+      const node = tables.nodes.get(nodeId)
+      if (!serving || node === undefined || nodeId === tables.nodeId || node.simulated === true) continue
+      if (!silent.has(nodeId)) peers.add(node)
+    }
+  }
+  return [...peers]
+}
