@@ -52,6 +52,7 @@ import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-ro
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import { inspectThrough, markThrough } from '../wire/calls/inspect-data.js'
+import type { WhyUnreachable } from './policy/reachable-manager.js'
 import { versionLoop } from './version-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
@@ -139,6 +140,7 @@ export class Manager implements ManagerContext {
       readonly credentials: () => NodeCredentials
       /** See `DispatcherOptions.isOwnAgentAlive`. */
       readonly isOwnAgentAlive: () => boolean
+      readonly whyUnreachable: WhyUnreachable
       /** See `DispatcherOptions.probeOf`. */
       readonly probeOf: (nodeId: string) => HostProbe | undefined
     },
@@ -163,6 +165,7 @@ export class Manager implements ManagerContext {
         findLocalNetwork,
         members: this.members,
         credentials: options.credentials,
+        whyUnreachable: options.whyUnreachable,
         parts: this.parts,
       }
       const control = caller
@@ -189,7 +192,7 @@ export class Manager implements ManagerContext {
     }
     this.control = controlAs()
     this.access = new AccessControl(env, store.view, controlAs)
-    this.caServer = new CaServer(env, store, options.credentials)
+    this.caServer = new CaServer(env, store, options.credentials, options.whyUnreachable)
     this.#relay = options.leader
     this.dispatcher = new Dispatcher(env, store, {
       managerId: options.node.id,

@@ -14,6 +14,10 @@ import type { PortConfig } from './spec/index.js'
 export interface DataPathDescription {
   /** The address to which other nodes send VXLAN packets. If empty, they use the address that managers see. */
   readonly addr: string
+  /** Set behind NAT: the host's own address, which other nodes see as another one. */
+  readonly localAddr?: string
+  /** Only with `localAddr`: the `HOST:PORT` at which other managers would have to reach this node. */
+  readonly advertiseAddr?: string
   /** Set if the node's routing mesh carries IPv6. It needs IPv6 in `docker_gwbridge`, and an MTU of 1280. */
   readonly ipv6?: true
   /** The host's IPv4 address in `docker_gwbridge`. Containers see it in place of local and forwarded IPv6 clients. */
@@ -69,6 +73,8 @@ export interface DataPathNode {
   /** 1 to 65535, unique in the cluster. Addresses, packet marks and conntrack zones are derived from it. */
   readonly index: number
   readonly addr: string
+  /** See `DataPathDescription`. */
+  readonly localAddr?: string
   readonly ipv6?: true
   readonly publicKey?: string
   /** Set if the node must replace `publicKey`. */

@@ -27,6 +27,8 @@ const FlagSchema = Type.Optional(Type.Literal(true))
 export const DataPathDescriptionSchema = Type.Unsafe<DataPathDescription>(
   Type.Object({
     addr: Type.Union([Type.Literal(''), AddressSchema]),
+    localAddr: Type.Optional(AddressSchema),
+    advertiseAddr: Type.Optional(Type.String({ pattern: '^[0-9a-fA-F.:[\\]]{1,53}$' })),
     gateway: Type.Optional(Type.String({ format: 'ipv4' })),
     hostAddresses: Type.Optional(Type.Array(AddressSchema, { maxItems: maxHostAddresses })),
     routedSubnets: Type.Optional(
@@ -57,6 +59,7 @@ const NodeSchema = Type.Unsafe<DataPathNode>(
     id: Type.String(),
     index: Type.Integer({ minimum: 1, maximum: 65535 }),
     addr: AddressSchema,
+    localAddr: Type.Optional(AddressSchema),
     ipv6: FlagSchema,
     publicKey: PublicKeySchema,
     isKeyRetired: FlagSchema,

@@ -32,6 +32,7 @@ import {
 } from '../../model/simulated-nodes.js'
 import type { Store, View } from '../../store/store.js'
 import type { CertificateRequest, IssuedCertificate } from '../../wire/calls/manager-calls.js'
+import { requireReachable, type WhyUnreachable } from '../policy/reachable-manager.js'
 
 interface Requester {
   readonly id: string
@@ -49,10 +50,12 @@ export class CaServer {
   readonly #env: Env
   readonly #store: Store
   readonly #credentials: () => NodeCredentials
+  readonly #whyUnreachable: WhyUnreachable | undefined
   #signer: { readonly rootCa: Cluster['rootCa']; readonly signer: Signer } | undefined
 
   /** @param credentials this manager's TLS credentials, which authenticate it to external CAs. */
-  constructor(env: Env, store: Store, credentials: () => NodeCredentials) {
+  constructor(env: Env, store: Store, credentials: () => NodeCredentials, whyUnreachable?: WhyUnreachable) {
+    this.#whyUnreachable = whyUnreachable
     this.#env = env
     this.#store = store
     this.#credentials = credentials
@@ -67,7 +70,7 @@ export class CaServer {
    * Issues a certificate to a known node, with the role in the store, or to a new node with a join token.
    * @param peer the requester's identity, proven by its current certificate.
    * @throws {SwarmError} InvalidArgument for an invalid token or request; NotFound if the node no longer exists;
-   * FailedPrecondition for a second witness, an outdated manager or the wrong kind of engine;
+   * FailedPrecondition for a second witness, an outdated or unreachable manager, or the wrong kind of engine;
    * Unavailable if the external CAs are unreachable;
    * Unknown if they refuse.
    */
@@ -77,6 +80,8 @@ export class CaServer {
     const seen = clusterIn(this.#store.view)
     const external = this.#externalCa(seen)
     const planned = requesterIn(this.#store.view, args, peer, newNodeId)
+    if (planned.isNew && planned.role === 'manager' && args.advertiseAddr !== undefined)
+      await requireReachable(this.#whyUnreachable, 'this node', args.advertiseAddr)
     const signedPem =
       external && (await this.#signExternally(external, seen, planned, args.csrPem, publicKeyDer))
     const { role: issuedRole, ...issued } = await this.#store.update((tx) => {

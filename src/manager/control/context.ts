@@ -5,6 +5,7 @@ import type { Meta, Node, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { KeyPart } from '../keys/key-state.js'
+import type { WhyUnreachable } from '../policy/reachable-manager.js'
 import type { Control } from './interface.js'
 import { findService } from './lookup.js'
 
@@ -18,6 +19,8 @@ export interface ControlContext {
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
   readonly parts: readonly ControlPart[]
+  /** If absent, every node counts as reachable. */
+  readonly whyUnreachable?: WhyUnreachable
   /** Returns this manager's TLS credentials, which are needed to call an external CA. */
   readonly credentials?: () => NodeCredentials
 }

@@ -53,7 +53,7 @@ export function createControl(
     operateService: (args) => operateService(context, args),
     removeService: inTransaction(removeService),
     requestRebalance: (args) => requestRebalance(context, args),
-    updateNode: inTransaction(updateNode),
+    updateNode: (args) => updateNode(context, args),
     removeNode: inTransaction(removeNode),
     createNetwork: (args) => createNetwork(context, args),
     removeNetwork: inTransaction(removeNetwork),

@@ -6,6 +6,7 @@ import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { nanosPerMs } from '../../model/duration.js'
 import type { Tx } from '../../store/store.js'
+import { requireReachable } from '../policy/reachable-manager.js'
 import { orphanTask } from '../policy/stop-task.js'
 import { checkVersion, type ControlContext, type RaftMembers } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -17,7 +18,18 @@ const expiredCertificateGraceMs = 7 * dayMs
 const defaultCertificateExpiryMs = 90 * dayMs
 
 /** Implements `Control.updateNode`. It only sets the desired role; the role manager carries out the change. */
-export function updateNode(
+export async function updateNode(context: ControlContext, args: WriteArgs<'updateNode'>): Promise<void> {
+  const { store, whyUnreachable } = context
+  if (normaliseNodeSpec(args.spec).Role === 'manager') {
+    const node = findNode(store.view, args.id)
+    const addr = node.dataPath?.advertiseAddr
+    if (node.spec.Role === 'worker' && addr !== undefined)
+      await requireReachable(whyUnreachable, `node ${hostnameOf(node)}`, addr)
+  }
+  await store.update((tx) => writeNodeSpec(tx, args, context))
+}
+
+function writeNodeSpec(
   tx: Tx,
   { id: ref, version, spec: sent }: WriteArgs<'updateNode'>,
   { members }: ControlContext,

@@ -1,4 +1,6 @@
-import { isOnDataPath } from '../../model/data-path.js'
+import { clusterOf } from '../../model/cluster-of.js'
+import { isOnDataPath, tunnelPort } from '../../model/data-path.js'
+import { wantsEncryption } from '../../model/encryption.js'
 import { pressureText, type DiskPressure } from '../../model/disk.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
@@ -13,11 +15,12 @@ import { isProxy } from '../../model/sites.js'
 import { isActiveTask } from '../../model/task-predicates.js'
 import { liveReleases } from '../../model/releases.js'
 import type { View } from '../../store/schema.js'
-import { isCutOff, isSettled, suspectsOf } from '../policy/broken-networks.js'
+import { isCutOff, isSettled, suspectsOf, type LostLink } from '../policy/broken-networks.js'
 import { hasRejoined, restoreGoal, serviceOfReplica } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
 import { activeMoveOf } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
+import { encryptCommand } from './encryption.js'
 import { examine } from './harms.js'
 import {
   nodeProblemId,
@@ -148,11 +151,33 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
       topic: problemId('network', node.id),
       kind: 'network-broken',
       text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
-      advice: [examine],
+      advice: [...natAdvice(view, links), examine],
       // If no node has a data path, the networks work as they always have, within each node.
       services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : harmedServices(facts, node),
     }
   })
+}
+
+/** Explains a lost link at which a node is behind NAT. */
+function natAdvice(view: View, [link]: readonly LostLink[]): readonly Advice[] {
+  const ends = link === undefined ? [] : [link.from, link.to]
+  const [first, second] = ends
+    .filter(({ dataPath }) => dataPath?.localAddr !== undefined)
+    .map((node) => nodeArgument(view, node))
+  if (first === undefined) return []
+  if (!wantsEncryption(clusterOf(view)))
+    return [
+      {
+        text: `Encrypt the swarm, because only WireGuard passes the NAT of ${first}.`,
+        command: encryptCommand,
+      },
+    ]
+  if (second === undefined) return []
+  return [
+    {
+      text: `${first} and ${second} are both behind NAT. Forward and open ${tunnelPort}/udp to one of them.`,
+    },
+  ]
 }
 
 /** Names the services that have a task in an overlay network on the node. A proxy there harms all sites. */

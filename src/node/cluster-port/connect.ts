@@ -1,10 +1,12 @@
 import { once } from 'node:events'
+import { isIP } from 'node:net'
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import type { IoEnv } from '../../env/io.js'
 import { asError } from '../../env/as-error.js'
+import { inTime } from '../../env/deadline.js'
 import { SwarmError, clusterError } from '../../model/errors.js'
 import type { CallPeer } from '../../wire/rpc/index.js'
-import { formatHostPort, type HostPort } from './addresses.js'
+import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
 import { keepAliveMs } from './open-socket.js'
 
 /** The path of a connection for calls to the node that listens. */
@@ -53,6 +55,27 @@ export function managerPeer(env: IoEnv, address: HostPort, options: ConnectOptio
     connect: (signal) => connectForCalls(env, address, callPath, options, signal),
     unreachable: (cause) => (cause instanceof SwarmError ? cause : unreachable(address, asError(cause))),
   }
+}
+
+const hostTimeoutMs = 3000
+
+/**
+ * Checks that connections to a cluster port arrive, before its node listens there. Any answer of the host counts.
+ * @param addr `HOST:PORT`.
+ * @returns the reason if they do not. Never rejects.
+ */
+export async function whyUnreachable(env: IoEnv, addr: string): Promise<string | undefined> {
+  const address = parseHostPort(addr, defaultClusterPort)
+  if (address === undefined || isIP(address.host) === 0 || address.port === 0) return 'it is no valid address'
+  const socket = env.network.connect({ ...address, rejectUnauthorized: false })
+  const answer = new Promise<string>((resolve) => {
+    socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code))
+    socket.once('secureConnect', () => resolve(''))
+  })
+  const code = await inTime(env, hostTimeoutMs, answer)
+  socket.destroy()
+  if (code === undefined) return 'it does not answer'
+  return code === 'EHOSTUNREACH' || code === 'ENETUNREACH' ? 'no route leads there' : undefined
 }
 
 const systemTexts: Readonly<Record<string, string>> = {

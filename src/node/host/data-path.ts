@@ -9,11 +9,13 @@ import { dataPathAddress } from '../cluster-port/addresses.js'
  * names an interface, its address is looked up for every report, because it may change. If the interface has no
  * address, the last known one is reported.
  * @param setting the option's value: an IP address, an interface name, or empty.
+ * @param advertiseAddr the node's cluster address. Behind NAT, the managers try it before they promote the node.
  */
 export function addressedDataPath(
   dataPath: NetworkConsumer,
   setting: string,
   interfaces: () => readonly NetworkInterface[],
+  advertiseAddr?: string,
 ): NetworkConsumer {
   let addr = ''
   return {
@@ -29,7 +31,8 @@ export function addressedDataPath(
         problems.push(`data path address ${setting}: ${error.message}`)
       }
       const all = [...warnings, ...problems]
-      return { ...description, addr, ...(all.length > 0 && { warnings: all }) }
+      const ofNat = description.localAddr !== undefined && advertiseAddr !== undefined && { advertiseAddr }
+      return { ...description, addr, ...ofNat, ...(all.length > 0 && { warnings: all }) }
     },
     setTables: (tables) => dataPath.setTables(tables),
     watchSilentPeers: (listener) => dataPath.watchSilentPeers?.(listener),

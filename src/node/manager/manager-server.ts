@@ -12,6 +12,7 @@ import type { Store, View } from '../../store/store.js'
 import { reachabilityCall, tunnelCall, writeCall } from '../../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { probeHost } from '../../worker/dataplane/peers/host-probe.js'
+import { whyUnreachable } from '../cluster-port/connect.js'
 import type { HostPort } from '../cluster-port/addresses.js'
 import { bind } from '../cluster-port/bind.js'
 import { ClusterServer } from '../cluster-port/cluster-server.js'
@@ -218,6 +219,7 @@ function newManager(
     credentials: () => keys.credentials,
     isOwnAgentAlive: isAgentAlive,
     mustAllowWrite,
+    whyUnreachable: (addr) => whyUnreachable(env, addr),
     probeOf: (nodeId) => hostProbeOf(replica.store.view, nodeId),
   })
 }

@@ -44,7 +44,7 @@ export interface JoinTarget {
   /** Whether the node's engine is simulated. Absent for a witness. */
   readonly simulated?: boolean
   /** The address to listen on if the node becomes a manager or a witness. Absent if the node never listens. */
-  readonly state?: { readonly listenAddr: string }
+  readonly state?: { readonly listenAddr: string; readonly advertiseAddr: string }
   /** The result of `fetchRoot`, if the caller has it. */
   readonly rootPem?: string
 }
@@ -83,6 +83,7 @@ export async function joinCluster(
     ...(witness && { witness }),
     ...(simulated !== undefined && { simulated }),
     ...(cannotListen !== undefined && { cannotListen }),
+    ...(state !== undefined && hasHost(state.advertiseAddr) && { advertiseAddr: state.advertiseAddr }),
   }
   let localAddress = ''
   const verify = (socket: TLSSocket) => (localAddress = socket.localAddress ?? '')
@@ -129,6 +130,12 @@ async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | un
   const address = parseHostPort(listenAddr, defaultClusterPort)
   if (address === undefined) return `malformed address ${listenAddr}`
   return tryToListen(env.network, address).then(() => undefined, errorText)
+}
+
+/** False if the node has left it to the leader to find its address. */
+function hasHost(advertiseAddr: string): boolean {
+  const host = parseHostPort(advertiseAddr, defaultClusterPort)?.host ?? ''
+  return !['', '0.0.0.0', '::'].includes(host)
 }
 
 /**

@@ -63,7 +63,12 @@ export async function startRoles(
   const membership = new Membership(env, keys, state, (next) => directory.writeState(next))
   const worker: WorkerRole = new WorkerRole(env, membership, {
     ...host,
-    network: addressedDataPath(host.network, state.dataPathAddr, () => env.network.interfaces()),
+    network: addressedDataPath(
+      host.network,
+      state.dataPathAddr,
+      () => env.network.interfaces(),
+      state.advertiseAddr,
+    ),
     ownDisk: { ...env, dataRoot: dirname(directory.path) },
     openStorage: () => openTaskDatabase(env, directory),
     swarmFolder: directory.path,

@@ -48,6 +48,8 @@ const CertificateRequestSchema = Type.Object({
   clusterVersion: Type.Optional(Type.Integer()),
   /** The error, if the new node cannot listen on the cluster port. The node then cannot join as a manager. */
   cannotListen: Type.Optional(Type.String({ maxLength: 512 })),
+  /** The `HOST:PORT` at which other managers would have to reach the new node. */
+  advertiseAddr: Type.Optional(Type.String({ maxLength: 64 })),
 })
 export type CertificateRequest = Spec<typeof CertificateRequestSchema>
 

@@ -14,6 +14,7 @@ import type {
 import { hasTunnels } from '../../model/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { Harm } from '../../model/harm.js'
+import { peerAddress } from '../../model/peer-checks.js'
 import { proxyNetwork } from '../../model/sites.js'
 import { tunnelDevice } from './addresses.js'
 import { forgetUnaccepted, isOneOf, resetConnections } from './apply/connections.js'
@@ -227,6 +228,7 @@ export class KernelDataPath implements DataPath {
     const warnings = this.harms.map(({ text }) => text)
     return {
       addr: this.#addr,
+      ...(this.#isBehindNat && { localAddr: this.#underlay.address }),
       ...(this.gateway && {
         gateway: this.gateway.subnets[0].gateway,
         hostAddresses: [
@@ -238,6 +240,12 @@ export class KernelDataPath implements DataPath {
       ...(publicKey !== undefined && { publicKey }),
       ...(warnings.length > 0 && { warnings }),
     }
+  }
+
+  get #isBehindNat(): boolean {
+    const seen = this.#tables?.nodes.get(this.#tables.nodeId)?.addr
+    // The host has all of 127.0.0.0/8, although no interface lists those addresses.
+    return seen !== undefined && peerAddress(seen) !== undefined && seen !== this.#underlay.address
   }
 
   watchHost(listener: () => void): void {

@@ -55,6 +55,7 @@ async function restarted(t: TestContext) {
     credentials: () => credentials,
     isOwnAgentAlive: () => agent.isAlive,
     probeOf: () => undefined,
+    whyUnreachable: () => Promise.resolve(undefined),
   })
   t.after(() => manager.stop())
   // Raft reports leadership in two steps: elected, then ready to lead.

@@ -1,5 +1,7 @@
 import { deleteFrom, getOrInsert } from '../../../env/maps.js'
+import { clusterOf } from '../../../model/cluster-of.js'
 import type { DataPathNode } from '../../../model/data-path.js'
+import { getEncryptionPhase } from '../../../model/encryption.js'
 import type { Node } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
 import { seenAddress } from './rows.js'
@@ -34,7 +36,9 @@ export class Claims {
   set(nodeId: string, row: DataPathNode | undefined): ReadonlySet<string> {
     const before = this.#claims.get(nodeId) ?? []
     // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
-    const now = row === undefined || row.simulated === true ? [] : claimsOf(row)
+    let now = row === undefined || row.simulated === true ? [] : claimsOf(row)
+    // In an encrypted swarm, only the key identifies a node. So several nodes may share the address of one NAT.
+    if (getEncryptionPhase(clusterOf(this.#view)) === 'on') now = now.filter((claim) => claim !== row?.addr)
     for (const claim of before) deleteFrom(this.#claimants, claim, nodeId)
     this.#claims.set(nodeId, now)
     if (now.length === 0) this.#claims.delete(nodeId)

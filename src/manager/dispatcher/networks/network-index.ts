@@ -158,7 +158,7 @@ export class NetworkIndex {
             change.before?.dataPathPort !== change.after?.dataPathPort ||
             getEncryptionPhase(change.before) !== getEncryptionPhase(change.after)
           )
-            for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
+            this.#rereadNodes()
           break
         default:
       }
@@ -247,6 +247,12 @@ export class NetworkIndex {
     else this.#onLoopback.add(id)
     this.#setRow(id, row)
     for (const rival of rivals) this.#setRow(rival, this.#nodes.get(rival))
+  }
+
+  /** Updates all nodes after a change of the swarm's settings. Their claims depend on its encryption. */
+  #rereadNodes(): void {
+    for (const node of this.#view.nodes.unsorted()) this.setNode(node.id, node)
+    for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
   }
 
   #setRow(id: string, row: DataPathNode | undefined): void {

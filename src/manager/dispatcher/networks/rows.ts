@@ -75,9 +75,9 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  const { ipv6, publicKey, simulated } = dataPath
+  const { localAddr, ipv6, publicKey, simulated } = dataPath
   const isKeyRetired = hasRetiredKey(node) ? (true as const) : undefined
-  return { id, index, addr, ...fieldGroup({ ipv6, publicKey, isKeyRetired, simulated }) }
+  return { id, index, addr, ...fieldGroup({ localAddr, ipv6, publicKey, isKeyRetired, simulated }) }
 }
 
 /** Returns the address to which other nodes send packets for this node's containers. */

@@ -29,12 +29,14 @@ export async function findUnderlay(
   address: string,
   peer: string | undefined,
 ): Promise<Underlay> {
-  const [interfaces, towardsPeer] = await Promise.all([
-    ask<Interface>(programs, 'addr', 'show'),
-    // The route lookup fails if the host has no route to the peer. In that case, continue as if no peer had been given.
-    peer === undefined ? [] : ask<Route>(programs, 'route', 'get', peer).catch(() => []),
-  ])
+  const interfaces = await ask<Interface>(programs, 'addr', 'show')
   const owner = interfaces.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))
+  // Without a peer, the route to the NAT's outer address reveals the source. The lookup fails if there is no route.
+  const target = peer ?? address
+  const towardsPeer =
+    owner !== undefined || target === ''
+      ? []
+      : await ask<Route>(programs, 'route', 'get', target).catch(() => [])
   const leaving = interfaces.find(({ ifname }) => ifname === towardsPeer[0]?.dev)
   return {
     address: owner === undefined ? (towardsPeer[0]?.prefsrc ?? address) : address,

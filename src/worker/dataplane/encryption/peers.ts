@@ -1,6 +1,7 @@
 import { isIPv6 } from 'node:net'
 import { tunnelPort, type DataPathNode, type NetworkTables } from '../../../model/data-path.js'
 import { hasTunnels } from '../../../model/encryption.js'
+import { peerAddress } from '../../../model/peer-checks.js'
 import { tunnelAddress } from '../addresses.js'
 
 /** Another node as a peer of this node's WireGuard device. */
@@ -34,8 +35,11 @@ export const hasEncryptedPeers = (tables: NetworkTables | undefined): boolean =>
 /** Returns the peers of this node's WireGuard device. A node without a key is left out, and so gets no packets. */
 export function listPeers(tables: NetworkTables): readonly TunnelPeer[] {
   const peers: TunnelPeer[] = []
-  for (const { publicKey, addr, index } of peerNodes(tables)) {
+  const self = tables.nodes.get(tables.nodeId)
+  for (const { publicKey, index, addr: outerAddr, localAddr = '' } of peerNodes(tables)) {
     if (publicKey === undefined) continue
+    // Nodes behind the same NAT reach each other at their own addresses.
+    const addr = (outerAddr === self?.addr ? peerAddress(localAddr) : undefined) ?? outerAddr
     const host = isIPv6(addr) ? `[${addr}]` : addr
     peers.push({ publicKey, endpoint: `${host}:${tunnelPort}`, allowedIps: `${tunnelAddress(index)}/32` })
   }

@@ -48,22 +48,33 @@ export function peerChanges(
   isConnected: (peer: PeerState) => boolean,
 ): PeerChanges {
   const keys = new Set(desired.map(({ publicKey }) => publicKey))
-  return {
-    set: desired.filter(({ publicKey, endpoint, allowedIps }) => {
-      const peer = actual.get(publicKey)
-      if (peer === undefined || peer.allowedIps !== allowedIps) return true
-      return peer.endpoint !== endpoint && !isConnected(peer)
-    }),
-    remove: [...actual.keys()].filter((key) => !keys.has(key)),
+  const remove = [...actual.keys()].filter((key) => !keys.has(key))
+  const formerPeers = [...actual].flatMap(([key, peer]) => (keys.has(key) ? [] : [peer]))
+  const set: TunnelPeer[] = []
+  for (const peer of desired) {
+    const current = actual.get(peer.publicKey)
+    if (current === undefined) {
+      // A node that has only replaced its key is still at the port that its NAT has chosen.
+      const former = formerPeers.find(({ allowedIps }) => allowedIps === peer.allowedIps)
+      const hasStayed = former !== undefined && withoutPort(former.endpoint) === withoutPort(peer.endpoint)
+      set.push(hasStayed ? { ...peer, endpoint: former.endpoint } : peer)
+    } else if (current.allowedIps !== peer.allowedIps) set.push(peer)
+    else if (current.endpoint !== peer.endpoint && !isConnected(current)) set.push(peer)
   }
+  return { set, remove }
 }
 
-/** Returns the input for `wg addconf`. Keepalives hold stateful firewalls open. */
+const withoutPort = (endpoint: string) => endpoint.slice(0, endpoint.lastIndexOf(':'))
+
+/** Keepalives hold NAT mappings and stateful firewalls open, and tell the peers of an idle node's new address. */
+const keepaliveSeconds = 10
+
+/** Returns the input for `wg addconf`. */
 export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers
     .map(
       ({ publicKey, endpoint, allowedIps }) =>
-        `[Peer]\nPublicKey = ${publicKey}\nEndpoint = ${endpoint}\nAllowedIPs = ${allowedIps}\nPersistentKeepalive = 25\n`,
+        `[Peer]\nPublicKey = ${publicKey}\nEndpoint = ${endpoint}\nAllowedIPs = ${allowedIps}\nPersistentKeepalive = ${keepaliveSeconds}\n`,
     )
     .join('')
 }

@@ -107,7 +107,8 @@ function failedGoals(results: readonly PathProbeResult[]): readonly ProbeGoal[] 
 }
 
 function serviceProbes(topology: ProbeTopology, outward: readonly PathProbe[]): readonly PathProbe[] {
-  const own = topology.tables.nodes.get(topology.tables.nodeId)?.addr
+  const self = topology.tables.nodes.get(topology.tables.nodeId)
+  const own = self?.localAddr ?? self?.addr
   const address = own === undefined || isIpv6(own) ? outward.find(({ goal }) => goal === 'host')?.target : own
   return [...virtualIpProbes(topology), ...(address === undefined ? [] : portProbes(topology, address))]
 }
