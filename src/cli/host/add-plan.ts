@@ -1,4 +1,6 @@
 import { isIP } from 'node:net'
+import { tunnelPort } from '../../model/data-path.js'
+import { isPublicAddress } from '../../model/ip.js'
 import { contextUrl } from './context.js'
 import type { HostInventory } from './facts.js'
 import { packageText } from './install.js'
@@ -18,6 +20,7 @@ import type { TargetAccess } from './rebuild.js'
 export type AddStep = SshStep &
   (
     | { readonly kind: 'docker'; readonly format: HostInventory['format'] }
+    | { readonly kind: 'wireguard'; readonly format: HostInventory['format'] }
     | { readonly kind: 'skep'; readonly file: PackageFile }
     | { readonly kind: 'socket' }
     | { readonly kind: 'leave' }
@@ -37,6 +40,10 @@ export interface AddInput {
   /** The nodes of the swarm. If there are none, the first host starts a swarm. */
   readonly nodes: readonly NodeInventory[]
   readonly dataPort: number
+  /** Whether the swarm has `skep.encrypt=on`. Undefined if there is no swarm yet. */
+  readonly isEncrypted: boolean | undefined
+  /** False with `--no-encrypt`. */
+  readonly encrypt: boolean
   readonly packages: readonly PackageFile[]
   /** The name of the Docker context to create, if this machine does not know the swarm yet. */
   readonly newContext: string | undefined
@@ -63,12 +70,17 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   const ipOf = (host: HostInventory) =>
     host === founder ? (advertiseAddr ?? host.sshAddress) : host.routeAddress
   const release = nodes.find(({ role }) => role === 'leader')?.release
+  const isEncrypted = input.isEncrypted ?? input.encrypt
   const steps: AddStep[] = []
   const obstacles: string[] = []
 
   if (advertiseAddr !== undefined && nodes.length > 0 && !nodes.some(({ ip }) => ip === advertiseAddr))
     obstacles.push(
       `--advertise-addr is only for a new swarm, and this one already runs at ${managerIpOf(input)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
+    )
+  if (!input.encrypt && (isEncrypted || rebuild !== undefined))
+    obstacles.push(
+      '--no-encrypt is only for a new swarm. Leave the flag out, and run "skep label skep.encrypt=off" afterwards',
     )
   for (const host of hosts) {
     const { destination, format, user } = host
@@ -84,6 +96,8 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
     if (obstacle !== undefined) obstacles.push(`${destination}: ${obstacle}`)
     if (isNew && host.engine === 'missing')
       steps.push({ destination, kind: 'docker', format, text: "install the distribution's Docker" })
+    if (isEncrypted && host.hasWireGuard === '' && format !== '' && !isInDockerSwarm(host))
+      steps.push({ destination, kind: 'wireguard', format, text: 'install WireGuard' })
     if (typeof file === 'object')
       steps.push({ destination, kind: 'skep', file, text: `install ${packageText(file)}` })
     if (isStuck(host)) steps.push({ destination, kind: 'leave', text: 'give up its unfinished join' })
@@ -111,7 +125,12 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
             source: rebuild.source,
             text: `restore the swarm from ${rebuild.source.url}, at ${ip}`,
           }
-        : { destination, kind: 'init', ip, text: `start a new swarm at ${ip}` },
+        : {
+            destination,
+            kind: 'init',
+            ip,
+            text: `start a new swarm at ${ip}${isEncrypted ? '' : ', without encryption'}`,
+          },
     )
   }
   steps.push(...labelSteps(input))
@@ -138,6 +157,9 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(ipOf)].filter((ip) => isIP(ip) !== 0)
   const unexamined = nodes.filter(({ id, ip }) => ip !== '' && !hosts.some(({ nodeId }) => nodeId === id))
   const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
+  // Only the backup knows whether a lost swarm was encrypted. An unencrypted swarm may have encrypted networks.
+  const needsOnlyTunnel = input.isEncrypted ?? (isEncrypted && rebuild === undefined)
+  const udpPorts = needsOnlyTunnel ? [tunnelPort] : [dataPort, tunnelPort]
   const notes = [
     rebuild !== undefined &&
       'The old hosts must be off for good, or two swarms write to the same backups. What they wrote after their last backups is lost.',
@@ -147,8 +169,9 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
         hosts,
         unexamined.map(({ id }) => nodeWord(nodes, id)),
         ips,
-        dataPort,
+        udpPorts,
       ),
+    isEncrypted && natNote(joiners, managerIpOf(input)),
     advertiseAddr !== undefined &&
       founder?.hasManagerIp === '' &&
       `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
@@ -237,26 +260,35 @@ export function managerIpOf({
   return advertiseAddr ?? hosts.find((host) => !isInDockerSwarm(host))?.sshAddress
 }
 
+/** Explains the firewall for hosts that reach a public manager from a private address. */
+function natNote(joiners: readonly HostInventory[], managerIp = ''): string | false {
+  const names = joiners
+    .filter(({ routeAddress }) => !isPublicAddress(routeAddress))
+    .map(({ hostname }) => hostname)
+  if (names.length === 0 || !isPublicAddress(managerIp)) return false
+  return `${names.join(', ')} will connect through NAT. On the other nodes, open the ports for its public address, or for everyone if that changes. A host that the managers cannot reach stays a worker.`
+}
+
 /**
  * Says how to open Skep's ports to the nodes, and to nobody else.
  * @param hosts the hosts that this run has examined.
  * @param others the names of the swarm's other nodes, whose firewalls are unknown.
  * @param ips the addresses of all nodes.
- * @param dataPort the swarm's UDP port for traffic between containers.
+ * @param udpPorts the ports for traffic between containers.
  */
 function firewallNote(
   hosts: readonly HostInventory[],
   others: readonly string[],
   ips: readonly string[],
-  dataPort: number,
+  udpPorts: readonly number[],
 ): string {
   const family = ips.some((ip) => ip.includes(':')) ? 'ipv6' : 'ipv4'
   const commands = {
     ufw: [
       'ufw allow proto tcp from $ip to any port 2377',
-      `ufw allow proto udp from $ip to any port ${dataPort},51820`,
+      `ufw allow proto udp from $ip to any port ${udpPorts.join()}`,
     ],
-    firewalld: [`2377 protocol=tcp`, `${dataPort} protocol=udp`, '51820 protocol=udp'].map(
+    firewalld: ['2377 protocol=tcp', ...udpPorts.map((port) => `${port} protocol=udp`)].map(
       (port) =>
         `firewall-cmd --permanent --add-rich-rule="rule family=${family} source address=$ip port port=${port} accept"`,
     ),
@@ -277,6 +309,6 @@ function firewallNote(
       tool === 'ufw' ? '  done' : '  done; firewall-cmd --reload',
     ]
   })
-  const ports = `2377/tcp, ${dataPort}/udp and 51820/udp`
+  const ports = `2377/tcp and ${udpPorts.map((port) => `${port}/udp`).join(', ')}`
   return [`Open ${ports} between the nodes only, also in your provider's firewall.`, ...blocks].join('\n')
 }

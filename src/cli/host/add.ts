@@ -2,14 +2,16 @@ import { Type } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { createContext } from '../../client/contexts.js'
 import { defaultDataPathPort } from '../../model/cluster-defaults.js'
+import { wantsEncryption } from '../../model/encryption.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import { call } from '../../routes/call.js'
 import { examinationText, resultOf } from '../doctor/command.js'
+import { pause } from '../env.js'
 import { managerIpOf, planAdd, type AddInput, type AddStep } from './add-plan.js'
 import { examineContext, nodeIdOf, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
-import { installDocker, installSkep, joinGroups, switchSocket } from './install.js'
+import { installDocker, installSkep, installWireGuard, joinGroups, switchSocket } from './install.js'
 import { joinSwarm } from './join.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
 import { replaceLostNodes, reportRebuild, restoreApplications, restoreSwarm } from './rebuild.js'
@@ -18,7 +20,7 @@ import { managersOfContext, survivorsAmong } from './survivors.js'
 import { awaitNode, examineSwarm, promote, promotionLabel, sshLabel, updateNode } from './swarm.js'
 
 type AddOptions = PlanOptions &
-  Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'rebuild'> & {
+  Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'isEncrypted' | 'rebuild'> & {
     /** The backups of a lost swarm, and the context that will reach it. */
     readonly restore?: AddInput['rebuild']
   }
@@ -26,7 +28,9 @@ type AddOptions = PlanOptions &
 const nodeIdShape = new Shape(
   Type.Object({ Swarm: Type.Object({ NodeID: Type.String({ pattern: '^\\w{25}$' }) }) }),
 )
-const installKinds: readonly AddStep['kind'][] = ['docker', 'skep', 'leave', 'socket', 'groups']
+/** WireGuard repeats a lost handshake after this time. */
+const handshakeRetryMs = 5000
+const installKinds: readonly AddStep['kind'][] = ['docker', 'wireguard', 'skep', 'leave', 'socket', 'groups']
 
 /** One run of `skep host add`. It is safe to interrupt, and to run again. */
 export class HostAdder {
@@ -59,11 +63,20 @@ export class HostAdder {
       result.status === 'rejected' ? errorText(result.reason) : [],
     )
     if (failures.length > 0) throw new Error(failures.join('\n'))
-    await this.#perform(plan.steps.filter((step) => !installs.includes(step)))
+    const later = plan.steps.filter((step) => !installs.includes(step))
+    await this.#perform(later.filter(({ kind }) => kind !== 'promote' && kind !== 'data'))
+    await this.#promote(
+      later.filter(({ kind }) => kind === 'promote'),
+      input,
+    )
+    await this.#perform(later.filter(({ kind }) => kind === 'data'))
     if (this.#manager === undefined) return 0
     const context = await examineContext(contextName)
     if (context !== undefined) saveContext(context, (await examineSwarm(this.#manager)).nodes)
-    const examination = await call(this.#manager, 'GET /skep/v1/doctor', { query: { all: true } })
+    const examination = await examineNodes(
+      this.#manager,
+      plan.steps.some(({ kind }) => kind === 'join'),
+    )
     printerOf(this.#options)(examinationText(examination, false))
     const works =
       this.#options.restore === undefined ||
@@ -112,7 +125,14 @@ export class HostAdder {
       hosts.push(host)
     }
     const swarm = this.#manager && (await call(this.#manager, 'GET /swarm'))
-    return { ...this.#options, hosts, nodes, dataPort: swarm?.DataPathPort || defaultDataPathPort }
+    const dataPort = swarm?.DataPathPort || defaultDataPathPort
+    return {
+      ...this.#options,
+      hosts,
+      nodes,
+      dataPort,
+      isEncrypted: swarm && wantsEncryption({ spec: swarm.Spec }),
+    }
   }
 
   async #perform(steps: readonly AddStep[]): Promise<void> {
@@ -123,8 +143,51 @@ export class HostAdder {
     }
   }
 
+  /**
+   * Performs the promotions. Hosts behind NAT go first, because the swarm refuses one that it cannot reach. The rest is
+   * then planned again, so that the swarm does not end with two managers.
+   */
+  async #promote(steps: readonly AddStep[], { hosts }: AddInput): Promise<void> {
+    const manager = this.#manager
+    if (manager === undefined || steps.length === 0) return
+    const { nodes } = await examineSwarm(manager)
+    const direct: AddStep[] = []
+    for (const step of steps) {
+      const host = hosts.find(({ destination }) => destination === step.destination)
+      const node = nodes.find(({ id }) => id === (this.#nodeIds.get(step.destination) ?? host?.nodeId))
+      if (host === undefined || node === undefined || node.ip === host.routeAddress) direct.push(step)
+      else if (!(await this.#tryPromotion(manager, step, node.id))) {
+        const input = await this.#examine(hosts.map(({ destination }) => destination))
+        return this.#promote(
+          planAdd(input).steps.filter(({ kind }) => kind === 'promote'),
+          input,
+        )
+      }
+    }
+    await this.#perform(direct)
+  }
+
+  /** @returns false if the swarm has refused the node. Later runs then leave it a worker. */
+  async #tryPromotion(manager: DaemonClient, { destination, text }: AddStep, id: string): Promise<boolean> {
+    const print = printerOf(this.#options)
+    print(`${destination}: ${text}`)
+    try {
+      await promote(manager, id)
+      return true
+    } catch (error) {
+      if (!hasCode(error, 'InvalidArgument')) throw error
+      print(`${destination}: stays a worker: ${errorText(error)}`)
+      await updateNode(manager, id, (spec) => ({
+        ...spec,
+        Labels: { ...spec.Labels, [promotionLabel]: 'never' },
+      }))
+      return false
+    }
+  }
+
   async #step(host: SshHost, step: AddStep): Promise<unknown> {
     if (step.kind === 'docker') return installDocker(host, step.format)
+    if (step.kind === 'wireguard') return installWireGuard(host, step.format)
     if (step.kind === 'skep') return installSkep(host, step.file)
     if (step.kind === 'socket') return switchSocket(host)
     if (step.kind === 'groups') return joinGroups(host, step.user)
@@ -143,11 +206,14 @@ export class HostAdder {
   async #enter(manager: DaemonClient, host: SshHost, kind: 'init' | 'join', ip: string): Promise<void> {
     const addresses = { ListenAddr: ip.includes(':') ? '[::]' : '0.0.0.0', AdvertiseAddr: ip }
     const others = kind === 'init' ? [] : (await examineSwarm(manager)).nodes
+    const Spec = { Labels: { 'skep.encrypt': this.#options.encrypt ? 'on' : 'off' } }
     if (kind === 'init')
-      await call(host.api, 'POST /swarm/init', { json: addresses }).catch(async (error: unknown) => {
-        // The request of an interrupted run may have been under way.
-        if (!hasCode(error, 'Unavailable') || (await nodeIdOf(host.api)) === '') throw error
-      })
+      await call(host.api, 'POST /swarm/init', { json: { ...addresses, Spec } }).catch(
+        async (error: unknown) => {
+          // The request of an interrupted run may have been under way.
+          if (!hasCode(error, 'Unavailable') || (await nodeIdOf(host.api)) === '') throw error
+        },
+      )
     else await joinSwarm(manager, host.api, addresses, others)
     const id = (await host.api.read(nodeIdShape, 'GET', '/info')).Swarm.NodeID
     if (others.some((node) => node.id === id)) throw new Error(`it claims to be the existing node ${id}`)
@@ -164,6 +230,15 @@ export class HostAdder {
       Labels: { [sshLabel]: destination, ...spec.Labels, [promotionLabel]: promotion },
     }))
   }
+}
+
+/** Runs the doctor. A new node may lose its first handshake, so a failure right after a join gets a second look. */
+async function examineNodes(manager: DaemonClient, hasJoined: boolean) {
+  const examine = () => call(manager, 'GET /skep/v1/doctor', { query: { all: true } })
+  const first = await examine()
+  if (!hasJoined || resultOf(first) !== 'fail') return first
+  await pause(handshakeRetryMs)
+  return examine()
 }
 
 async function giveUpJoin({ api }: SshHost): Promise<void> {

@@ -47,7 +47,7 @@ export function newHostCommand(
       `Checks each host, such as admin@203.0.113.1, and installs Skep there. If Docker is missing, it installs that of the
 distribution. The hosts join the swarm that skep talks to. Without one, or with a new name in --context, the first host
 starts a swarm, and this machine gets a Docker context for it. Docker's current context stays.
-As soon as it has added three hosts, they become managers.
+As soon as it has added three hosts, they become managers. A new swarm encrypts all traffic between its hosts.
 
 With --restore, the hosts take the place of a lost swarm. They get its services, built images, certificates and data,
 and its context. The command says which DNS records to change.
@@ -57,6 +57,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     )
     .argument('<USER@HOST...>', '', addDestination)
     .option('--worker', 'Never make these hosts managers', false)
+    .option('--no-encrypt', 'Do not encrypt the traffic of a new swarm, because its network is private')
     .option(
       '--advertise-addr <IP>',
       'The address of a new swarm’s first host (default: the one that ssh reaches)',
@@ -70,7 +71,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
     .option('--restore <URL>', "Rebuild a lost swarm from the target of 'skep backup target'")
     .option('--key-file <FILE>', 'With --restore, the file with the key of the backups')
     .option('--credentials <FILE>', 'With --restore, the file with the credentials of the target')
-    .action(async (destinations, { worker, advertiseAddr, ...flags }) => {
+    .action(async (destinations, { worker, advertiseAddr, encrypt, ...flags }) => {
       const options: ReturnType<typeof hostCommand.opts> & TargetOptions = hostCommand.opts()
       if (options.context === 'default')
         throw new Error('the context "default" is this machine: leave out --context')
@@ -95,6 +96,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         newContext,
         advertiseAddr,
         onlyWorkers: worker,
+        encrypt,
         restore,
       })
       process.exitCode = await adder.run(destinations, awaited ?? chosenContext(host, process.env))

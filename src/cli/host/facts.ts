@@ -42,6 +42,8 @@ const factsShape = new Shape(
     /** Whether one of the host's interfaces has the manager's address. */
     hasManagerIp: Type.Enum(['true', '']),
     firewall: Type.Enum(['ufw', 'firewalld', '']),
+    /** Whether the host has `wg`, and WireGuard in its kernel or as a program. */
+    hasWireGuard: Type.Enum(['true', '']),
   }),
 )
 
@@ -82,6 +84,7 @@ nodeId=$(echo "$node" | cut -d , -f 2)
 isManager=$(echo "$node" | cut -d , -f 3)
 routeAddress=$(ip route get ${managerIp} | grep -o ' src [^ ]*' | cut -d ' ' -f 3)
 hasManagerIp=$(ip -o address show to ${managerIp} | grep -q . && echo true)
+hasWireGuard=$(has wg && { has wireguard-go || unshare --net ip link add wg0 type wireguard; } && echo true)
 firewall=$(if ufw status | grep -qw active; then echo ufw; elif systemctl -q is-active firewalld; then echo firewalld; fi)"`
 
 /**

@@ -24,6 +24,16 @@ export async function installDocker(host: SshHost, format: HostInventory['format
   await host.run(quietly(`${install}\nsystemctl enable --now docker`))
 }
 
+/** Installs `wg`, and `wireguard-go` if the kernel lacks WireGuard. A running skepd notices them only when it restarts. */
+export async function installWireGuard(host: SshHost, format: HostInventory['format']): Promise<void> {
+  const install = format === 'deb' ? 'add --no-install-recommends' : 'dnf install --assumeyes'
+  const script = `${format === 'deb' ? apt : ''}
+${install} wireguard-tools ${format === 'deb' ? 'iproute2' : 'iproute'}
+unshare --net ip link add wg0 type wireguard || ${install} wireguard-go
+! systemctl --quiet is-active skepd || systemctl restart skepd`
+  await host.run(quietly(script))
+}
+
 /** Names a package in a plan. */
 export const packageText = ({ path, source, release }: PackageFile): string =>
   source === undefined

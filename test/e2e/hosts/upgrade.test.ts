@@ -9,7 +9,7 @@ import { replyTo } from '../../lib/api/replies.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 
 const facts = `user=root isInGroup=true sudo=needless hostname=one init=systemd format=deb architecture=amd64 release=1.0.0 engine=inactive socket=on
-  state=active nodeId=n1 isManager=true sshAddress= routeAddress= hasManagerIp= firewall=`
+  state=active nodeId=n1 isManager=true sshAddress= routeAddress= hasManagerIp= firewall= hasWireGuard=`
 
 /** Stands in for the host. `e2e/docs/tutorial` upgrades real ones. */
 const ssh = (folder: string) => `#!/bin/sh

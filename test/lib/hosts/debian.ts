@@ -80,7 +80,8 @@ grep -E '^\\S+ /sys/fs/cgroup\\S* cgroup2? ' /proc/mounts | while read -r _ path
 done
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=755 tmpfs dev
-for device in null zero full random urandom tty; do
+mkdir dev/net
+for device in null zero full random urandom tty net/tun; do
   : >dev/$device
   mount --bind /dev/$device dev/$device
 done
@@ -254,7 +255,9 @@ function installed(suite: string, bare: boolean): string {
   const forSkep = `${docker} iptables nftables conntrack`
   const flags = [
     `--include=systemd dbus iproute2 procps ${bare ? 'openssh-server sudo ufw' : forSkep}`,
-    ...(bare ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates`)}`] : []),
+    ...(bare
+      ? [`--customize-hook=${makeMirror(`${forSkep} apparmor ca-certificates wireguard-tools wireguard-go`)}`]
+      : []),
   ]
   return cachedFile(`debian-${suite}${bare ? '-bare' : ''}`, flags, (scratch) => {
     const root = join(scratch, 'root')

@@ -43,6 +43,7 @@ const host = (n: number, facts: Partial<HostInventory> = {}): HostInventory => (
   routeAddress: `10.0.0.${n}`,
   hasManagerIp: '',
   firewall: '',
+  hasWireGuard: 'true',
   ...facts,
 })
 
@@ -78,7 +79,15 @@ describe('the plan of skep host add', () => {
     more: Partial<AddInput> = {},
   ) => {
     const newContext = nodes.length === 0 ? 'skep' : undefined
-    const defaults = { packages, dataPort: 4789, newContext, advertiseAddr: undefined, onlyWorkers: false }
+    const defaults = {
+      packages,
+      dataPort: 4789,
+      isEncrypted: nodes.length === 0 ? undefined : true,
+      encrypt: true,
+      newContext,
+      advertiseAddr: undefined,
+      onlyWorkers: false,
+    }
     const { steps, notes, obstacles } = planAdd({ hosts, nodes, ...defaults, ...more })
     return {
       steps,
@@ -210,7 +219,10 @@ describe('the plan of skep host add', () => {
   })
 
   test('the firewall commands name all nodes, and the firewall that is active', () => {
-    const { text } = plan([host(2, { firewall: 'firewalld' })], [leader], { dataPort: 7789 })
+    const { text } = plan([host(2, { firewall: 'firewalld' })], [leader], {
+      dataPort: 7789,
+      isEncrypted: false,
+    })
     assert.match(
       text,
       /firewalld is active on host-2.*\n {2}for ip in 10\.0\.0\.1 10\.0\.0\.2; do\n[^]*port=7789 /,
@@ -219,6 +231,29 @@ describe('the plan of skep host add', () => {
     assert.match(text, /run this there, and also on host-1 if it uses firewalld:/)
     assert.doesNotMatch(plan([host(1)]).text, /firewall|ufw/)
     assert.match(plan([host(2)], [leader]).text, /If you use ufw, run this on host-1, host-2:/)
+  })
+
+  test('an encrypted swarm needs WireGuard on each host, and no port for VXLAN', () => {
+    const bare = { hasWireGuard: '' } as const
+    const { kinds, text } = plan([member(1, bare), host(2, bare)], [leader])
+    assert.match(kinds, /^wireguard h1, docker h2, wireguard h2, skep h2,/)
+    assert.match(text, /Open 2377\/tcp and 51820\/udp between/)
+    assert.doesNotMatch(text, /4789/)
+    assert.match(plan([host(1, bare)]).kinds, /wireguard h1/)
+    assert.doesNotMatch(plan([host(2, bare)], [leader], { isEncrypted: false }).kinds, /wireguard/)
+  })
+
+  test('only a new swarm can decline encryption', () => {
+    const { kinds, text } = plan([host(1, { hasWireGuard: '' }), host(2)], [], { encrypt: false })
+    assert.doesNotMatch(kinds, /wireguard/)
+    assert.match(text, /without encryption[^]*4789\/udp/)
+    assert.match(plan([host(2)], [leader], { encrypt: false }).obstacles, /only for a new swarm/)
+    assert.equal(plan([host(2)], [leader], { encrypt: false, isEncrypted: false }).obstacles, '')
+  })
+
+  test('a host with a private address gets a note about NAT, if the manager has a public one', () => {
+    assert.match(plan([host(1), host(2)]).text, /host-2 will connect through NAT/)
+    assert.doesNotMatch(plan([host(2)], [leader]).text, /NAT/)
   })
 
   test('later hosts must reach the address of the leader or of the first host', () => {
