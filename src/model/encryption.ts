@@ -39,7 +39,10 @@ export const getEncryptionPhase = (cluster: Cluster | undefined): EncryptionPhas
 export const wantsEncryption = (cluster: Pick<Cluster, 'spec'> | undefined): boolean =>
   readValidLabel(cluster?.spec.Labels, 'skep.encrypt') === 'on'
 
-export const isSwitching = (phase: EncryptionPhase): boolean => phase !== 'off' && phase !== 'on'
+export const isSwitching = (phase: EncryptionPhase = 'off'): boolean => phase !== 'off' && phase !== 'on'
+
+export const isPreparing = (phase: EncryptionPhase): boolean =>
+  phase === 'preparing-on' || phase === 'preparing-off'
 
 /** Whether every node has a tunnel to every other one. */
 export const hasTunnels = (phase: EncryptionPhase = 'off'): boolean => phase !== 'off'

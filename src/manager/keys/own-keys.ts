@@ -3,6 +3,7 @@ import { hasRetiredKey } from '../../model/data-path.js'
 import { hostnameOf, type Cluster, type Node, type User } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
+import { listDataPathNodes } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { type Advice } from '../problems/problem.js'
 import { renewalCommand } from '../problems/users.js'
@@ -55,7 +56,7 @@ export const joinTokens: KeyFinder = () => ({
 })
 
 export const wireGuardKeys: KeyFinder = ({ view }) => {
-  const nodes = view.nodes.list().filter(({ dataPath }) => dataPath?.publicKey !== undefined)
+  const nodes = listDataPathNodes(view).filter(({ dataPath }) => dataPath?.publicKey !== undefined)
   if (nodes.length === 0) return undefined
   const behind = sorted(nodes.filter(hasRetiredKey).map(hostnameOf))
   return { step: 'root', waitsFor: behind.length === 0 ? [] : [`${behind.join(', ')} must create a new key`] }

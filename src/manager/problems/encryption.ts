@@ -1,6 +1,6 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import { tunnelPort } from '../../model/data-path.js'
-import { isSwitching, wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
+import { isPreparing, isSwitching, wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
 import { isPublicAddress } from '../../model/ip.js'
 import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
@@ -44,6 +44,8 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
   const [node, ...others] = listAwaitedNodes(view, phase)
   if (node === undefined) return undefined
   const isTurningOn = phase === 'preparing-on' || phase === 'switching-on'
+  // The leader is about to end a preparation that the label has cancelled.
+  if (isPreparing(phase) && isTurningOn !== wantsEncryption(cluster)) return undefined
   const state = isTurningOn ? 'traffic between nodes is not encrypted yet' : 'encryption is not off yet'
   const more = others.length === 0 ? '' : `, and the switch waits for ${others.length} more`
   const problem = { id: problemId('encryption', phase, sinceMs), kind: 'encryption', services: [] } as const

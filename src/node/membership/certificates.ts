@@ -44,7 +44,7 @@ export interface JoinTarget {
   /** Whether the node's engine is simulated. Absent for a witness. */
   readonly simulated?: boolean
   /** The address to listen on if the node becomes a manager or a witness. Absent if the node never listens. */
-  readonly state?: { readonly listenAddr: string; readonly advertiseAddr: string }
+  readonly state?: { readonly listenAddr: string; readonly advertiseAddr?: string }
   /** The result of `fetchRoot`, if the caller has it. */
   readonly rootPem?: string
 }
@@ -74,6 +74,7 @@ export async function joinCluster(
   // If this node cannot listen on its port, tell the manager instead of failing here. Workers do not need the port, and
   // only the manager knows whether the token is a worker token.
   const cannotListen = state && (await whyNotListen(env, state.listenAddr))
+  const advertiseAddr = state?.advertiseAddr ?? ''
   const request = {
     csrPem: createCsr(key),
     epoch,
@@ -83,7 +84,7 @@ export async function joinCluster(
     ...(witness && { witness }),
     ...(simulated !== undefined && { simulated }),
     ...(cannotListen !== undefined && { cannotListen }),
-    ...(state !== undefined && hasHost(state.advertiseAddr) && { advertiseAddr: state.advertiseAddr }),
+    ...(hasHost(advertiseAddr) && { advertiseAddr }),
   }
   let localAddress = ''
   const verify = (socket: TLSSocket) => (localAddress = socket.localAddress ?? '')

@@ -182,7 +182,7 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
     assert.equal(code, 1)
     assert.match(
       stdout,
-      /^Replaced: root CA, join tokens, sites' keys, data keys\.\n! Ask the authority to close/m,
+      /^Replaced: root CA, join tokens, WireGuard keys, sites' keys, data keys\.\n! Ask the authority to close/m,
     )
     await assert.rejects(
       orderAsThief(pebble.webOn(swarm.hosts), pebble.directory, stolen, 'shop.test'),

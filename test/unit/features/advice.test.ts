@@ -65,12 +65,14 @@ function writeTroubles(tx: Tx, name: string): void {
   })
   const down = addNode('down', { status: { state: 'down', message: name, addr: '' } })
   addNode('manager', { role: 'manager' })
+  addNode('clear', { dataPath: { addr: '10.0.0.2' } })
   addNode('simulated', { dataPath: { addr: '', simulated: true } })
   addNode('full', { diskPressure: { level: 'full', path: name, resource: 'bytes', total: 1e9 } })
   const cluster = aCluster({
     backupTarget: { url: name, credentials: '', key: '', image: name },
     notify: { url: 'https://chat.test', count: 0, announced: [], error: name },
     keyRotation: { startedAtMs: 0, step: 'swarm' },
+    spec: { Labels: { 'skep.encrypt': 'on' } },
     loopErrors: ['wait', 'up', name].map((key) => ({ loop: name, key, error: name })),
   })
   tx.create('clusters', newObject(cluster))

@@ -69,7 +69,7 @@ export class Tunnel {
     const { env, kernel, kind } = options
     if (kind === undefined) return new Tunnel(options)
     try {
-      return new Tunnel(options, await readDevice(kernel))
+      return new Tunnel(options, (await readDevices(kernel)).get(tunnelDevice))
     } catch (error) {
       env.log.warn({ error: errorText(error) }, 'encryption: cannot use WireGuard')
       return new Tunnel({ env, kernel, kind: undefined })
@@ -147,7 +147,13 @@ export class Tunnel {
   }
 
   async #setUpDevice({ tables, mtu }: TunnelInput): Promise<void> {
-    const device = await readDevice(this.#kernel)
+    const devices = await readDevices(this.#kernel)
+    for (const [name, { port }] of devices)
+      if (name !== tunnelDevice && port === tunnelPort)
+        throw new Error(
+          `the device ${name} has port ${tunnelPort}/udp, which Skep needs: give it another one`,
+        )
+    const device = devices.get(tunnelDevice)
     if (device === undefined) await this.#createDevice()
     this.#hasDevice = true
     // After a restart of skepd, the MTU and the peers stay as they are until the managers' network state arrives.
@@ -211,6 +217,6 @@ function hasEncrypted(
   return [...open.values(), ...known.filter(({ ingress }) => ingress)].some(({ encrypted }) => encrypted)
 }
 
-async function readDevice(kernel: Kernel): Promise<DeviceState | undefined> {
-  return parseDump(await kernel.run('wg', ['show', 'all', 'dump'])).get(tunnelDevice)
+async function readDevices(kernel: Kernel): Promise<ReadonlyMap<string, DeviceState>> {
+  return parseDump(await kernel.run('wg', ['show', 'all', 'dump']))
 }

@@ -36,10 +36,9 @@ const retryMs = 30_000
  * take over its address.
  */
 function payloadOf({ nodeId, passesFirewall }: Omit<ProbedNode, 'port'>): Buffer {
-  return Buffer.concat(
-    [Buffer.from(passesFirewall ? 'open' : 'skep'), createHash('sha256').update(nodeId).digest()],
-    8,
-  )
+  // Zeros stand where VXLAN has its ID, because Skep's own rules drop a program's datagram with the ID of a network.
+  if (passesFirewall === true) return Buffer.concat([Buffer.from('open')], 8)
+  return Buffer.concat([Buffer.from('skep'), createHash('sha256').update(nodeId).digest()], 8)
 }
 
 /** Probes a node's host. Resolves to true if its kernel responds at `addr` before `signal` aborts. Never rejects. */

@@ -46,6 +46,10 @@ export function gatewayFirewall(
     ]),
     nftChain('sk_guard-forward', [
       'type filter hook forward priority 0; policy accept;',
+      // While its route is missing, a packet for a task on another node would leave the host unencrypted.
+      ...families.map(
+        ({ ip, meshSubnets }) => `oifname "${uplinkDevice}" ${ip} daddr { ${meshSubnets.join(', ')} } drop`,
+      ),
       'ct state established,related accept',
       'ct state != new drop',
       'iifname @sk_internal drop',

@@ -1,6 +1,7 @@
 import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
 import { namespaceOf } from '../interface.js'
 import type { DataPathEndpoint, DataPathNode } from '../../../model/data-path.js'
+import { isSwitching } from '../../../model/encryption.js'
 import { proxyNetwork } from '../../../model/sites.js'
 import { isGone } from './balancing.js'
 import { broadcastRules } from './broadcast.js'
@@ -35,7 +36,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const guards = [
     sourceGuard,
     invalidGuard,
-    noContainer,
+    isIpv6(input.underlay.address) && isSwitching(input.underlay.encryption) ? noRouteYet : noContainer,
     ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : []),
   ]
   const hasListeners = input.local.length > 1 && !isForProxies
@@ -105,6 +106,15 @@ const noContainer = nftChain('sk_no-container', [
   `oifname != "${gatewayDevice}" accept`,
   'ct state new,invalid tcp flags & syn == 0 reject with tcp reset',
   'reject with icmpx type no-route',
+])
+
+/**
+ * Takes the place of `noContainer` while a switch of the swarm's encryption replaces the VXLAN device, and with it the
+ * routes. A client sends a dropped packet again, but gives up after a refusal.
+ */
+const noRouteYet = nftChain('sk_no-container', [
+  'type filter hook forward priority -1; policy accept;',
+  `oifname "${gatewayDevice}" drop`,
 ])
 
 export const routing4 = {

@@ -3,7 +3,7 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { mapLimit } from '../../../env/map-limit.js'
 import type { DataPathNode, NetworkTables } from '../../../model/data-path.js'
-import { isSwitching, type EncryptionProgress } from '../../../model/encryption.js'
+import { isPreparing, isSwitching, type EncryptionProgress } from '../../../model/encryption.js'
 import { tunnelAddress } from '../../dataplane/addresses.js'
 import { probeHost } from '../../dataplane/peers/host-probe.js'
 import { chooseMark } from './prober.js'
@@ -64,9 +64,8 @@ export class SwitchCheck {
     if (!isNewPhase) return
     this.#phase.abort()
     this.#phase = new AbortController()
-    const isPreparing = phase === 'preparing-on' || phase === 'preparing-off'
-    this.#report(isSwitching(phase) && !isPreparing ? { phase, unreachable: [] } : undefined)
-    if (isPreparing) void this.#check(this.#phase.signal)
+    this.#report(isSwitching(phase) && !isPreparing(phase) ? { phase, unreachable: [] } : undefined)
+    if (isPreparing(phase)) void this.#check(this.#phase.signal)
   }
 
   /** Probes the peers until all of them answer. */

@@ -620,7 +620,8 @@ test('each sweep plans the host again while it has a tunnel, a port that is take
   assert.deepEqual(await sweep(), [])
   for (const reason of ['tunnel', 'port', 'proxy'] as const) {
     has[reason] = true
-    assert.deepEqual([await sweep(), doubts.mock.callCount()], [['gateway', 'host'], 1], reason)
+    const parts = reason === 'tunnel' ? ['host'] : ['gateway', 'host']
+    assert.deepEqual([await sweep(), doubts.mock.callCount()], [parts, 1], reason)
     has[reason] = false
   }
   await dataPath.setTables({ ...tables, nodes: new Map([...nodes].filter(([id]) => id !== 'node-2')) })

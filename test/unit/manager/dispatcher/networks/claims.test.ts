@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newObject } from '../../../../lib/fakes/builders.js'
+import { aCluster, newObject } from '../../../../lib/fakes/builders.js'
 import { buildIndex, completeTables } from '../../../../lib/fakes/told-tables.js'
 import { Fixture } from '../fixture.js'
 import { balanced, carrier, overlay, runs } from './objects.js'
@@ -98,4 +98,15 @@ test('unusable addresses and keys are not sent to other nodes', async () => {
   await fixture.open('n1', { addr: '', ipv6: true, publicKey: `${'B'.repeat(43)}=` })
   assert.deepEqual(sent('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', ipv6: true })
   assert.equal(fixture.node('n1')?.dataPath?.publicKey, undefined)
+})
+
+test('in an encrypted swarm, each node learns of all others, and nodes may share the address of a NAT', async () => {
+  const { fixture, others } = await cluster()
+  await fixture.open('n1', { addr: '203.0.113.1', publicKey: aKey('a') })
+  await fixture.open('n2', { addr: '203.0.113.1', publicKey: aKey('b') })
+  assert.deepEqual(others(), ['n1 203.0.113.1'])
+  const encrypted = aCluster({ encryption: { phase: 'on', sinceMs: 0 } })
+  await fixture.store.update((tx) => void tx.create('clusters', newObject(encrypted)))
+  const { encryption, nodes } = completeTables(buildIndex(fixture.store), 'n1')
+  assert.deepEqual([encryption, [...nodes.keys()].sort()], ['on', ['n1', 'n2', 'n3']])
 })

@@ -35,3 +35,14 @@ test('peers are the non-simulated nodes that share an encrypted network with thi
     { publicKey: 'a300=', endpoint: '[fd77::3]:51820', allowedIps: '243.0.1.44/32' },
   ])
 })
+
+test('in an encrypted swarm, all nodes are peers, and those behind the same NAT meet at their own addresses', () => {
+  const behind = (index: number, addr: string) => node(index, { addr, localAddr: `192.168.0.${index}` })
+  const nodes = [behind(1, '203.0.113.1'), behind(2, '203.0.113.1'), behind(3, '203.0.113.3')]
+  const tables = { ...networkTables([]), nodes: new Map(nodes.map((one) => [one.id, one])) }
+  assert.deepEqual(listPeers(tables), [])
+  assert.deepEqual(
+    listPeers({ ...tables, encryption: 'on' }).map(({ endpoint }) => endpoint),
+    ['192.168.0.2:51820', '203.0.113.3:51820'],
+  )
+})

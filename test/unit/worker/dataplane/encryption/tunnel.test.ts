@@ -295,3 +295,32 @@ test('the log reports a refused peer once, and a device that was deleted', async
     [{ what: tunnel.refused[0] }, { device: 'skwg0' }],
   )
 })
+
+test('a peer with a new key keeps the port that its NAT has chosen, unless it has moved', () => {
+  const desired = { publicKey: 'new', endpoint: '10.0.0.2:51820', allowedIps: '243.0.0.2/32' }
+  const endpointAfter = (endpoint: string) =>
+    peerChanges([desired], new Map([['old', { ...desired, endpoint, handshakeMs: 0 }]]), () => true).set[0]
+      ?.endpoint
+  assert.deepEqual(['10.0.0.2:4711', '10.0.0.9:4711'].map(endpointAfter), ['10.0.0.2:4711', '10.0.0.2:51820'])
+})
+
+test('an encrypted swarm needs the device from its second node on, and the next skepd keeps it', async () => {
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  const tables = { ...tablesWith('a='), networks: new Map(), encryption: 'on' } as const
+  const alone = { ...tables, nodes: new Map([...tables.nodes].slice(0, 1)) }
+  await tunnel.update({ ...input(alone), networks: new Map() })
+  assert.deepEqual(host.commands, [])
+  await tunnel.update({ ...input(tables), networks: new Map() })
+  host.commands.length = 0
+  await (await open(start(), host)).update({ ...input(), networks: new Map() })
+  assert.deepEqual([host.commands, host.devices.get('skwg0')?.peers.size], [[], 1])
+})
+
+test('a device of the user on the same port is named', async () => {
+  const host = new FakeHost()
+  host.devices.set('wg0', { key: '(none)', port: '51820', peers: new Map() })
+  const tunnel = await open(start(), host)
+  await tunnel.update(input(tablesWith('a=')))
+  assert.match(tunnel.problem ?? '', /the device wg0 has port 51820\/udp/)
+})
