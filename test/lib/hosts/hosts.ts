@@ -41,6 +41,11 @@ export class Hosts {
     return this.#switch.machine
   }
 
+  /** See `Switch.masquerade`. */
+  masquerade(numbers: readonly number[], outerAddress: string): void {
+    this.#switch.masquerade(numbers, outerAddress)
+  }
+
   async startEngines(): Promise<void> {
     await Promise.all(this.all.filter(({ engineUrl }) => engineUrl).map((host) => host.startEngine()))
   }

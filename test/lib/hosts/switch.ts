@@ -9,6 +9,8 @@ export class Switch {
   readonly gateway = '10.201.0.254'
   readonly gateway6 = 'fd77::fe'
   readonly machine: Machine
+  /** The hosts that are behind NAT. */
+  readonly #hidden = new Set<number>()
 
   private constructor(machine: Machine) {
     this.machine = machine
@@ -31,6 +33,38 @@ export class Switch {
       `link add port${host} type veth peer name eth0 netns ${initPid}`,
       `link set port${host} master br0 up`,
     )
+    if (this.#hidden.has(host)) this.#route(host)
+  }
+
+  /**
+   * Puts hosts behind one NAT, or gives that NAT a new address. They keep their own addresses, which then only they and
+   * the switch's machine reach. The NAT chooses random ports, lets no connection in, and forgets its mappings.
+   */
+  masquerade(hosts: readonly number[], outerAddress: string): void {
+    for (const host of hosts) {
+      if (!this.#hidden.has(host)) this.#route(host)
+      this.#hidden.add(host)
+    }
+    const ports = `{ ${hosts.map((host) => `port${host}`).join(', ')} }`
+    this.#run(
+      'nft',
+      ['-f', '-'],
+      `table ip nat\ndelete table ip nat\ntable ip nat {
+      chain out { type nat hook postrouting priority 100; iifname ${ports} oifname br0 snat to ${outerAddress} fully-random; }
+      chain through { type filter hook forward priority 0; iifname br0 oifname ${ports} ct state new drop; }
+      chain in { type filter hook input priority 0; ip daddr ${outerAddress} drop; }
+    }\n`,
+    )
+    this.#ip('addr flush dev br0 label br0:nat', `addr add ${outerAddress}/32 dev br0 label br0:nat`)
+    this.#run('sysctl', ['-w', 'net.ipv4.ip_forward=1', 'net.ipv4.conf.br0.arp_ignore=1'])
+    this.#run('conntrack', ['--flush'])
+  }
+
+  /** Takes a host's port off the bridge, and routes its packets instead. */
+  #route(host: number): void {
+    const port = `port${host}`
+    this.#ip(`link set ${port} nomaster`, `route add 10.201.0.${host}/32 dev ${port} src ${this.gateway}`)
+    this.#run('sysctl', ['-w', `net.ipv4.conf.${port}.proxy_arp=1`, `net.ipv4.neigh.${port}.proxy_delay=0`])
   }
 
   disconnect(host: number): void {

@@ -157,6 +157,11 @@ export class TutorialLab {
     return this.#switch.machine
   }
 
+  /** See `Switch.masquerade`. */
+  masquerade(numbers: readonly number[], outerAddress: string): void {
+    this.#switch.masquerade(numbers, outerAddress)
+  }
+
   /** Returns a host by its number, starting at 1. */
   host(number: number): Debian {
     const host = this.hosts[number - 1]

@@ -73,6 +73,7 @@ export const areas: Readonly<Record<string, Area>> = {
       'unit/manager/dispatcher/networks/',
       'e2e/attacks/data-plane',
       'contract/half-closed',
+      'e2e/docs/tutorial-encryption',
     ],
   },
   orchestrator: {
