@@ -17,6 +17,7 @@ import { reportOf } from './lib/report.js'
 import { below, formatRow, header, type Row } from './lib/table.js'
 import { joinsPerSecond, measureLimits } from './limits.js'
 import { measureMigration } from './migrate.js'
+import { measureEncryption } from './encryption.js'
 import { measureNetworkControl } from './network-control.js'
 import { measureRivals, rivalFlags } from './rivals/suite.js'
 import { measureSimulatedNodes } from './simulated-nodes.js'
@@ -62,6 +63,7 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
     for (const row of await measureNetworkControl(env)) onRow(row)
     await printThroughput()
   },
+  encryption: measureEncryption,
   images: () => measureImages(values, onRow),
   https: () => measureHttps(onRow),
   backups: () => measureBackups(values, onRow),

@@ -5,7 +5,7 @@ import type { Host } from '../test/lib/hosts/host.js'
 import type { Machine } from '../test/lib/hosts/machine.js'
 
 const program = fileURLToPath(new URL('stream-program.js', import.meta.url))
-const port = 5001
+export const port = 5001
 /** Differs from `port`, on which the host itself listens. */
 const publishedPort = 5002
 const streamMs = 1500
@@ -21,7 +21,7 @@ export interface PathFigure {
 }
 
 /** The network namespace of a machine, or of a container on it. */
-interface Namespace {
+export interface Namespace {
   readonly machine: Pick<Machine, 'exec' | 'spawn'>
   readonly enter: readonly string[]
 }
@@ -99,7 +99,7 @@ async function measureAll(cluster: TestCluster, onFigure: (figure: PathFigure) =
 }
 
 /** Waits until a service's only task runs, and returns its container ID. */
-function taskOf(host: Host, service: string): Promise<string> {
+export function taskOf(host: Host, service: string): Promise<string> {
   const filter = `label=com.docker.swarm.service.name=${service}`
   return eventually(`service ${service} to run`, async () => {
     const id = (await host.docker.ok(`ps --quiet --filter ${filter}`)).trim()
@@ -107,17 +107,17 @@ function taskOf(host: Host, service: string): Promise<string> {
   })
 }
 
-async function namespaceOf(host: Host, container: string): Promise<Namespace> {
+export async function namespaceOf(host: Host, container: string): Promise<Namespace> {
   const pid = (await host.docker.ok(`inspect --format {{.State.Pid}} ${container}`)).trim()
   return { machine: host, enter: ['nsenter', '--target', pid, '--net'] }
 }
 
-async function addressIn(host: Host, container: string, network: string): Promise<string> {
+export async function addressIn(host: Host, container: string, network: string): Promise<string> {
   const format = `{{.NetworkSettings.Networks.${network}.IPAddress}}`
   return (await host.docker.ok(`inspect --format ${format} ${container}`)).trim()
 }
 
-async function virtualIp(cluster: TestCluster, service: string): Promise<string> {
+export async function virtualIp(cluster: TestCluster, service: string): Promise<string> {
   const { docker } = cluster.node(1)
   const network = (await docker.ok('network inspect --format {{.Id}} plain')).trim()
   const [found] = (await docker.json(`service inspect ${service}`)) as readonly {
@@ -130,7 +130,7 @@ async function virtualIp(cluster: TestCluster, service: string): Promise<string>
 }
 
 /** Starts a server in the namespace that discards all data. It runs until the machine stops. */
-async function serve({ machine, enter }: Namespace): Promise<void> {
+export async function serve({ machine, enter }: Namespace): Promise<void> {
   const [command, ...args] = [...enter, process.execPath, program, 'sink', String(port)]
   const server = machine.spawn('sink', command, args)
   await eventually('a sink to listen', () => {
@@ -139,14 +139,18 @@ async function serve({ machine, enter }: Namespace): Promise<void> {
   })
 }
 
-/** Measures one TCP stream in Gbit/s. Returns undefined if it cannot connect. */
-async function stream(
+/**
+ * Measures one TCP stream in Gbit/s, or with the role `echo` its round trips per second. Returns undefined if it cannot
+ * connect.
+ */
+export async function stream(
   { machine, enter }: Namespace,
   address: string,
   toPort: number,
   ms: number,
+  role: 'source' | 'echo' = 'source',
 ): Promise<number | undefined> {
-  const line = [...enter, process.execPath, program, 'source', address, String(toPort), String(ms)]
+  const line = [...enter, process.execPath, program, role, address, String(toPort), String(ms)]
   const [command = '', ...args] = line
   try {
     return Number(await machine.exec(command, ...args))
