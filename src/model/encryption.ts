@@ -1,18 +1,17 @@
-import { readValidLabel } from './labels/index.js'
-import type { Cluster } from './objects.js'
+import { readValidLabel, type Labels } from './labels/index.js'
 
 /**
  * The states of the swarm's encryption (the label `skep.encrypt`). Nodes get a change at different times, so each phase
  * accepts what the phases next to it send:
  *
- * | Phase           | Sends  | Accepts | Ends when every node…        |
- * | --------------- | ------ | ------- | ---------------------------- |
- * | `off`           | plain  | plain   |                              |
- * | `preparing-on`  | plain  | both    | reaches its peers' tunnels   |
- * | `switching-on`  | tunnel | both    | sends through the tunnel     |
- * | `on`            | tunnel | tunnel  |                              |
- * | `preparing-off` | tunnel | both    | reaches its peers' VXLAN port |
- * | `switching-off` | plain  | both    | sends outside the tunnel     |
+ * | Phase           | Sends  | Accepts | Ends when every node…            |
+ * | --------------- | ------ | ------- | -------------------------------- |
+ * | `off`           | plain  | plain   |                                  |
+ * | `preparing-on`  | plain  | both    | reaches its peers in the tunnel  |
+ * | `switching-on`  | tunnel | both    | sends through the tunnel         |
+ * | `on`            | tunnel | tunnel  |                                  |
+ * | `preparing-off` | tunnel | both    | reaches its peers' VXLAN port    |
+ * | `switching-off` | plain  | both    | sends outside the tunnel         |
  */
 export const encryptionPhases = [
   'off',
@@ -32,12 +31,14 @@ export interface EncryptionProgress {
   readonly unreachable: readonly string[]
 }
 
-export const getEncryptionPhase = (cluster: Cluster | undefined): EncryptionPhase =>
-  cluster?.encryption?.phase ?? 'off'
+export const getEncryptionPhase = (
+  cluster: { readonly encryption?: { readonly phase: EncryptionPhase } } | undefined,
+): EncryptionPhase => cluster?.encryption?.phase ?? 'off'
 
 /** Whether the swarm's label asks for encryption. */
-export const wantsEncryption = (cluster: Pick<Cluster, 'spec'> | undefined): boolean =>
-  readValidLabel(cluster?.spec.Labels, 'skep.encrypt') === 'on'
+export const wantsEncryption = (
+  cluster: { readonly spec: { readonly Labels?: Labels } } | undefined,
+): boolean => readValidLabel(cluster?.spec.Labels, 'skep.encrypt') === 'on'
 
 export const isSwitching = (phase: EncryptionPhase = 'off'): boolean => phase !== 'off' && phase !== 'on'
 

@@ -65,18 +65,13 @@ export class HostAdder {
     if (failures.length > 0) throw new Error(failures.join('\n'))
     const later = plan.steps.filter((step) => !installs.includes(step))
     await this.#perform(later.filter(({ kind }) => kind !== 'promote' && kind !== 'data'))
-    await this.#promote(
-      later.filter(({ kind }) => kind === 'promote'),
-      input,
-    )
+    await this.#promote(input)
     await this.#perform(later.filter(({ kind }) => kind === 'data'))
     if (this.#manager === undefined) return 0
     const context = await examineContext(contextName)
     if (context !== undefined) saveContext(context, (await examineSwarm(this.#manager)).nodes)
-    const examination = await examineNodes(
-      this.#manager,
-      plan.steps.some(({ kind }) => kind === 'join'),
-    )
+    const hasJoined = plan.steps.some(({ kind }) => kind === 'join')
+    const examination = await examineNodes(this.#manager, hasJoined)
     printerOf(this.#options)(examinationText(examination, false))
     const works =
       this.#options.restore === undefined ||
@@ -147,7 +142,9 @@ export class HostAdder {
    * Performs the promotions. Hosts behind NAT go first, because the swarm refuses one that it cannot reach. The rest is
    * then planned again, so that the swarm does not end with two managers.
    */
-  async #promote(steps: readonly AddStep[], { hosts }: AddInput): Promise<void> {
+  async #promote(input: AddInput): Promise<void> {
+    const { hosts } = input
+    const steps = planAdd(input).steps.filter(({ kind }) => kind === 'promote')
     const manager = this.#manager
     if (manager === undefined || steps.length === 0) return
     const { nodes } = await examineSwarm(manager)
@@ -156,13 +153,8 @@ export class HostAdder {
       const host = hosts.find(({ destination }) => destination === step.destination)
       const node = nodes.find(({ id }) => id === (this.#nodeIds.get(step.destination) ?? host?.nodeId))
       if (host === undefined || node === undefined || node.ip === host.routeAddress) direct.push(step)
-      else if (!(await this.#tryPromotion(manager, step, node.id))) {
-        const input = await this.#examine(hosts.map(({ destination }) => destination))
-        return this.#promote(
-          planAdd(input).steps.filter(({ kind }) => kind === 'promote'),
-          input,
-        )
-      }
+      else if (!(await this.#tryPromotion(manager, step, node.id)))
+        return this.#promote(await this.#examine(hosts.map(({ destination }) => destination)))
     }
     await this.#perform(direct)
   }

@@ -612,11 +612,12 @@ export class KernelDataPath implements DataPath {
       return { networkId, what: `cannot set up ${part}: ${reason}` }
     })
     const { problem } = this.#firewalld
-    const ofTunnel = hasEncryptedPeers(this.#tables) ? (this.#tunnel.problem ?? []) : []
+    const ofTunnel =
+      this.#tunnel.problem !== undefined && hasEncryptedPeers(this.#tables) ? [this.#tunnel.problem] : []
     return [
       ...ofParts,
       ...this.#parts.refused,
-      ...[...(this.#usable?.faults ?? []), ...this.#tunnel.refused].concat(ofTunnel).map((what) => ({
+      ...[...(this.#usable?.faults ?? []), ...this.#tunnel.refused, ...ofTunnel].map((what) => ({
         networkId: hostPart,
         what,
       })),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { wireGuardRemedy } from '../../../../src/model/encryption.js'
 import type { Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { explainTask } from '../../../../src/manager/scheduler/explain-task.js'
@@ -101,7 +102,7 @@ test("the explanation says why a node cannot use a task's networks", async () =>
     [
       [],
       ['cannot use overlay networks: this kernel has no VXLAN'],
-      ['cannot use encrypted networks'],
+      [`cannot use encrypted networks: ${wireGuardRemedy}`],
       ['cannot use overlay networks: it has reported no data path'],
     ],
   )
