@@ -66,7 +66,9 @@ const hostTimeoutMs = 3000
  */
 export async function whyUnreachable(env: IoEnv, addr: string): Promise<string | undefined> {
   const address = parseHostPort(addr, defaultClusterPort)
-  if (address === undefined || isIP(address.host) === 0 || address.port === 0) return 'it is no valid address'
+  if (address === undefined || isIP(address.host) === 0) return 'it is no valid address'
+  // The node has not chosen its port yet.
+  if (address.port === 0) return undefined
   const socket = env.network.connect({ ...address, rejectUnauthorized: false })
   const answer = new Promise<string>((resolve) => {
     socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code))

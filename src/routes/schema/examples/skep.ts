@@ -191,6 +191,7 @@ export const skepExamples: Examples = {
         clusterVersion: 1,
         builds: [{ release: '0.1.0', clusterVersion: 1, hostnames: ['node-1'] }],
       },
+      encryption: 'off',
       hasLeader: true,
       managers: { total: 1, reachable: 1, spare: 0 },
       downNodes: [],
