@@ -58,12 +58,22 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
       advice: [examine],
     }
   const port = `${isTurningOn ? tunnelPort : cluster.dataPathPort}/udp`
+  const open = { text: `Open ${port} between the nodes. The switch then continues by itself.` }
+  const name = nodeArgument(view, peer)
+  const drain = {
+    text: `${name} is behind NAT, and needs the tunnel unless ${port} is forwarded to it. Take its tasks off it.`,
+    command: argv('skep drain', name),
+  }
+  const needsTunnel = !isTurningOn && peer.dataPath?.localAddr !== undefined
   return {
     ...problem,
     text: `${state}: ${hostnameOf(node)} does not reach ${hostnameOf(peer)} on port ${port}${more}`,
     advice: [
-      { text: `Open ${port} between the nodes. The switch then continues by itself.` },
-      { text: 'Or cancel it.', command: argv('skep label', `skep.encrypt=${isTurningOn ? 'off' : 'on'}`) },
+      needsTunnel ? drain : open,
+      {
+        text: 'Or cancel the switch.',
+        command: argv('skep label', `skep.encrypt=${isTurningOn ? 'off' : 'on'}`),
+      },
     ],
   }
 }

@@ -38,7 +38,7 @@ suite('the servers of the tutorial send no clear text', { skip }, () => {
 
   const visit = (number: number) =>
     `curl -fsS -m 2 --cacert ${lab.pebble.rootFile} --connect-to ::10.201.0.${number}: -H 'Cookie: marker-https' https://hello.test`
-  const askPort = (number: number) => `curl -fsS -m 2 'http://10.201.0.${number}:8081/hosts?marker-port'`
+  const askPort = (number: number) => `curl -fsS -m 2 'http://10.201.0.${number}:8081/hostname?marker-port'`
   /** Waits until all four markers have travelled from this host. */
   const talksFrom = (number: number) =>
     eventually(`host ${number} to serve and to talk`, async () => {
@@ -74,6 +74,9 @@ suite('the servers of the tutorial send no clear text', { skip }, () => {
     const output = await lab.run('skep host add admin@10.201.0.2 admin@10.201.0.3 --yes', { timeoutMs })
     assert.match(output, /admin@10.201.0.3: stays a worker: .* cannot connect to 10.201.0.3:2377/)
     assert.equal(await lab.run('docker --context skep node ls -qf role=manager | wc -l'), '1\n')
+    // The cookie must cross between two hosts behind the HTTPS proxy.
+    const update = 'docker --context skep service update --detach --no-resolve-image --constraint-add'
+    await lab.run(`${update} node.hostname==host-2 hello_proxy && ${update} node.hostname==host-1 hello_app`)
     for (const number of [2, 3]) await talksFrom(number)
   })
 
@@ -99,7 +102,7 @@ suite('the servers of the tutorial send no clear text', { skip }, () => {
 
   step('the capture has found no marker, and finds all of them with skep.encrypt=off', async () => {
     assert.deepEqual(await endCapture(), ['WireGuard'])
-    await lab.run('skep volume move hello_data host-1', { timeoutMs })
+    await lab.run('skep volume move hello_data host-1 --replace', { timeoutMs })
     await lab.run('docker --context skep node update --availability drain host-3')
     await lab.run('skep label skep.encrypt=off')
     await eventually('the control to find all markers', async () => {

@@ -81,6 +81,12 @@ test('a switch that is stuck names the nodes and the port', async () => {
     findAt(fixture, 30_000).text,
     'traffic between nodes is not encrypted yet: n1 does not reach n2 on port 51820/udp',
   )
+  const hidden = await swarm('off', 'preparing-off', [
+    at('preparing-off', 'n2'),
+    { localAddr: '192.168.1.2' },
+  ])
+  assert.deepEqual(findAt(hidden, 30_000).open[0]?.advice[0]?.command, ['skep', 'drain', 'n2'])
+  assert.equal(findAt(await swarm('off', 'preparing-on', [at('preparing-on', 'n2'), {}]), 30_000).text, '')
   const silent = await swarm('off', 'switching-off', [at('switching-off'), {}])
   assert.match(findAt(silent, 30_000).text, /^encryption is not off yet: node n2 has not confirmed/)
 })
