@@ -14,7 +14,7 @@ import {
   type Checkout,
   type Comparison,
 } from './compare-sources.js'
-import type { Deployments, History } from './history.js'
+import type { Deployments, KnownDeployments } from './history.js'
 
 /** What a command does with the project's files. */
 export interface SourceUse {
@@ -33,7 +33,7 @@ export interface SourceCheck {
 }
 
 /** @param history if it is empty, the command's own files replace the earlier ones. */
-export function checkSources(project: Project, history: History, use: SourceUse): SourceCheck {
+export function checkSources(project: Project, history: KnownDeployments, use: SourceUse): SourceCheck {
   const { deployments, removed } = history
   const { name } = project.model
   const here = describeCheckout(project)
@@ -116,7 +116,7 @@ function findSources({ model, inactive }: Project, deployments: Deployments, { s
 /** Returns the sources of a removed stack that belong to this project, and not to another one with the same name. */
 function findRemovedSources(
   { model, inactive }: Project,
-  { sources, deployedAt }: NonNullable<History['removed']>,
+  { sources, deployedAt }: NonNullable<KnownDeployments['removed']>,
   here: Checkout,
 ) {
   const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>

@@ -5,10 +5,10 @@ import type { StackHistory } from '../../routes/schema/types.js'
 /** The newest first. */
 export type Deployments = StackHistory['deployments']
 
-export type History = Pick<StackHistory, 'deployments' | 'removed'>
+export type KnownDeployments = Pick<StackHistory, 'deployments' | 'removed'>
 
 /** Like `deploymentsOf`, but also finds the files of a stack that was removed. */
-export async function historyOf(api: Api, id: string): Promise<History> {
+export async function historyOf(api: Api, id: string): Promise<KnownDeployments> {
   const request = call(api, 'GET /skep/v1/stacks/{id}/history', { id, query: { includeRemoved: true } })
   return (await tolerating([404], request)) ?? { deployments: [] }
 }
