@@ -31,7 +31,7 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
     'no secret',
   ],
   [/\.(order|acmeAccounts|backupTarget|formerBackupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
-  [/^services\.(outage\.answer\.url|workingUrls)$/, 'no secret'],
+  [/^services\.(outage\.answer\.url|errorAnswers\.url|workingUrls)$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.(attempt\.)?author$/, 'no secret'],
   // The key of a work queue, such as a service's ID.
   [/\.loopErrors\.key$/, 'no secret'],
