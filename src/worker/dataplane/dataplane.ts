@@ -338,8 +338,10 @@ export class KernelDataPath implements DataPath {
     const isNewPhase = before?.encryption !== tables.encryption
     if (addrOf(before) === addrOf(tables) && !isNewPhase) this.#tables = tables
     else await this.#readHost(tables)
-    // The tunnel and its rules must exist before a VXLAN device uses them.
-    if (isNewPhase && hasTunnels(tables.encryption)) await this.#parts.apply([hostPart])
+    // The tunnel and its rules come before the VXLAN devices that use them. The devices must follow even after a
+    // failure, because a retry finds the tables unchanged.
+    if (isNewPhase && hasTunnels(tables.encryption))
+      await this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
     if (isNewPhase) await this.#updateContainerMtus()
     const isSame = haveSameNodes(before, tables)
     const changed = [...this.#networks.keys()].filter(

@@ -544,6 +544,18 @@ test("a failure of the host's part is reported for every network, and retried wi
   assert.deepEqual(dataPath.failures, [])
 })
 
+test("networks leave the plain path even if the host's part fails during the switch", async (t) => {
+  const { kernel, dataPath } = await aHost(t, { wireguard: true })
+  await dataPath.openNetwork(network)
+  const encrypted = { ...tables, encryption: 'on' } as const
+  kernel.take()
+  kernel.outputs['sk_plain'] = new ProgramError('nft', '', 1, 'refused')
+  await assert.rejects(dataPath.setTables(encrypted), /refused/)
+  kernel.outputs['sk_plain'] = ''
+  await dataPath.setTables(encrypted)
+  assert.match(kernel.take(/^sk-web: /).join(), /link vx0 .* local 243\.0\.0\.1/)
+})
+
 test('a failure to open a network is forgotten after a minute', async (t) => {
   const { env, dataPath } = await aHost(t)
   await dataPath.setTables({ ...tables, networks: new Map() })
