@@ -37,8 +37,9 @@ export class Claims {
     const before = this.#claims.get(nodeId) ?? []
     // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
     let now = row === undefined || row.simulated === true ? [] : claimsOf(row)
-    // In an encrypted swarm, only the key identifies a node. So several nodes may share the address of one NAT.
-    if (getEncryptionPhase(clusterOf(this.#view)) === 'on') now = now.filter((claim) => claim !== row?.addr)
+    // While all nodes send through the tunnel, only the key identifies a node. So they may share the address of a NAT.
+    const phase = getEncryptionPhase(clusterOf(this.#view))
+    if (phase === 'on' || phase === 'preparing-off') now = now.filter((claim) => claim !== row?.addr)
     for (const claim of before) deleteFrom(this.#claimants, claim, nodeId)
     this.#claims.set(nodeId, now)
     if (now.length === 0) this.#claims.delete(nodeId)

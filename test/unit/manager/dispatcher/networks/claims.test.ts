@@ -110,3 +110,12 @@ test('in an encrypted swarm, each node learns of all others, and nodes may share
   const { encryption, nodes } = completeTables(buildIndex(fixture.store), 'n1')
   assert.deepEqual([encryption, [...nodes.keys()].sort()], ['on', ['n1', 'n2', 'n3']])
 })
+
+test('nodes behind one NAT keep their tunnels while a switch to "off" waits', async () => {
+  const { fixture, others } = await cluster()
+  const waiting = aCluster({ encryption: { phase: 'preparing-off', sinceMs: 0 } })
+  await fixture.store.update((tx) => void tx.create('clusters', newObject(waiting)))
+  await fixture.open('n1', { addr: '203.0.113.1', publicKey: aKey('a') })
+  await fixture.open('n2', { addr: '203.0.113.1', publicKey: aKey('b') })
+  assert.deepEqual(others().sort(), ['n1 203.0.113.1', 'n2 203.0.113.1'])
+})
