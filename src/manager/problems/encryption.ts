@@ -5,7 +5,12 @@ import { isPublicAddress } from '../../model/ip.js'
 import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
 import type { View } from '../../store/schema.js'
-import { listAwaitedNodes, listDataPathNodes, listNodesWithoutWireGuard } from '../policy/encryption.js'
+import {
+  isHiddenByNat,
+  listAwaitedNodes,
+  listDataPathNodes,
+  listNodesWithoutWireGuard,
+} from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { examine } from './harms.js'
 import { problemId, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
@@ -64,7 +69,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
     text: `${name} is behind NAT, and needs the tunnel unless ${port} is forwarded to it. Take its tasks off it.`,
     command: argv('skep drain', name),
   }
-  const needsTunnel = !isTurningOn && peer.dataPath?.localAddr !== undefined
+  const needsTunnel = !isTurningOn && isHiddenByNat(peer)
   return {
     ...problem,
     text: `${state}: ${hostnameOf(node)} does not reach ${hostnameOf(peer)} on port ${port}${more}`,

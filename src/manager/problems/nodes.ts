@@ -19,6 +19,7 @@ import { isCutOff, isSettled, suspectsOf, type LostLink } from '../policy/broken
 import { hasRejoined, restoreGoal, serviceOfReplica } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
 import { activeMoveOf } from '../data/moves.js'
+import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { encryptCommand } from './encryption.js'
 import { examine } from './harms.js'
@@ -161,9 +162,7 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
 /** Explains a lost link at which a node is behind NAT. */
 function natAdvice(view: View, [link]: readonly LostLink[]): readonly Advice[] {
   const ends = link === undefined ? [] : [link.from, link.to]
-  const [first, second] = ends
-    .filter(({ dataPath }) => dataPath?.localAddr !== undefined)
-    .map((node) => nodeArgument(view, node))
+  const [first, second] = ends.filter(isHiddenByNat).map((node) => nodeArgument(view, node))
   if (first === undefined) return []
   if (!wantsEncryption(clusterOf(view)))
     return [

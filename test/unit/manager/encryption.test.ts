@@ -91,6 +91,13 @@ test('a switch that is stuck names the nodes and the port', async () => {
   assert.match(findAt(silent, 30_000).text, /^encryption is not off yet: node n2 has not confirmed/)
 })
 
+test("a manager behind a cloud's NAT needs an open port, and no drain", async () => {
+  const reports = [at('preparing-off', 'n2'), { localAddr: '172.31.0.2' }]
+  const fixture = await swarm('off', 'preparing-off', reports)
+  await fixture.write((tx) => tx.update('nodes', 'n2', { role: 'manager' }))
+  assert.match(findAt(fixture, 30_000).open[0]?.advice[0]?.text ?? '', /^Open 4789\/udp/)
+})
+
 test('a node without WireGuard prevents the label, or else is a problem that names the package', async () => {
   const fixture = await swarm('off', 'off', [{}, { lacksKey: true }])
   const { version } = fixture.get('clusters', 'clusterid')
