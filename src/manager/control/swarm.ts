@@ -28,7 +28,7 @@ type Args = WriteArgs<'updateSwarm'>
  * Behaviour: moby daemon/cluster/swarm.go.
  */
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
-  const spec = normaliseSwarmSpec(args.spec)
+  const spec = normaliseSwarmSpec(keepEncryption(args.spec, existingCluster(context.store.view)))
   validateSwarmSpec(withHiddenUrl(spec, existingCluster(context.store.view)).spec)
   // Computing the new root CA may call an external CA, so it happens outside the transaction. The loop repeats if the
   // stored root CA has changed meanwhile.
@@ -56,6 +56,12 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
     if (spec.Labels?.['skep.access.listen'] !== undefined) accessCaOf(context.env, tx)
     return true
   }
+}
+
+/** Some clients build a new spec without `Labels`, for example to rotate a token. That must not end the encryption. */
+function keepEncryption(sent: SwarmSpec, cluster: Cluster): SwarmSpec {
+  if (sent.Labels !== undefined || !wantsEncryption(cluster)) return sent
+  return { ...sent, Labels: { 'skep.encrypt': 'on' } }
 }
 
 /** @throws {SwarmError} FailedPrecondition if encryption would cut a node off. */

@@ -5,6 +5,7 @@ import { findProblems } from '../../../src/manager/problems/index.js'
 import type { DataPathDescription } from '../../../src/model/data-path.js'
 import type { EncryptionPhase } from '../../../src/model/encryption.js'
 import type { Node } from '../../../src/model/objects.js'
+import type { SwarmSpec } from '../../../src/model/spec/index.js'
 import { Fixture } from './control/fixture.js'
 
 type Report = Partial<DataPathDescription> & {
@@ -116,6 +117,18 @@ test('a node without WireGuard prevents the label, or else is a problem that nam
     /n2 has no WireGuard.* install wireguard-tools/,
   )
   assert.equal(findAt(await swarm('on', 'on', [{ lacksKey: true }]), 0).text, '')
+})
+
+test('an update that does not mention the labels keeps the encryption', async () => {
+  const fixture = await swarm('on', 'on', [{}, {}])
+  const update = async (spec: SwarmSpec) => {
+    const { version } = fixture.get('clusters', 'clusterid')
+    const rotations = { rotateWorkerToken: true, rotateManagerToken: false, rotateManagerUnlockKey: false }
+    await fixture.control.updateSwarm({ version, spec, ...rotations })
+    return chooseNextPhase(fixture.store.view)
+  }
+  assert.equal(await update({}), 'on')
+  assert.equal(await update({ Labels: {} }), 'preparing-off')
 })
 
 test('clear text between public addresses causes one warning, with the command', async () => {
