@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { labelDefinitions, readLabel } from '../../model/labels/index.js'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { call } from '../../routes/call.js'
+import { call, type Api } from '../../routes/call.js'
 import { pause } from '../env.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 
@@ -33,20 +33,27 @@ ${labelLines.join('\n')}`,
     const api = new DaemonClient(host)
     const labels = await relabelSwarm(api, added, rm)
     if (rm.includes('skep.encrypt') || added.some((text) => text.startsWith('skep.encrypt=')))
-      await awaitEncryption(api)
+      for (const warning of await awaitEncryption(api)) console.error(`WARNING: ${warning}`)
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
     else for (const [key, value] of Object.entries(labels)) console.log(`${key}=${value}`)
   })
 
 /**
- * Waits until all nodes follow the label `skep.encrypt`.
+ * Waits until all nodes that are not down follow the label `skep.encrypt`.
+ * @returns a warning for each node that may still send clear text.
  * @throws {Error} if the switch is stuck. It continues by itself once the cause is gone.
  */
-async function awaitEncryption(api: DaemonClient): Promise<void> {
+export async function awaitEncryption(api: Api): Promise<readonly string[]> {
   for (;;) {
     const { Spec } = await call(api, 'GET /swarm')
-    const { encryption, problems, acknowledged } = await call(api, 'GET /skep/v1/status')
-    if (encryption === readLabel(Spec.Labels, 'skep.encrypt')) return
+    const { encryption, problems, acknowledged, downNodes } = await call(api, 'GET /skep/v1/status')
+    if (encryption === readLabel(Spec.Labels, 'skep.encrypt')) {
+      if (encryption === 'off') return []
+      return downNodes.map(
+        ({ hostname }) =>
+          `node ${hostname} is down. If it has missed the switch, it can send clear text until it reaches a manager`,
+      )
+    }
     const problem = [...problems, ...acknowledged].find(
       ({ kind }) => kind === 'encryption' || kind === 'no-leader',
     )

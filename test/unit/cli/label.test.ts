@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { changedLabels, labelCommand } from '../../../src/cli/label/command.js'
+import { awaitEncryption, changedLabels, labelCommand } from '../../../src/cli/label/command.js'
 import { labelNamesOf } from '../../../src/model/labels/index.js'
+import { replyTo } from '../../lib/api/replies.js'
 
 test('skep label adds, replaces and removes labels, and keeps the others', () => {
   const before = { a: '1', b: '2', c: '3' }
@@ -14,4 +15,14 @@ test('skep label adds, replaces and removes labels, and keeps the others', () =>
 test('the help of skep label names every label that Skep reads', () => {
   const named = [...labelCommand.description().matchAll(/^ {2}(skep\.\S+):/gm)].map(([, name]) => name)
   assert.deepEqual(new Set(named), new Set(labelNamesOf('swarm')))
+})
+
+test('skep label names a node that is down, because it has not confirmed the encryption', async () => {
+  const warningsAt = (encryption: string) => {
+    const swarm = replyTo('GET /swarm', { Spec: { Labels: { 'skep.encrypt': encryption } } })
+    const status = replyTo('GET /skep/v1/status', { encryption, downNodes: [{ hostname: 'n3' }] })
+    return awaitEncryption({ json: (_, path) => Promise.resolve(path.endsWith('/swarm') ? swarm : status) })
+  }
+  assert.match((await warningsAt('on')).join(), /^node n3 is down.* clear text/)
+  assert.deepEqual(await warningsAt('off'), [])
 })
