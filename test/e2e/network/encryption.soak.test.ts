@@ -1,6 +1,7 @@
 // Switches the encryption of a running swarm, under traffic. `e2e/docs/tutorial-encryption` looks for clear text.
 import assert from 'node:assert/strict'
 import { after, before, suite, test, type TestContext } from 'node:test'
+import { nodeMac } from '../../../src/worker/dataplane/addresses.js'
 import { skep as runSkep } from '../../lib/clients/skep-cli.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
@@ -8,11 +9,22 @@ import { Hosts } from '../../lib/hosts/hosts.js'
 import { needs } from '../../lib/needs.js'
 import { startCapture } from '../../lib/network/capture.js'
 import type { TrafficClient } from '../../lib/network/traffic.js'
+import { vxlanFrame } from './isolation/packets.js'
 
 const port = 8080
 /** Long enough for a busy machine. Only lost connections reach this timeout. */
 const timeoutMs = 20_000
 const everyMs = 50
+
+/** Sends the bytes $3, in hex, from the forged address $1 to the VXLAN port of $2. Option 19 is `IP_TRANSPARENT`. */
+const sendForged = `
+use Socket;
+my ($from, $to, $hex) = @ARGV;
+socket(my $socket, AF_INET, SOCK_DGRAM, 0) or die "socket: $!";
+setsockopt($socket, 0, 19, 1) or die "IP_TRANSPARENT: $!";
+bind($socket, pack_sockaddr_in(0, inet_aton($from))) or die "bind: $!";
+send($socket, pack('H*', $hex), 0, pack_sockaddr_in(4789, inet_aton($to))) or die "send: $!";
+`
 
 suite('the encryption of a running swarm', { skip: needs('cli', 'engine', 'nftables', 'wireguard') }, () => {
   let hosts: Hosts
@@ -135,6 +147,35 @@ suite('the encryption of a running swarm', { skip: needs('cli', 'engine', 'nftab
       assert.deepEqual(await endCapture(), [isOn ? 'WireGuard' : 'VXLAN'])
     }
     assert.equal(await listTasks(), tasks)
+  })
+
+  test('a forged VXLAN frame reaches a container only without encryption', async () => {
+    const [victim, peer] = [await containerOn(1, 'client'), await containerOn(2)]
+    const addressOf = async (number: number, container: string) =>
+      /inet ([\d.]+)/.exec(await host(number).shellIn(container, 'ip addr show eth0'))?.[1] ?? ''
+    const [address, source] = [await addressOf(1, victim), await addressOf(2, peer)]
+    const vxlanId = Number(/vxlanid_list": "(\d+)/.exec(await docker('network inspect back'))?.[1])
+    const frame = vxlanFrame(
+      { vxlanId, mac: nodeMac(1) },
+      { transport: 'udp', source, sourcePort: 9999, address, port: 9999, payload: Buffer.from('forged') },
+    )
+    const forge = () =>
+      hosts.outside.exec('perl', '-e', sendForged, host(2).address, host(1).address, frame.toString('hex'))
+    // Nothing listens in the container, so its kernel counts the datagram under `NoPorts`.
+    const counters = `/proc/${await host(1).pidOf(victim)}/net/snmp`
+    const countArrivals = () => Number(/^Udp: \d+ (\d+)/m.exec(host(1).run(`cat ${counters}`))?.[1])
+
+    const earlier = countArrivals()
+    await forge()
+    await eventually('the control to arrive', () => countArrivals() === earlier + 1)
+
+    await skep('label skep.encrypt=on')
+    const acceptsPlain = () => host(1).run('nft list ruleset').includes('exists jump sk_tag')
+    await eventually('node 1 to close the plain path', () => !acceptsPlain())
+    await forge()
+    await serves(2)
+    assert.equal(countArrivals(), earlier + 1)
+    await skep('label skep.encrypt=off')
   })
 
   for (const [value, udpPort] of [
