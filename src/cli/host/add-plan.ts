@@ -191,7 +191,7 @@ function labelSteps({ hosts, nodes, newContext, onlyWorkers }: AddInput): readon
     if (node === undefined) return []
     // A host that poses as a manager would get the unlock key in an upgrade. The first host has listed the nodes itself.
     const isCredible = node.role === 'worker' || (at === 0 && newContext !== undefined)
-    const isDue = node.promotion === undefined || (onlyWorkers && isSpare(node))
+    const isDue = node.promotion === undefined || (onlyWorkers && isSpare(withoutRefusal(node)))
     return isCredible && isDue
       ? { destination, kind: 'label', nodeId, text: `label the node ${node.hostname} for later runs` }
       : []
@@ -205,12 +205,34 @@ function candidatesOf({ hosts, nodes }: AddInput, joiners: readonly HostInventor
     const node = nodes.find(({ id }) => id === host.nodeId)
     // The step `label` waits until such a node is up.
     const labelled = node && node.promotion === undefined ? { ...node, promotion: 'auto', isUp: true } : node
-    return (labelled ? isSpare(labelled) : joiners.includes(host))
+    return (labelled ? isSpare(withoutRefusal(labelled)) : joiners.includes(host))
       ? { destination: host.destination, nodeId: node?.id }
       : []
   })
   const others = nodes.filter((node) => isSpare(node) && !named.some(({ nodeId }) => nodeId === node.id))
   return [...nodes.filter(isBeingPromoted).map(known), ...named, ...others.map(known)]
+}
+
+/** Gives a named host another try, because the cause of a refusal, such as a closed port, may be gone. */
+function withoutRefusal(node: NodeInventory): NodeInventory {
+  return node.promotion === 'refused' ? { ...node, promotion: 'auto' } : node
+}
+
+/**
+ * Puts the promotions first that the swarm is most likely to refuse: of nodes that it has refused before, and then of
+ * hosts behind NAT. After a refusal, the others may no longer be wanted.
+ */
+export function orderPromotions<T extends { readonly destination: string; readonly nodeId: string }>(
+  steps: readonly T[],
+  { hosts, nodes }: Pick<AddInput, 'hosts' | 'nodes'>,
+): readonly T[] {
+  function rank({ destination, nodeId }: T): number {
+    const node = nodes.find(({ id }) => id === nodeId)
+    const host = hosts.find((one) => one.destination === destination)
+    if (node?.promotion === 'refused') return 0
+    return host !== undefined && node?.ip !== host.routeAddress ? 1 : 2
+  }
+  return steps.toSorted((a, b) => rank(a) - rank(b))
 }
 
 /** Whether skepd takes over Docker's socket. That restarts Docker, so it is skipped on a host with containers. */

@@ -8,7 +8,7 @@ import { Shape } from '../../model/shape.js'
 import { call } from '../../routes/call.js'
 import { examinationText, resultOf } from '../doctor/command.js'
 import { pause } from '../env.js'
-import { managerIpOf, planAdd, type AddInput, type AddStep } from './add-plan.js'
+import { managerIpOf, orderPromotions, planAdd, type AddInput, type AddStep } from './add-plan.js'
 import { examineContext, nodeIdOf, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
 import { installDocker, installSkep, installWireGuard, joinGroups, switchSocket } from './install.js'
@@ -17,7 +17,16 @@ import { approve, printerOf, type PlanOptions } from './plan.js'
 import { replaceLostNodes, reportRebuild, restoreApplications, restoreSwarm } from './rebuild.js'
 import { sshHost, type SshHost } from './ssh-host.js'
 import { managersOfContext, survivorsAmong } from './survivors.js'
-import { awaitNode, examineSwarm, promote, promotionLabel, sshLabel, updateNode } from './swarm.js'
+import {
+  awaitNode,
+  chooseDemoted,
+  demote,
+  examineSwarm,
+  promotionLabel,
+  sshLabel,
+  tryPromotion,
+  updateNode,
+} from './swarm.js'
 
 type AddOptions = PlanOptions &
   Omit<AddInput, 'hosts' | 'nodes' | 'dataPort' | 'isEncrypted' | 'rebuild'> & {
@@ -38,6 +47,7 @@ export class HostAdder {
   #manager: DaemonClient | undefined
   /** The IDs of the nodes that this run has added, by destination. */
   readonly #nodeIds = new Map<string, string>()
+  readonly #promotedIds = new Set<string>()
   /** Set if a rebuild has left an application without its data, down or unsaved. */
   #isIncomplete = false
 
@@ -138,45 +148,44 @@ export class HostAdder {
     }
   }
 
-  /**
-   * Performs the promotions. Hosts behind NAT go first, because the swarm refuses one that it cannot reach. The rest is
-   * then planned again, so that the swarm does not end with two managers.
-   */
+  /** Performs the promotions. If the swarm refuses a node, the rest is planned again without it. */
   async #promote(input: AddInput): Promise<void> {
     const { hosts } = input
-    const steps = planAdd(input).steps.filter(({ kind }) => kind === 'promote')
+    const steps = planAdd(input).steps.flatMap((step) =>
+      step.kind === 'promote' ? { ...step, nodeId: this.#nodeIdOf(step) } : [],
+    )
     const manager = this.#manager
     if (manager === undefined || steps.length === 0) return
-    const { nodes } = await examineSwarm(manager)
-    const direct: AddStep[] = []
-    for (const step of steps) {
-      const host = hosts.find(({ destination }) => destination === step.destination)
-      const node = nodes.find(({ id }) => id === (this.#nodeIds.get(step.destination) ?? host?.nodeId))
-      if (host === undefined || node === undefined || node.ip === host.routeAddress) direct.push(step)
-      else if (!(await this.#tryPromotion(manager, step, node.id)))
-        return this.#promote(await this.#examine(hosts.map(({ destination }) => destination)))
-    }
-    await this.#perform(direct)
-  }
-
-  /** @returns false if the swarm has refused the node. Later runs then leave it a worker. */
-  async #tryPromotion(manager: DaemonClient, { destination, text }: AddStep, id: string): Promise<boolean> {
     const print = printerOf(this.#options)
-    print(`${destination}: ${text}`)
-    try {
-      await promote(manager, id)
-      return true
-    } catch (error) {
-      if (!hasCode(error, 'InvalidArgument')) throw error
-      print(`${destination}: stays a worker: ${errorText(error)}`)
-      await updateNode(manager, id, (spec) => ({
-        ...spec,
-        Labels: { ...spec.Labels, [promotionLabel]: 'never' },
-      }))
-      return false
+    const { nodes } = await examineSwarm(manager)
+    for (const { destination, text, nodeId } of orderPromotions(steps, { hosts, nodes })) {
+      print(`${destination}: ${text}`)
+      const refusal = await sshHost(destination).attempt(() => tryPromotion(manager, nodeId))
+      if (refusal !== undefined) {
+        print(`${destination}: stays a worker: ${refusal}. To try again, add this host again`)
+        const others = hosts.map((host) => host.destination).filter((other) => other !== destination)
+        await this.#promote(await this.#examine(others))
+        return this.#avoidTwoManagers(manager)
+      }
+      this.#promotedIds.add(nodeId)
     }
   }
 
+  /** Takes a promotion back if the swarm has refused the third manager. */
+  async #avoidTwoManagers(manager: DaemonClient): Promise<void> {
+    const node = chooseDemoted((await examineSwarm(manager)).nodes, this.#promotedIds)
+    if (node === undefined) return
+    printerOf(this.#options)(
+      `${node.destination}: become a worker again, because two managers are less reliable than one`,
+    )
+    await demote(manager, node.id)
+  }
+
+  #nodeIdOf({ destination, nodeId }: Extract<AddStep, { readonly nodeId: unknown }>): string {
+    return nodeId ?? this.#nodeIds.get(destination) ?? ''
+  }
+
+  /** Performs any step but a promotion. */
   async #step(host: SshHost, step: AddStep): Promise<unknown> {
     if (step.kind === 'docker') return installDocker(host, step.format)
     if (step.kind === 'wireguard') return installWireGuard(host, step.format)
@@ -190,8 +199,7 @@ export class HostAdder {
     if (step.kind === 'data') return (this.#isIncomplete = !(await restoreApplications(manager)))
     if (step.kind === 'restore') return restoreSwarm(host, step.source, step.ip)
     if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
-    const id = step.nodeId ?? this.#nodeIds.get(host.destination) ?? ''
-    return step.kind === 'label' ? this.#label(manager, host, id) : promote(manager, id)
+    return this.#label(manager, host, this.#nodeIdOf(step))
   }
 
   /** Makes the host a node. */

@@ -75,10 +75,13 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
   })
   const promotions = promoted.map((other) => step('promote', 'become a manager', other))
   const movesContext = context?.nodeId === node.id
+  const isOnlyManager = voters.length === 0
   const steps = [
+    // The swarm may refuse every successor, and the only manager must then keep its tasks.
+    isOnlyManager && promotions,
     step('drain', `move the tasks and the data off ${hostname}`),
     // A dead manager must go first, because a further member would raise the quorum.
-    node.isUp && promotions,
+    !isOnlyManager && node.isUp && promotions,
     (movesContext || managerId === node.id) &&
       step(
         'switch',
@@ -88,7 +91,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
         successor,
       ),
     (isManager(node) || node.managerAddr !== undefined) && step('demote', 'become a worker'),
-    !node.isUp && promotions,
+    !isOnlyManager && !node.isUp && promotions,
     isMember && step('leave', 'leave the swarm'),
     step('remove', `remove the node ${hostname}`),
   ]

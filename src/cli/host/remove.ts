@@ -9,7 +9,7 @@ import { joinGroups } from './install.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
 import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
 import { sshHost } from './ssh-host.js'
-import { awaitSwarm, examineSwarm, nodeWord, promote, sshAdvice, updateNode } from './swarm.js'
+import { demote, examineSwarm, nodeWord, sshAdvice, tryPromotion } from './swarm.js'
 
 /**
  * Takes a node out of the swarm, with its tasks and their data. It is safe to interrupt, and to run again.
@@ -44,7 +44,7 @@ export async function removeHost(
   if (!(await approve(plan, options))) return
   const print = printerOf(options)
 
-  const actions: Record<RemoveStep['kind'], (step: RemoveStep) => Promise<unknown>> = {
+  const actions: Record<Exclude<RemoveStep['kind'], 'promote'>, (step: RemoveStep) => Promise<unknown>> = {
     async drain() {
       // A node that is down cannot report the end of its tasks.
       const settings = { ...options, short, moveData: true, wait: node.isUp }
@@ -57,7 +57,6 @@ export async function removeHost(
           ].join('\n'),
         )
     },
-    promote: ({ nodeId }) => promote(api, nodeId),
     async switch({ destination, nodeId }) {
       const host = sshHost(destination)
       const facts = await examineHost(host)
@@ -69,12 +68,7 @@ export async function removeHost(
       context = { ...context, nodeId, url: contextUrl(destination, facts.socket === 'on') }
       saveContext(context, nodes)
     },
-    async demote() {
-      await updateNode(api, id, (spec) => ({ ...spec, Role: 'worker' }))
-      await awaitSwarm(api, (swarm) =>
-        findNode(swarm.nodes, id).managerAddr === undefined ? undefined : 'the node is still a manager',
-      )
-    },
+    demote: () => demote(api, id),
     async leave({ destination }) {
       const own = sshHost(destination).api
       // The node is no member of Raft, but may not know that yet.
@@ -91,7 +85,15 @@ export async function removeHost(
   }
   for (const step of plan.steps) {
     print(`${step.destination}: ${step.text}`)
-    await actions[step.kind](step)
+    if (step.kind !== 'promote') {
+      await actions[step.kind](step)
+      continue
+    }
+    const refusal = await tryPromotion(api, step.nodeId)
+    if (refusal === undefined) continue
+    print(`${step.destination}: stays a worker: ${refusal}`)
+    // The node's label now keeps it out of the plan.
+    return removeHost(api, name, contextName, options)
   }
   print(`${hostname} is no longer in the swarm.`)
 }

@@ -1,15 +1,18 @@
 import { isIP } from 'node:net'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, hasCode } from '../../model/errors.js'
 import type { NodeSpec } from '../../model/spec/index.js'
 import { parseHostPort } from '../../node/cluster-port/addresses.js'
 import type { NodeResponse } from '../../routes/schema/types.js'
-import { call } from '../../routes/call.js'
+import { call, type Api } from '../../routes/call.js'
 import { env, pause } from '../env.js'
 
 /** The label of a node that says how `ssh` reaches it. */
 export const sshLabel = 'skep.ssh'
-/** The label of a node that says whether `skep host` may make it a manager: `auto` or `never`. */
+/**
+ * The label of a node that says whether `skep host` may make it a manager: `auto`, `never`, or `refused` if the swarm
+ * has refused the last attempt. `skep host add` tries such a node again whenever the user names it.
+ */
 export const promotionLabel = 'skep.promote'
 
 /** Names a node in a command. A node chooses its hostname, so this is the ID unless that is one plain and unique word. */
@@ -93,10 +96,7 @@ function roleOf({ Spec, Description, ManagerStatus }: NodeResponse): NodeInvento
  * @param lack says what the swarm still lacks.
  * @throws {Error} with that text, if it lasts too long.
  */
-export function awaitSwarm(
-  manager: DaemonClient,
-  lack: (swarm: SwarmInventory) => string | undefined,
-): Promise<void> {
+export function awaitSwarm(manager: Api, lack: (swarm: SwarmInventory) => string | undefined): Promise<void> {
   return awaitNoLack(() => examineSwarm(manager).then(lack))
 }
 
@@ -111,14 +111,14 @@ export async function awaitNoLack(lack: () => Promise<string | undefined>): Prom
 }
 
 /** Waits until a node is up in its role. */
-export function awaitNode(manager: DaemonClient, id: string): Promise<void> {
+export function awaitNode(manager: Api, id: string): Promise<void> {
   return awaitSwarm(manager, ({ nodes }) =>
     nodes.find((node) => node.id === id)?.isUp ? undefined : 'the node is not ready',
   )
 }
 
 export async function updateNode(
-  manager: DaemonClient,
+  manager: Api,
   id: string,
   change: (spec: NodeSpec) => NodeSpec,
 ): Promise<void> {
@@ -130,9 +130,36 @@ export async function updateNode(
   })
 }
 
-export async function promote(manager: DaemonClient, id: string): Promise<void> {
-  await updateNode(manager, id, (spec) => ({ ...spec, Role: 'manager' }))
+/**
+ * Makes a node a manager, and waits until it is one.
+ * @returns the reason if the swarm refuses a worker, such as one behind NAT. Its label then says `refused`.
+ */
+export async function tryPromotion(manager: Api, id: string): Promise<string | undefined> {
+  const label = (spec: NodeSpec, value: string) => ({ ...spec.Labels, [promotionLabel]: value })
+  let isWorker = false
+  try {
+    await updateNode(manager, id, (spec) => {
+      isWorker = spec.Role === 'worker'
+      const wasRefused = spec.Labels?.[promotionLabel] === 'refused'
+      return { ...spec, Role: 'manager', ...(wasRefused && { Labels: label(spec, 'auto') }) }
+    })
+  } catch (error) {
+    if (!isWorker || !hasCode(error, 'InvalidArgument')) throw error
+    await updateNode(manager, id, (spec) => ({ ...spec, Labels: label(spec, 'refused') }))
+    return errorText(error)
+  }
   await awaitNode(manager, id)
+  return undefined
+}
+
+/** Makes a node a worker, and waits until it has left Raft. */
+export async function demote(manager: Api, id: string): Promise<void> {
+  await updateNode(manager, id, (spec) => ({ ...spec, Role: 'worker' }))
+  await awaitSwarm(manager, ({ nodes }) =>
+    nodes.find((node) => node.id === id)?.managerAddr === undefined
+      ? undefined
+      : 'the node is still a manager',
+  )
 }
 
 export const wantedManagers = 3
@@ -152,4 +179,13 @@ export function choosePromoted<T>(managers: number, candidates: readonly T[]): r
   const lacking = Math.max(0, wantedManagers - managers)
   if (candidates.length >= lacking) return candidates.slice(0, lacking)
   return managers === 0 ? candidates.slice(0, 1) : []
+}
+
+/** Returns the node to demote if the promotions of `promotedIds` have left the swarm with two managers. */
+export function chooseDemoted(
+  nodes: readonly NodeInventory[],
+  promotedIds: ReadonlySet<string>,
+): NodeInventory | undefined {
+  const voters = nodes.filter(isVoter)
+  return voters.length === 2 ? voters.find(({ id }) => promotedIds.has(id)) : undefined
 }

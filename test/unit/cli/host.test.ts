@@ -3,14 +3,15 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import { managerIpOf, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
+import { managerIpOf, orderPromotions, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
 import { newHostCommand } from '../../../src/cli/host/command.js'
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
 import { compareReleases, findPackages, packagesAmong } from '../../../src/cli/host/packages.js'
 import { findNode, planRemove, type RemoveInput } from '../../../src/cli/host/remove-plan.js'
 import { isDestination, SshHost } from '../../../src/cli/host/ssh-host.js'
-import { examineSwarm, type NodeInventory } from '../../../src/cli/host/swarm.js'
+import { chooseDemoted, examineSwarm, tryPromotion, type NodeInventory } from '../../../src/cli/host/swarm.js'
 import { lackAfter, planUpgrade } from '../../../src/cli/host/upgrade-plan.js'
+import { DaemonError } from '../../../src/client/daemon-client.js'
 import { createContext, hasContext } from '../../../src/client/contexts.js'
 import { findEndpoint } from '../../../src/client/endpoint.js'
 import { replyTo } from '../../lib/api/replies.js'
@@ -164,6 +165,32 @@ describe('the plan of skep host add', () => {
       assert.match(text, /docker node promote/)
     }
     assert.equal(plan([member(2)], [leader, node(2, 'worker')], { onlyWorkers: true }).kinds, 'label h2')
+  })
+
+  test('a refused node gets another try whenever it is named', () => {
+    const nodes = [leader, node(2, 'worker'), node(3, 'worker', { promotion: 'refused' })]
+    assert.equal(plan([member(3)], nodes).kinds, 'promote h3, promote h2')
+    assert.equal(plan([member(2)], nodes).kinds, '')
+    assert.equal(plan([], nodes).kinds, '')
+    assert.equal(plan([member(3)], nodes, { onlyWorkers: true }).kinds, 'label h3')
+  })
+
+  test('the promotions that may be refused go first', () => {
+    const nodes = [
+      node(2, 'worker'),
+      node(3, 'worker', { ip: '203.0.113.3' }),
+      node(4, 'worker', { ip: '203.0.113.4', promotion: 'refused' }),
+    ]
+    const steps = nodes.map(({ id, destination }) => ({ nodeId: id, destination }))
+    const ordered = orderPromotions(steps, { hosts: [member(2), member(3), member(4)], nodes })
+    assert.deepEqual(ordered, steps.toReversed())
+  })
+
+  test('it takes back its own promotion if that leaves two managers', () => {
+    const two = [leader, node(2, 'manager'), node(3, 'worker')]
+    assert.equal(chooseDemoted(two, new Set(['id2']))?.id, 'id2')
+    assert.equal(chooseDemoted(two, new Set()), undefined)
+    assert.equal(chooseDemoted([...two, node(4, 'manager')], new Set(['id2'])), undefined)
   })
 
   test('a host cannot become the login of a manager by posing as it', () => {
@@ -341,8 +368,17 @@ describe('the plan of skep host rm', () => {
     assert.match(plan(leader, followers).notes, /Two managers remain/)
     assert.match(
       plan(leader, [node(4, 'worker'), node(5, 'worker')], { managerId: 'id1' }).kinds,
-      /^drain h1, promote h4, switch h4, demote/,
+      /^promote h4, drain h1, switch h4, demote/,
     )
+  })
+
+  test('a worker that the swarm has refused is no successor', () => {
+    const refused = node(4, 'worker', { promotion: 'refused' })
+    assert.match(
+      plan(leader, [...followers, refused, node(5, 'worker')]).kinds,
+      /^drain h1, promote h5, demote/,
+    )
+    assert.match(plan(leader, [refused]).obstacles, /only manager/)
   })
 
   test('a dead manager loses its vote before another node gets one', () => {
@@ -433,6 +469,26 @@ describe('the plan of skep host upgrade', () => {
     assert.equal(lack({ release: '1.1.0' }, ['web has no task']), 'web has no task')
     assert.equal(lack({ release: '1.1.0' }), undefined)
   })
+})
+
+test('a refused promotion returns the reason, and marks the worker without ruling it out', async () => {
+  const stored: unknown[] = []
+  const promote = (Role: string, status: number) =>
+    tryPromotion(
+      {
+        async json(method, _path, options) {
+          if (method === 'GET') return replyTo('GET /nodes/{id}', { Spec: { Role } })
+          if (JSON.stringify(options?.json).includes('"manager"')) throw new DaemonError(status, 'no answer')
+          stored.push(options?.json)
+          return undefined
+        },
+      },
+      'id2',
+    )
+  await assert.rejects(promote('worker', 503), /no answer/)
+  await assert.rejects(promote('manager', 400), /no answer/)
+  assert.equal(await promote('worker', 400), 'no answer')
+  assert.deepEqual(stored, [{ Role: 'worker', Labels: { 'skep.promote': 'refused' } }])
 })
 
 test('packages are recognized by their names, and sorted by version', () => {
