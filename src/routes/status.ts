@@ -6,8 +6,6 @@ import { judgeService } from '../manager/deployments/service-verdict.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
-import { clusterOf } from '../model/cluster-of.js'
-import { getEncryptionPhase } from '../model/encryption.js'
 import { clusterVersion, type VersionView } from '../model/cluster-version.js'
 import { hasCode, notFound } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
@@ -53,7 +51,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const versions = nodeVersions(view)
     const facts = problemFacts(env, manager, hasLeader)
     const services = selectServices(view, name)
-    const { findProblems } = await loadProblems()
+    const { findProblems, getConfirmedPhase } = await loadProblems()
     const found = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
     const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
@@ -83,7 +81,7 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
       disconnectedNodes,
       services: states,
       versions,
-      encryption: getEncryptionPhase(clusterOf(view)),
+      encryption: getConfirmedPhase(view),
     })
   })
   serve(app, operations.acknowledge, async ({ access, params: { id } }, reply) => {

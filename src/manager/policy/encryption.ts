@@ -1,5 +1,6 @@
+import { clusterOf } from '../../model/cluster-of.js'
 import { isOnDataPath } from '../../model/data-path.js'
-import type { EncryptionPhase } from '../../model/encryption.js'
+import { getEncryptionPhase, type EncryptionPhase } from '../../model/encryption.js'
 import type { Node } from '../../model/objects.js'
 import { isRealNode } from '../../model/simulated-nodes.js'
 import type { View } from '../../store/schema.js'
@@ -32,6 +33,14 @@ export function listAwaitedNodes(view: Pick<View, 'nodes'>, phase: EncryptionPha
   return nodes.filter(({ dataPath, status }) => {
     if (status.state === 'down') return false
     const progress = dataPath?.encryption
+    // A node stops reporting its progress when it has applied `on`.
+    if (phase === 'on') return progress !== undefined
     return progress?.phase !== phase || progress.unreachable.length > 0
   })
+}
+
+/** Returns the phase to show to users. It is `on` only when no running node still accepts plain VXLAN for a switch. */
+export function getConfirmedPhase(view: Pick<View, 'clusters' | 'nodes'>): EncryptionPhase {
+  const phase = getEncryptionPhase(clusterOf(view))
+  return phase === 'on' && listAwaitedNodes(view, phase).length > 0 ? 'switching-on' : phase
 }

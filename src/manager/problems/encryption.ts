@@ -1,6 +1,6 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import { tunnelPort } from '../../model/data-path.js'
-import { isPreparing, isSwitching, wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
+import { isPreparing, wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
 import { isPublicAddress } from '../../model/ip.js'
 import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
 import { argv, inline } from '../../model/shell.js'
@@ -45,13 +45,14 @@ function describeMissingWireGuard(view: View, node: Node): Problem {
 function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem | undefined {
   if (cluster.encryption === undefined) return undefined
   const { phase, sinceMs } = cluster.encryption
-  if (!isSwitching(phase) || nowMs - sinceMs < slowPhaseMs) return undefined
+  if (phase === 'off' || nowMs - sinceMs < slowPhaseMs) return undefined
   const [node, ...others] = listAwaitedNodes(view, phase)
   if (node === undefined) return undefined
   const isTurningOn = phase === 'preparing-on' || phase === 'switching-on'
   // The leader is about to end a preparation that the label has cancelled.
   if (isPreparing(phase) && isTurningOn !== wantsEncryption(cluster)) return undefined
-  const state = isTurningOn ? 'traffic between nodes is not encrypted yet' : 'encryption is not off yet'
+  let state = isTurningOn ? 'traffic between nodes is not encrypted yet' : 'encryption is not off yet'
+  if (phase === 'on') state = 'unencrypted traffic may still be accepted'
   const more = others.length === 0 ? '' : `, and the switch waits for ${others.length} more`
   const problem = { id: problemId('encryption', phase, sinceMs), kind: 'encryption', services: [] } as const
   const progress = node.dataPath?.encryption

@@ -32,6 +32,8 @@ import type { Findings, Problem, ProblemFacts, Warning } from './problem.js'
 import { serviceProblems, stoppingWarnings } from './services.js'
 import { expiryWarnings } from './users.js'
 
+export { getConfirmedPhase } from '../policy/encryption.js'
+
 /** Which problems to find. A missing leader is a problem in every scope. */
 export interface ProblemScope {
   readonly hasService: (name: string) => boolean

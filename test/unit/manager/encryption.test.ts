@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { chooseNextPhase } from '../../../src/manager/encryption-loop.js'
+import { getConfirmedPhase } from '../../../src/manager/policy/encryption.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
 import type { DataPathDescription } from '../../../src/model/data-path.js'
 import type { EncryptionPhase } from '../../../src/model/encryption.js'
@@ -72,6 +73,18 @@ test('a phase ends when every running node has finished it', async () => {
   for (const [label, phase, reports, next] of cases) {
     const { store } = await swarm(label, phase, reports)
     assert.equal(chooseNextPhase(store.view), next, JSON.stringify([label, phase, reports]))
+  }
+})
+
+test('encryption shows as on only when every running node has applied the last phase', async () => {
+  const late = await swarm('on', 'on', [{}, at('switching-on')])
+  assert.equal(getConfirmedPhase(late.store.view), 'switching-on')
+  assert.equal(findAt(late, 1000).text, '')
+  assert.match(findAt(late, 30_000).text, /may still be accepted: node n2 has not confirmed/)
+  for (const report of [{}, { ...at('switching-on'), state: 'down' }] as const) {
+    const done = await swarm('on', 'on', [{}, report])
+    assert.equal(getConfirmedPhase(done.store.view), 'on')
+    assert.doesNotMatch(findAt(done, 30_000).text, /confirmed/)
   }
 })
 
