@@ -69,7 +69,7 @@ export const swarmOperations = {
     id: 'SwarmUpdate',
     summary: 'Update the swarm',
     description:
-      'The body replaces the whole spec: members that it lacks become 0 or empty. Change the `Spec` from `GET /swarm`, and send all of it.',
+      'The body replaces the whole spec: members that it lacks become 0 or empty. As an exception, a spec without `Labels` keeps the label `skep.encrypt=on`. Change the `Spec` from `GET /swarm`, and send all of it.',
     query: {
       version: versionArgument,
       rotateWorkerToken: flag('Replaces the join token of workers. The old one becomes invalid.'),
