@@ -99,6 +99,8 @@ async function takeSpecs(admin: ApiCall, stack: string): Promise<unknown> {
   await ok(admin, 'DELETE', path)
   const specs = JSON.parse(JSON.stringify(deployments[0]?.stack), comparable) as Record<string, unknown[]>
   assert.ok(specs['services']?.length)
+  // Only `skep` knows which files the specs came from.
+  delete specs['sources']
   return Object.entries(specs).map(([kind, objects]) => [
     kind,
     objects.toSorted((a, b) => JSON.stringify(a).localeCompare(JSON.stringify(b))),
