@@ -119,7 +119,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
   test('skep deploy names --with-registry-auth at the first refusal, and sends the login with it', async () => {
     const refused = await deploy(member, image('five'))
     assert.equal(refused.code, 2, refused.stderr)
-    assert.match(refused.stderr, /deploy with --with-registry-auth\n$/)
+    assert.match(refused.stderr, /deploy with --with-registry-auth\.\n$/)
     const { code, stdout, stderr } = await deploy(member, image('five'), '--with-registry-auth')
     assert.equal(code, 0, `${stdout}\n${stderr}`)
   })
