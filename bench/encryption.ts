@@ -4,6 +4,7 @@ import { TestCluster } from '../test/lib/cluster/cluster.js'
 import { eventually } from '../test/lib/eventually.js'
 import type { Host } from '../test/lib/hosts/host.js'
 import { needs } from '../test/lib/needs.js'
+import { median } from './lib/table.js'
 import {
   addressIn,
   namespaceOf,
@@ -16,7 +17,6 @@ import {
 } from './throughput.js'
 
 const roundMs = 2000
-/** Only the best of these rounds counts, because other programs slow down the rest. */
 const rounds = 5
 const goal = 0.9
 
@@ -24,10 +24,13 @@ interface Path {
   readonly name: string
   readonly from: Namespace
   readonly address: string
-  /** The best throughput so far. */
-  gbitPerSecond: number
-  /** The most round trips so far. */
-  tripsPerSecond: number
+}
+
+/** One sample for each round. */
+interface Samples {
+  readonly name: string
+  readonly gbitPerSecond: number[]
+  readonly tripsPerSecond: number[]
 }
 
 /** Prints the speed between the containers of an encrypted swarm, beside that of a hand-made tunnel between their hosts. */
@@ -39,23 +42,24 @@ export async function measureEncryption(): Promise<void> {
   })
   try {
     const paths = await setUpPaths(cluster)
+    const results = paths.map((path): Path & Samples => ({ ...path, gbitPerSecond: [], tripsPerSecond: [] }))
     // The paths take turns, so that a busy moment does not hit only one of them.
     for (let round = 0; round < rounds; round++) {
-      for (const path of paths) {
+      for (const path of results) {
         const measure = async (role: 'source' | 'echo') =>
           (await stream(path.from, path.address, port, roundMs, role)) ??
           assert.fail(`${path.name} has failed`)
-        path.gbitPerSecond = Math.max(path.gbitPerSecond, await measure('source'))
-        path.tripsPerSecond = Math.max(path.tripsPerSecond, await measure('echo'))
+        path.gbitPerSecond.push(await measure('source'))
+        path.tripsPerSecond.push(await measure('echo'))
       }
     }
-    printPaths(paths)
+    printMedians(results)
   } finally {
     await cluster.stop()
   }
 }
 
-async function setUpPaths(cluster: TestCluster): Promise<readonly [Path, ...Path[]]> {
+async function setUpPaths(cluster: TestCluster): Promise<readonly Path[]> {
   const [near, far] = [cluster.hosts.host(1), cluster.hosts.host(2)]
   const { docker } = cluster.node(1)
   const { code, stderr } = await skep(cluster.node(1), ['label', 'skep.encrypt=on'])
@@ -74,20 +78,17 @@ async function setUpPaths(cluster: TestCluster): Promise<readonly [Path, ...Path
   const [source, sink] = [await taskOf(near, 'source'), await taskOf(far, 'sink')]
   await Promise.all([serve({ machine: far, enter: [] }), serve(await namespaceOf(far, sink))])
   const task = await namespaceOf(near, source)
-  const unmeasured = { gbitPerSecond: 0, tripsPerSecond: 0 }
-  const paths: [Path, ...Path[]] = [
+  const paths: Path[] = [
     {
       name: 'host to host, hand-made tunnel',
       from: { machine: near, enter: [] },
       address: '10.99.0.2',
-      ...unmeasured,
     },
-    { name: 'task to task', from: task, address: await addressIn(far, sink, 'plain'), ...unmeasured },
+    { name: 'task to task', from: task, address: await addressIn(far, sink, 'plain') },
     {
       name: 'task to the service’s virtual IP',
       from: task,
       address: await virtualIp(cluster, 'sink'),
-      ...unmeasured,
     },
   ]
   for (const { name, from, address } of paths)
@@ -113,8 +114,14 @@ async function connectByHand(near: Host, far: Host): Promise<void> {
   }
 }
 
-function printPaths(paths: readonly [Path, ...Path[]]): void {
-  const [base] = paths
+/** @param results the first is the hand-made tunnel. */
+function printMedians(results: readonly Samples[]): void {
+  const paths = results.map(({ name, gbitPerSecond, tripsPerSecond }) => ({
+    name,
+    gbitPerSecond: median(gbitPerSecond),
+    tripsPerSecond: median(tripsPerSecond),
+  }))
+  const base = paths[0] ?? assert.fail('no path was measured')
   console.error(`${`Encryption (goal: ratios of ${goal})`.padEnd(36)}Gbit/s   ratio   round trip, µs   ratio`)
   for (const { name, gbitPerSecond, tripsPerSecond } of paths) {
     const cells = [
