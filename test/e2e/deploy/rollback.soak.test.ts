@@ -172,7 +172,7 @@ describe('a release that fails', { skip: needs(...siteNeeds, 'apt') }, () => {
     const { mount, line } = newerProgram('/usr/sbin/mariadbd')
     const server = `${line} --user=mysql --basedir=/new/usr --datadir=/var/lib/mysql`
     const write =
-      'until mariadb -Ne "insert into shop.orders values (0); select version()"; do sleep 0.1; done'
+      'until mariadb -Ne "insert ignore into shop.orders values (0); select version()"; do sleep 0.1; done'
     for (const [script, cause, count] of [
       [`exec ${server} --no-such-option`, /unknown option/, 1000],
       [`${server} & ${write}; exit 1`, /^ +\| +11\.8\./m, 1001],
