@@ -76,10 +76,7 @@ export function withDeployment(
   if (ownReturn === 'works' || cause.kind === 'image-denied') advice = [retry, ...rollback]
   else if (risk !== undefined) advice = [retry, ...look, ...rollback]
   if (!attempt.isRollback && hasRecovered(facts, cause))
-    advice = [
-      { text: `${culprit} has recovered. To finish the deployment, run 'skep deploy' again.` },
-      ...rollback,
-    ]
+    advice = [{ text: `${culprit} has recovered. Repeat the deployment to finish it.` }, ...rollback]
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -174,7 +171,7 @@ function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice 
   if (kind === 'image-denied')
     return { text: "If the image is private, run 'docker login', and deploy with --with-registry-auth." }
   if (attempt.isRollback) return { text: 'Correct the cause, and repeat the rollback.' }
-  return { text: "Correct the cause, and run 'skep deploy' again." }
+  return { text: 'Correct the cause, and repeat the deployment.' }
 }
 
 /** Returns the rollback of the stack, unless it would change nothing. */

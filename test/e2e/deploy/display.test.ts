@@ -46,7 +46,7 @@ describe('what a deployment shows', { skip, concurrency: true }, () => {
   const failure = (stack: string) => `${stack}_web: exited with code 3 on node-1
   | no such table
   ${stack}_web runs its previous release again
-  Correct the cause, and run 'skep deploy' again.
+  Correct the cause, and repeat the deployment.
 `
 
   for (const [stack, columns, variables] of [
@@ -76,7 +76,10 @@ describe('what a deployment shows', { skip, concurrency: true }, () => {
       const { host } = cluster.node(1).skepd
       const status = await run(bad, `-H ${host} status ${stack}`)
       assert.match(status.text, /^! deployment 2 of \w+ has failed.*\n {2}\w/m)
-      assert.ok(status.text.replaceAll('\n', '').includes(`'skep -H ${host} deploy'`), status.text)
+      assert.ok(
+        status.text.replaceAll('\n', '').includes(`skep -H ${host} status --acknowledge`),
+        status.text,
+      )
 
       const back = await run(bad, 'rollback')
       assert.deepEqual([first.code, second.code, back.code], [0, 2, 0])

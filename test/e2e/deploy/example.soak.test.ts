@@ -105,8 +105,8 @@ describe(
       assert.match(await laptop.ok(visit), /^Hello/)
     })
 
-    /** Waits until the status has one problem, and runs its advice. The stack must then be as before. */
-    async function followAdvice(cause: RegExp): Promise<void> {
+    /** Waits until the status has one problem, and runs its next step. The stack must then be as before. */
+    async function followAdvice(cause: RegExp, step: string, command = step): Promise<void> {
       const { code, stdout } = await eventually('one problem', async () => {
         const status = await laptop.run('skep status')
         assert.equal(status.stdout.match(/--acknowledge/g)?.length, 1, status.stdout)
@@ -114,11 +114,8 @@ describe(
         return status
       })
       assert.equal(code, 1)
-      // The last command only acknowledges the problem.
-      const [rollback = '', ...reads] = stdout.match(/^ +(skep|docker) .*/gm)?.slice(0, -1) ?? []
-      assert.match(rollback, /skep rollback/, stdout)
-      for (const command of reads) await laptop.ok(command)
-      await underLoad(() => laptop.ok(rollback))
+      assert.ok(stdout.includes(step), stdout)
+      await underLoad(() => laptop.ok(command))
       await laptop.ok('skep status')
       assert.match(await laptop.ok(visit), /^Hello/)
     }
@@ -139,7 +136,7 @@ describe(
       await Promise.all(hosts.all.map((host) => host.startEngine()))
       await Promise.all(hosts.all.map(({ number }) => cluster.node(number).skepd.restart('SIGKILL')))
       await untilOldPage()
-      await followAdvice(/has failed: .*hello_migrate/)
+      await followAdvice(/has failed: .*hello_migrate/, 'skep rollback hello')
     })
 
     for (const [mistake, edit] of Object.entries({
@@ -149,8 +146,9 @@ describe(
       test(`${mistake} costs no request`, async () => {
         await laptop.ok('sed -i s/Welcome/Hello/ app/page.sh')
         await underLoad(() => deployMistake('compose.yaml', edit))
+        // The whole stack has returned, so a rollback would change nothing.
+        await followAdvice(/has failed: .*hello_proxy/, 'repeat the deployment', 'skep deploy hello')
         await laptop.ok('sed -i s/Hello/Welcome/ app/page.sh')
-        await followAdvice(/has failed: .*hello_proxy/)
       })
 
     test('a rollback works after the building node is lost', async () => {

@@ -122,7 +122,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     assert.match(stdout, /^shop_worker +rolled-back +1 of 1/m)
     assert.match(
       stderr,
-      /^! shop_worker: exited with code 3 on \S+\n {2}\| no such table\n {2}shop_worker runs its previous release again\n {2}Correct the cause, and run 'skep deploy' again\.\n$/,
+      /^! shop_worker: exited with code 3 on \S+\n {2}\| no such table\n {2}shop_worker runs its previous release again\n {2}Correct the cause, and repeat the deployment\.\n$/,
     )
   })
 

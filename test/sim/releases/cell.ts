@@ -74,7 +74,9 @@ async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]
     .flatMap(({ advice }) => advice.flatMap(({ command }) => (command ? [command] : [])))
     .filter((command) => !reads.test(command.join(' ')))
   // A stack that has returned by itself needs no command, only a corrected release.
-  const hasReturned = problemsOf(shop).some(({ advice }) => advice[0]?.text.includes("'skep deploy'"))
+  const hasReturned = problemsOf(shop).some(({ advice }) =>
+    /repeat the deployment/i.test(advice[0]?.text ?? ''),
+  )
   assert.ok(commands.length >= count || hasReturned, `no way out: ${JSON.stringify(problemsOf(shop))}`)
   return commands
 }

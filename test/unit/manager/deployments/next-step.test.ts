@@ -6,7 +6,7 @@ import { endTask, openStack, service } from './stack.js'
 
 const crashes = { endsAfterMs: 100, endState: TaskState.Failed } as const
 const rollsBack = { UpdateConfig: { FailureAction: 'rollback' } } as const
-const deployAgain = "Correct the cause, and run 'skep deploy' again."
+const deployAgain = 'Correct the cause, and repeat the deployment.'
 
 type Shop = Awaited<ReturnType<typeof openStack>>
 

@@ -154,7 +154,7 @@ test('once a paused release has recovered, the next step is to finish its deploy
   assert.deepEqual(nextSteps(), ['Read its logs.'])
   shop.h.behaviours.delete('web:2')
   await shop.h.run(30_000)
-  assert.deepEqual(nextSteps(), ["web has recovered. To finish the deployment, run 'skep deploy' again."])
+  assert.deepEqual(nextSteps(), ['web has recovered. Repeat the deployment to finish it.'])
   assert.deepEqual([await shop.deploy([service('web:2')]), shop.problems()], ['done', []])
 })
 

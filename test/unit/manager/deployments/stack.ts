@@ -181,7 +181,7 @@ export async function openStack(
       assert.deepEqual(others, [])
       const { text = '', command } = pickNextStep(problem?.advice ?? []).at(-1) ?? {}
       if (command === undefined) {
-        assert.match(text, /'skep deploy' again/)
+        assert.match(text, /[Rr]epeat the deployment/)
         const good = history().find(({ number }) => number === attempt().lastGood) ?? assert.fail()
         return deploy(good.services, good.dependencies)
       }
