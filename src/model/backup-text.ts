@@ -1,4 +1,4 @@
-/** What the API says about the backups of a volume. */
+/** The API's fields about a volume's backups. */
 interface LastBackup {
   readonly lastBackupAt?: string | undefined
   readonly hasBackupFailed?: boolean | undefined

@@ -52,6 +52,6 @@ export const hasTunnels = (phase: EncryptionPhase = 'off'): boolean => phase !==
 export const sendsEncrypted = (phase: EncryptionPhase = 'off'): boolean =>
   phase === 'switching-on' || phase === 'on' || phase === 'preparing-off'
 
-/** What a host without WireGuard needs. skepd looks for WireGuard only when it starts. */
+/** The remedy for a host without WireGuard. skepd looks for WireGuard only when it starts. */
 export const wireGuardRemedy =
   'install wireguard-tools, and wireguard-go if the kernel lacks its module, then restart skepd'

@@ -1,6 +1,6 @@
 interface ProblemTraits {
   /**
-   * What a deployment does about the problem once its services run:
+   * A deployment's reaction to the problem once its services run:
    * - `reports`: its outcome is `troubled`.
    * - `waits`: the same, but only after a slow start can no longer explain the problem.
    * - `ignores`: it shows the problem and succeeds, because no deployment can repair it.

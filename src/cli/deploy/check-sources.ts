@@ -16,7 +16,7 @@ import {
 } from './compare-sources.js'
 import type { Deployments, KnownDeployments } from './history.js'
 
-/** What a command does with the project's files. */
+/** Describes how a command uses the project's files. */
 export interface SourceUse {
   /** The keys of the services that it applies them to. */
   readonly selected: readonly string[]

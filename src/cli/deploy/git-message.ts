@@ -1,4 +1,4 @@
-// A repository's own settings can name programs, and whoever can write a project's folder chooses them. That includes
+// A repository's own settings can name programs, and anyone who can write a project's folder chooses them. That includes
 // a container that mounts it. So Git must not start any of them.
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -28,7 +28,7 @@ import type { StackChange } from './interface.js'
 const deploymentLimit = 10
 /** Number of removed stacks whose sources are kept. */
 const maxRemovedStacks = 100
-/** Of a removed stack's sources as JSON. Longer ones are not kept. */
+/** The size limit for a removed stack's sources, as JSON. Larger ones are not kept. */
 const longestRemovedSources = 32 * 1024
 
 type Content = Pick<Deployment, 'networks' | 'services' | 'dependencies' | 'composeServices'>

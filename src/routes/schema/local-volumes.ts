@@ -7,7 +7,7 @@ import { operation, planOf } from './operation.js'
 
 const VolumeNodeSchema = responseStruct('VolumeNode', nodeRef, 'A node that has or gets a volume.')
 
-/** What a user must know about a copy before deleting it. */
+/** The facts that a user needs before deleting a copy. */
 export const backupFields = {
   lastBackupAt: optional(time('The time of its last good backup. Absent if it has none.')),
   hasBackupFailed: optional(flag('True if the latest attempt to back it up has failed.')),

@@ -1,4 +1,4 @@
-// What users decide, and what they can still do, around a failed deployment on real hosts.
+// A failed deployment keeps users' decisions, and their commands still work. Runs on real hosts.
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -39,7 +39,7 @@ export interface Behaviour {
   /** The node reports these mounts from STARTING on. If absent, it reports none. */
   readonly localMounts?: readonly number[]
   readonly shareMounts?: readonly number[]
-  /** What the node finds in these local mounts when a task with a new image ends. */
+  /** The state that the node finds in these local mounts when a task with a new image ends. */
   readonly files?: MountFiles['state']
   /** The node adds this to its reports from RUNNING on. */
   readonly reports?: Partial<TaskStatus>
