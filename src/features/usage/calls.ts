@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { addSeries } from '../../model/series.js'
+import { addSeries } from '../series.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 

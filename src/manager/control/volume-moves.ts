@@ -22,7 +22,7 @@ import {
   type Service,
   type VolumeMove,
 } from '../../model/objects.js'
-import { placementOf } from '../../model/placement.js'
+import { placementOf } from '../policy/placement.js'
 import { argv } from '../../model/shell.js'
 import { mayRun } from '../../model/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'

@@ -19,7 +19,7 @@ import {
 import { commonVolumeKeys, dataMountsIn } from '../../model/mount-kinds.js'
 import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
 import type { Constraint } from '../../model/parse-constraint.js'
-import { placementOf } from '../../model/placement.js'
+import { placementOf } from '../policy/placement.js'
 import { isJob } from '../../model/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stack.js'

@@ -1,7 +1,7 @@
 import { clusterOf } from '../../model/cluster-of.js'
 import type { ServiceSelector } from '../../model/labels/affinity.js'
 import type { Service } from '../../model/objects.js'
-import { hasPlacementLabels, placementOf, selects, type Strategy } from '../../model/placement.js'
+import { hasPlacementLabels, placementOf, selects, type Strategy } from '../policy/placement.js'
 import type { Change, View, TimedView } from '../../store/store.js'
 import { VolumeSet } from './volume-set.js'
 

@@ -4,7 +4,7 @@ import type { NodeSet } from './node-set.js'
 import type { NodeInfo } from './node-info.js'
 import { ranksByReservation, type Requirements } from './requirements.js'
 import type { Node } from '../../model/objects.js'
-import { spreadValue } from '../../model/placement.js'
+import { spreadValue } from '../policy/placement.js'
 
 /** To rank nodes by load, the reserved fraction of their CPU or memory is scaled to an integer from 0 to this value. */
 const fractionSteps = 1000

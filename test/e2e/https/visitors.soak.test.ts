@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TrafficHistory, Visitors } from '../../../src/routes/schema/sites.js'
-import { totalOfSeries } from '../../../src/model/series.js'
+import { totalOfSeries } from '../../../src/features/series.js'
 import { eventually } from '../../lib/eventually.js'
 import { SiteBed, siteNeeds, succeeded } from '../../lib/labs/site-bed.js'
 import { needs } from '../../lib/needs.js'

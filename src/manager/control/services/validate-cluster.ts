@@ -1,6 +1,6 @@
 import { foreignService } from '../../../model/audience.js'
 import { badSpec, clusterError } from '../../../model/errors.js'
-import { heldPorts } from '../../../model/held-ports.js'
+import { heldPorts } from '../../policy/held-ports.js'
 import { publishedText } from '../../../model/host-ports.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import type { Service } from '../../../model/objects.js'

@@ -11,7 +11,7 @@ import {
   type Service,
   type Task,
 } from '../../../model/objects.js'
-import { placementOf } from '../../../model/placement.js'
+import { placementOf } from '../../policy/placement.js'
 import { isDead, isLive, runsAsDesired } from '../../../model/task-predicates.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
 import type { Work } from '../../loop/work.js'

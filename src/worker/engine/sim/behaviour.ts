@@ -1,4 +1,4 @@
-import { defaultSimBehaviour, parseSimLabels, type SimBehaviour } from '../../../model/sim-labels.js'
+import { defaultSimBehaviour, parseSimLabels, type SimBehaviour } from '../sim-labels.js'
 
 const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1)
 

@@ -3,7 +3,7 @@ import { sleep, type Env } from '../../../env/env.js'
 import { memoize } from '../../../env/memoize.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/image-reference.js'
-import type { SimBehaviour } from '../../../model/sim-labels.js'
+import type { SimBehaviour } from '../sim-labels.js'
 import type { SimEvents } from './events.js'
 
 /** All simulated images report this size. Varying it would mislead users into thinking that the sizes are real. */

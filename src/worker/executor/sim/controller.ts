@@ -8,7 +8,7 @@ import { anonymousVolumesAmong, targetOf } from '../../../model/local-volumes.js
 import { stopTimeoutSeconds } from '../../../model/task-predicates.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
-import { defaultSimBehaviour, parseSimLabels } from '../../../model/sim-labels.js'
+import { defaultSimBehaviour, parseSimLabels } from '../../engine/sim-labels.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { abortable } from '../../../env/abortable.js'
 import { awaitCopy } from '../await-copy.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Node } from '../../../../src/model/objects.js'
-import type { Strategy } from '../../../../src/model/placement.js'
+import type { Strategy } from '../../../../src/manager/policy/placement.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { planReplicated } from '../../../../src/manager/orchestrator/replicated/plan.js'
 import { groupBySlot } from '../../../../src/manager/orchestrator/slot.js'

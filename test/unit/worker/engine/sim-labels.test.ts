@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { parseSimLabels } from '../../../../src/model/sim-labels.js'
+import { parseSimLabels } from '../../../../src/worker/engine/sim-labels.js'
 
 describe('labels of the simulated engine', () => {
   it('are parsed', () => {

@@ -1,5 +1,5 @@
-import type { Service } from './objects.js'
-import type { PortConfig } from './spec/index.js'
+import type { Service } from '../../model/objects.js'
+import type { PortConfig } from '../../model/spec/index.js'
 
 /**
  * Returns the allocated ports that a service still needs. Until the allocator has processed an update, the endpoint

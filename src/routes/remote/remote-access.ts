@@ -1,5 +1,5 @@
-import { clusterOf, type ClusterView } from './cluster-of.js'
-import { SwarmError } from './errors.js'
+import { clusterOf, type ClusterView } from '../../model/cluster-of.js'
+import { SwarmError } from '../../model/errors.js'
 
 /**
  * The swarm label that lets a manager's API reach task containers on other nodes (`exec`, `attach`, `logs`, `inspect`,

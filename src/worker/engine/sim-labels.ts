@@ -1,5 +1,5 @@
-import { fieldGroup } from './field-group.js'
-import { checkLabels, readLabel } from './labels/index.js'
+import { fieldGroup } from '../../model/field-group.js'
+import { checkLabels, readLabel } from '../../model/labels/index.js'
 
 /**
  * How a simulated container behaves. The pull, start and stop delays are the durations of those operations. All other

@@ -1,10 +1,10 @@
-import { memoize } from '../env/memoize.js'
-import { ownValue } from '../env/own.js'
-import { constrainedValue } from './constraint.js'
-import type { AffinityTerm, ServiceSelector } from './labels/affinity.js'
-import { readValidLabel, type LabelValue } from './labels/index.js'
-import type { Node } from './objects.js'
-import type { PlacementPreference } from './spec/index.js'
+import { memoize } from '../../env/memoize.js'
+import { ownValue } from '../../env/own.js'
+import { constrainedValue } from '../../model/constraint.js'
+import type { AffinityTerm, ServiceSelector } from '../../model/labels/affinity.js'
+import { readValidLabel, type LabelValue } from '../../model/labels/index.js'
+import type { Node } from '../../model/objects.js'
+import type { PlacementPreference } from '../../model/spec/index.js'
 
 /** How the eligible nodes of a task are ranked. */
 export type Strategy = NonNullable<LabelValue<'skep.placement.strategy'>>
