@@ -1,6 +1,6 @@
 import type { Network, Node, Service, Task } from '../src/model/objects.js'
 import type { TaskSpec } from '../src/model/spec/index.js'
-import { TaskState } from '../src/model/task-state.js'
+import { TaskState } from '../src/model/tasks/task-state.js'
 import type { Env } from '../src/env/env.js'
 import { Store } from '../src/store/store.js'
 

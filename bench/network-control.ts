@@ -2,9 +2,9 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Dispatcher } from '../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../src/env/env.js'
-import { epoch } from '../src/model/data-format.js'
+import { epoch } from '../src/model/cluster/data-format.js'
 import { vxlanIdsOption, type Network, type Node, type Service, type Task } from '../src/model/objects.js'
-import { TaskState } from '../src/model/task-state.js'
+import { TaskState } from '../src/model/tasks/task-state.js'
 import type { Store } from '../src/store/store.js'
 import {
   decodeManagerMessage,

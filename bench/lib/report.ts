@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import type { Env } from '../../src/env/env.js'
-import { formatTime } from '../../src/model/time.js'
+import { formatTime } from '../../src/model/text/time.js'
 import { resultOf, type Result, type Row } from './table.js'
 
 /** The content of the `--output` file. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { second } from '../../src/model/duration.js'
+import { second } from '../../src/model/text/duration.js'
 import { eventually } from '../../test/lib/eventually.js'
 import type { Host } from '../../test/lib/hosts/host.js'
 import type { Hosts } from '../../test/lib/hosts/hosts.js'

@@ -1,6 +1,6 @@
 // One round for one orchestrator. It asks only the engines and the site, so that all three are measured alike.
 import { setTimeout } from 'node:timers/promises'
-import { second } from '../../src/model/duration.js'
+import { second } from '../../src/model/text/duration.js'
 import { siteImage } from '../../test/lib/labs/site-bed.js'
 import { importAppImage } from '../../test/lib/images/app-images.js'
 import { eventually } from '../../test/lib/eventually.js'

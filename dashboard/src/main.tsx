@@ -1,6 +1,6 @@
 import { effect } from '@preact/signals'
 import { render, type ComponentType } from 'preact'
-import { argv } from '../../src/model/shell.js'
+import { argv } from '../../src/model/text/shell.js'
 import { problemCount } from './api/derived.js'
 import { call } from './api/http.js'
 import { connection, connect, refreshStatus, swarm } from './api/live.js'

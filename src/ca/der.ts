@@ -1,5 +1,5 @@
 import asn1, { type Asn1 } from 'node-forge/lib/asn1.js'
-import { formatTime, parseTime } from '../model/time.js'
+import { formatTime, parseTime } from '../model/text/time.js'
 
 export type { Asn1 }
 

@@ -1,6 +1,6 @@
 import { SwarmError } from '../model/errors.js'
 import type { Certificate } from './certificate.js'
-import type { NodeIdentity, NodeRole } from '../model/node-identity.js'
+import type { NodeIdentity, NodeRole } from '../model/nodes/node-identity.js'
 
 /** The role in a node certificate. A witness only votes in Raft: it has neither manager nor worker permissions. */
 export type { NodeIdentity, NodeRole }

@@ -1,6 +1,6 @@
 import type { KeyObject } from 'node:crypto'
 import { badRequest } from '../model/errors.js'
-import { formatTime } from '../model/time.js'
+import { formatTime } from '../model/text/time.js'
 import { parseCertificates, type Certificate } from './certificate.js'
 import { parsePrivateKey, publicKeyDer } from './keys.js'
 

@@ -1,7 +1,7 @@
 import { sign, type KeyObject } from 'node:crypto'
 import type { Env } from '../env/env.js'
 import { badRequest } from '../model/errors.js'
-import { parseIp } from '../model/ip.js'
+import { parseIp } from '../model/networks/ip.js'
 import { algorithmIdentifier, algorithmOfKey, type SignatureAlgorithm } from './algorithms.js'
 import {
   extensionOids,

@@ -1,5 +1,5 @@
 import { badRequest } from '../model/errors.js'
-import { matchesHost, type ChainAndKey } from '../model/sites.js'
+import { matchesHost, type ChainAndKey } from '../model/services/sites.js'
 import { parseCertificates } from './certificate.js'
 import { parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 

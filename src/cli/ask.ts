@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
-import { escapedLines } from '../model/printable.js'
+import { escapedLines } from '../model/text/printable.js'
 import { unescaped } from './output.js'
 
 /**

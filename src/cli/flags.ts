@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { parseBytes } from '../model/units.js'
+import { parseBytes } from '../model/text/units.js'
 
 /** Creates `--host`, which selects the daemon. */
 export function hostOption() {

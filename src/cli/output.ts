@@ -1,5 +1,5 @@
 import { errorText } from '../model/errors.js'
-import { escapedLines } from '../model/printable.js'
+import { escapedLines } from '../model/text/printable.js'
 
 /**
  * All output of `skep` passes through this file. Users, workers and containers choose many of its texts, so it shows

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { escapedLine } from '../model/printable.js'
+import { escapedLine } from '../model/text/printable.js'
 import { isLive, redraw, takeScreen, type Output, type Span } from './output.js'
 import { aimedText } from './target.js'
 

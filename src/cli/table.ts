@@ -1,4 +1,4 @@
-import { escapedLine } from '../model/printable.js'
+import { escapedLine } from '../model/text/printable.js'
 
 const gap = '   '
 

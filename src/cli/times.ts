@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import { durationMs } from '../model/labels/parsers.js'
-import { formatTime, parseTime } from '../model/time.js'
+import { formatTime, parseTime } from '../model/text/time.js'
 import { env } from './env.js'
 
 /** Like `durationMs`, but also takes whole days, such as `30d`. */

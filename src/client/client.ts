@@ -1,7 +1,7 @@
 import type { TSchema } from 'typebox'
 import { SwarmError, type ErrorCode, type ErrorDetails } from '../model/errors.js'
-import { tryParseJson } from '../model/json.js'
-import type { Shape } from '../model/shape.js'
+import { tryParseJson } from '../model/text/json.js'
+import type { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 import { readWhole } from './connection.js'
 import {

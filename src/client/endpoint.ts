@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { ownValue } from '../env/own.js'
-import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/docker-socket.js'
+import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/services/docker-socket.js'
 import type { DaemonEndpoint } from './connection.js'
 import {
   contextFolder,

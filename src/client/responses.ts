@@ -1,6 +1,6 @@
 import Type, { type TSchema } from 'typebox'
-import type { PullEvent } from '../model/pull-progress.js'
-import { Shape } from '../model/shape.js'
+import type { PullEvent } from '../model/images/pull-progress.js'
+import { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 import { readResponse } from './transport.js'
 

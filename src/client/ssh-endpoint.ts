@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { mismatchOf, type Structure } from '../model/structure.js'
+import { mismatchOf, type Structure } from '../model/validation/structure.js'
 import { DockerClient } from './client.js'
 import { connectTimeoutMs, DaemonConnection, type DaemonEndpoint } from './connection.js'
 import { forwardedPath, forwardSocket, isSameHost, logIn, sshFailure, startSession } from './ssh.js'

@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream'
 import type { TSchema } from 'typebox'
 import { SwarmError } from '../model/errors.js'
-import { tryParseJson } from '../model/json.js'
-import type { Shape } from '../model/shape.js'
+import { tryParseJson } from '../model/text/json.js'
+import type { Shape } from '../model/validation/shape.js'
 import type { Spec } from '../model/spec/schema.js'
 
 /** Carries requests to a daemon. For a `HostEngine`, paths have no version prefix, for example `/info`. */

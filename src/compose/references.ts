@@ -1,6 +1,6 @@
 import { ownValue } from '../env/own.js'
-import { siteSecrets } from '../model/sites.js'
-import { findCycle } from '../model/dependencies.js'
+import { siteSecrets } from '../model/services/sites.js'
+import { findCycle } from '../model/stacks/dependencies.js'
 import type { ComposeModel, Named, ServiceModel } from './model.js'
 import type { Positions } from './positions.js'
 

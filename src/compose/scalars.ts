@@ -1,5 +1,5 @@
-import { formatDuration, parseDuration, second } from '../model/duration.js'
-import { parseBytes } from '../model/units.js'
+import { formatDuration, parseDuration, second } from '../model/text/duration.js'
+import { parseBytes } from '../model/text/units.js'
 import { textOf, type Value } from './tree.js'
 
 /**

@@ -6,7 +6,7 @@ import { tryOr } from '../env/expected-errors.js'
 import { loadAll } from '../env/loader.js'
 import { createApp } from '../routes/app.js'
 import { NodeNetwork } from '../worker/dataplane/node-network.js'
-import { dockerSocket } from '../model/docker-socket.js'
+import { dockerSocket } from '../model/services/docker-socket.js'
 import {
   DockerEngine,
   openEngine,

@@ -2,9 +2,9 @@ import { join } from 'node:path'
 import Type from 'typebox'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
-import { latestClusterVersion } from '../model/cluster-version.js'
-import { epoch, formatProblem } from '../model/data-format.js'
-import { Shape } from '../model/shape.js'
+import { latestClusterVersion } from '../model/cluster/cluster-version.js'
+import { epoch, formatProblem } from '../model/cluster/data-format.js'
+import { Shape } from '../model/validation/shape.js'
 import { OptionError } from './options.js'
 
 const FormatSchema = Type.Object({

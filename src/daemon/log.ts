@@ -2,7 +2,7 @@ import { fstatSync } from 'node:fs'
 import { pino } from 'pino'
 import { logOptions, type Logger } from '../env/log.js'
 import type { LogLevel } from './config.js'
-import { escapedLines } from '../model/printable.js'
+import { escapedLines } from '../model/text/printable.js'
 
 /** Syslog severities, which the systemd journal reads from the start of each line. Source: sd-daemon(3). */
 const severities: Readonly<Record<string, number>> = { debug: 7, info: 6, warn: 4, error: 3, fatal: 2 }

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import type { Env } from '../env/env.js'
-import type { StopScope } from '../model/node-absence.js'
+import type { StopScope } from '../model/nodes/node-absence.js'
 import { isSystemStopping } from '../systemd/host.js'
 import type { SpawnedEngine } from '../worker/engine/index.js'
 

@@ -12,7 +12,7 @@ import {
 } from '../ca/index.js'
 import type { Env } from '../env/env.js'
 import { systemFiles } from '../env/system-files.js'
-import type { ApiCaller } from '../model/access.js'
+import type { ApiCaller } from '../model/access/access.js'
 import { errorText } from '../model/errors.js'
 import type { Cluster } from '../model/objects.js'
 import { anonymousCounter } from '../node/cluster-port/connection-limits.js'

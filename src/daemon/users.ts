@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { memoize } from '../env/memoize.js'
 import type { Manager } from '../manager/manager.js'
-import { clusterOf } from '../model/cluster-of.js'
+import { clusterOf } from '../model/cluster/cluster-of.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { defaultClusterPort, parseHostPort } from '../node/cluster-port/addresses.js'
 import type { Node } from '../node/node.js'

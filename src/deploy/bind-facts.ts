@@ -1,7 +1,7 @@
 import { call } from '../routes/call.js'
 import type { BindFacts, DeployedService } from '../compose/files/facts.js'
-import { projectPathsLabel } from '../model/service-data.js'
-import { stackLabel, stackOf } from '../model/stack.js'
+import { projectPathsLabel } from '../model/volumes/service-data.js'
+import { stackLabel, stackOf } from '../model/stacks/stack.js'
 import type { ReadFile } from '../compose/project.js'
 import type { DockerClient } from '../client/client.js'
 

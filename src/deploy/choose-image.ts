@@ -1,5 +1,5 @@
-import { isSameTag, parseImageReference } from '../model/image-reference.js'
-import { imageSourceLabel, usesLocalImage } from '../model/local-images.js'
+import { isSameTag, parseImageReference } from '../model/images/image-reference.js'
+import { imageSourceLabel, usesLocalImage } from '../model/images/local-images.js'
 import type { Platform, ServiceSpec } from '../model/spec/index.js'
 import type { RegistryAnswer, RegistryPlatform } from './registry.js'
 import type { Wording } from './wording.js'

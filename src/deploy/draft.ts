@@ -1,6 +1,6 @@
 import { readValidLabel } from '../model/labels/index.js'
-import { withDeclared } from '../model/mount-kinds.js'
-import { mountAt, mountName, type DataHome } from '../model/service-data.js'
+import { withDeclared } from '../model/volumes/mount-kinds.js'
+import { mountAt, mountName, type DataHome } from '../model/volumes/service-data.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { call } from '../routes/call.js'

@@ -1,6 +1,6 @@
 import Type from 'typebox'
-import { Shape } from '../model/shape.js'
-import { argv, inline } from '../model/shell.js'
+import { Shape } from '../model/validation/shape.js'
+import { argv, inline } from '../model/text/shell.js'
 import { call, checked, type Api } from '../routes/call.js'
 import { nodeNetworks } from '../compose/stack/service.js'
 import { tolerating } from '../client/client.js'

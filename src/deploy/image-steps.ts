@@ -1,7 +1,7 @@
 // The steps of a deployment that give each service an image that its nodes can get and run.
 import { isDeepStrictEqual } from 'node:util'
-import { isSameTag } from '../model/image-reference.js'
-import { imageSourceLabel, localDigestOf, usesLocalImage } from '../model/local-images.js'
+import { isSameTag } from '../model/images/image-reference.js'
+import { imageSourceLabel, localDigestOf, usesLocalImage } from '../model/images/local-images.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { ComposeError } from '../compose/positions.js'

@@ -1,12 +1,12 @@
 import { DaemonError } from '../client/client.js'
 import type { ImageInspect } from '../client/responses.js'
-import { imageKey, isSameTag } from '../model/image-reference.js'
-import { usesLocalImage } from '../model/local-images.js'
+import { imageKey, isSameTag } from '../model/images/image-reference.js'
+import { usesLocalImage } from '../model/images/local-images.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
 import { digestsOf, imageOf, type ImageFacts } from './choose-image.js'
 import type { DeployContext } from './context.js'
-import { registryFailure } from '../model/registry-failure.js'
+import { registryFailure } from '../model/images/registry-failure.js'
 import { askRegistry, type RegistryAnswer } from './registry.js'
 
 /**

@@ -1,5 +1,5 @@
 import type { ServiceSpec } from '../model/spec/index.js'
-import { stackOf } from '../model/stack.js'
+import { stackOf } from '../model/stacks/stack.js'
 import { constraintsOf } from '../compose/files/binds.js'
 import { isDiscoverable, readsSocket } from './one-host.js'
 

@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
 import { DaemonError, type DockerClient } from '../client/client.js'
 import { errorText } from '../model/errors.js'
-import { registryFailure, type RegistryFailure } from '../model/registry-failure.js'
-import { Shape } from '../model/shape.js'
+import { registryFailure, type RegistryFailure } from '../model/images/registry-failure.js'
+import { Shape } from '../model/validation/shape.js'
 
 /** A platform of an image, as its manifest names it. */
 export interface RegistryPlatform {

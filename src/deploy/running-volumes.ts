@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
-import { anonymousName } from '../model/local-volumes.js'
-import { Shape } from '../model/shape.js'
+import { anonymousName } from '../model/volumes/local-volumes.js'
+import { Shape } from '../model/validation/shape.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { keptTargets } from '../compose/files/kept-volumes.js'
 import type { DockerClient } from '../client/client.js'

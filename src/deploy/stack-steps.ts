@@ -1,7 +1,7 @@
 // The steps of a deployment that check a stack against the swarm, and decide where and how its services run.
-import { isNamedAfter } from '../model/access.js'
-import { isPinnedToHost } from '../model/pins.js'
-import { siteSecrets } from '../model/sites.js'
+import { isNamedAfter } from '../model/access/access.js'
+import { isPinnedToHost } from '../model/placement/pins.js'
+import { siteSecrets } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
 import { servicesWithFoundData } from '../compose/files/found-data.js'

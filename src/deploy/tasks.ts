@@ -1,4 +1,4 @@
-import { parseTime } from '../model/time.js'
+import { parseTime } from '../model/text/time.js'
 import { call, type Api } from '../routes/call.js'
 import type { TaskResponse } from '../routes/schema/types.js'
 

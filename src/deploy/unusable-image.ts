@@ -1,8 +1,8 @@
-import { parseImageReference } from '../model/image-reference.js'
-import { normalArchitecture } from '../model/platform.js'
+import { parseImageReference } from '../model/images/image-reference.js'
+import { normalArchitecture } from '../model/placement/platform.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { imageOf, type ImageFacts } from './choose-image.js'
-import type { RegistryFailure } from '../model/registry-failure.js'
+import type { RegistryFailure } from '../model/images/registry-failure.js'
 import type { RegistryPlatform } from './registry.js'
 import type { Wording } from './wording.js'
 

@@ -1,6 +1,6 @@
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
-import { managerAddressPatch } from '../model/node-address.js'
+import { managerAddressPatch } from '../model/nodes/node-address.js'
 import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
 import { markVolumesUnconfirmed } from './policy/cluster-volumes.js'

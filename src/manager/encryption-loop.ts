@@ -1,15 +1,15 @@
-import { clusterOf } from '../model/cluster-of.js'
+import { clusterOf } from '../model/cluster/cluster-of.js'
 import {
   getEncryptionPhase,
   isSwitching,
   wantsEncryption,
   type EncryptionPhase,
-} from '../model/encryption.js'
+} from '../model/networks/encryption.js'
 import type { Tx, View } from '../store/store.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import { listAwaitedNodes, listDataPathNodes } from './policy/encryption.js'
 
-/** Takes the swarm through the phases of `model/encryption.ts` until it matches the label `skep.encrypt`. */
+/** Takes the swarm through the phases of `model/networks/encryption.ts` until it matches the label `skep.encrypt`. */
 export const encryptionLoop: LoopFactory = ({ env, store, newQueue }) => {
   const queue = newQueue()
   return {

@@ -1,6 +1,11 @@
 import type { Control, WriteArgs } from './control/interface.js'
-import type { ApiCaller } from '../model/access.js'
-import { features, featuresOfLabels, requireFeature, type VersionView } from '../model/cluster-version.js'
+import type { ApiCaller } from '../model/access/access.js'
+import {
+  features,
+  featuresOfLabels,
+  requireFeature,
+  type VersionView,
+} from '../model/cluster/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 

@@ -10,8 +10,8 @@ import {
   type LogRequest,
   type LogSelector,
   type LogStarts,
-} from '../model/logs.js'
-import { TaskState } from '../model/task-state.js'
+} from '../model/logs/logs.js'
+import { TaskState } from '../model/tasks/task-state.js'
 import type { View } from '../store/store.js'
 
 /** What `readLogs` needs from the manager that is handling the request. */

@@ -1,5 +1,10 @@
-import { clusterOf } from '../model/cluster-of.js'
-import { appliesLog, clusterVersion, latestClusterVersion, nodeVersion } from '../model/cluster-version.js'
+import { clusterOf } from '../model/cluster/cluster-of.js'
+import {
+  appliesLog,
+  clusterVersion,
+  latestClusterVersion,
+  nodeVersion,
+} from '../model/cluster/cluster-version.js'
 import { wholeCluster, type LoopFactory } from './loop/loop.js'
 import type { Tx } from '../store/store.js'
 

@@ -1,7 +1,7 @@
 import type { Static, TSchema } from 'typebox'
 import type { EngineRequest } from '../client/transport.js'
 import { wrongState } from '../model/errors.js'
-import type { Shape } from '../model/shape.js'
+import type { Shape } from '../model/validation/shape.js'
 import { decodeBody } from '../routes/decode/body.js'
 import { DaemonClient, DaemonError } from '../client/daemon-client.js'
 

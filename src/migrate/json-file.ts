@@ -2,8 +2,8 @@ import { dirname } from 'node:path'
 import type { Static, TSchema } from 'typebox'
 import { replaceFile, type Files } from '../env/io.js'
 import { wrongState } from '../model/errors.js'
-import { tryParseJson } from '../model/json.js'
-import type { Shape } from '../model/shape.js'
+import { tryParseJson } from '../model/text/json.js'
+import type { Shape } from '../model/validation/shape.js'
 
 /**
  * Reads and validates a JSON file. Returns undefined if the file does not exist.

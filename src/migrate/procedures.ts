@@ -1,6 +1,6 @@
 // The three migration operations (switch, undo and finish) as sequences of actions. DESIGN.md explains each sequence.
 import type { Env } from '../env/env.js'
-import { counted } from '../model/units.js'
+import { counted } from '../model/text/units.js'
 import type { DockerApi } from './docker-api.js'
 import { DockerServices } from './docker-services.js'
 import { limited, type Order } from './order.js'

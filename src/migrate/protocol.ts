@@ -1,7 +1,7 @@
 // The messages between the hosts of a migration, and the records in their journals.
 import Type, { type TProperties } from 'typebox'
 import { GenericResourceSchema, type Spec } from '../model/spec/index.js'
-import { volumeNamePattern } from '../model/volume-move.js'
+import { volumeNamePattern } from '../model/volumes/volume-move.js'
 
 /** The TCP port of each host's migration service. It cannot use the cluster port, which dockerd is listening on. */
 export const migrationPort = 2378

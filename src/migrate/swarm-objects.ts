@@ -1,9 +1,9 @@
 // Schemas of the swarm objects that the Engine API returns. They are the same for Docker and Skep.
 import Type, { type Static, type TProperties, type TSchema } from 'typebox'
 import { filtersQuery, type ListFilters } from '../model/filters.js'
-import { joinedNetworks } from '../model/joined-networks.js'
-import { serviceNameIn, slotIn } from '../model/local-volumes.js'
-import { Shape } from '../model/shape.js'
+import { joinedNetworks } from '../model/networks/joined-networks.js'
+import { serviceNameIn, slotIn } from '../model/volumes/local-volumes.js'
+import { Shape } from '../model/validation/shape.js'
 import {
   ConfigSpecSchema,
   EndpointSpecSchema,
@@ -19,7 +19,7 @@ import {
   type Spec,
 } from '../model/spec/index.js'
 import { stringMap } from '../model/spec/schema.js'
-import { parseTime } from '../model/time.js'
+import { parseTime } from '../model/text/time.js'
 import { tolerating } from '../client/client.js'
 import type { DockerApi } from './docker-api.js'
 

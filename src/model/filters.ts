@@ -1,9 +1,9 @@
 import { ownValue } from '../env/own.js'
 import { badRequest, errorText, SwarmError } from './errors.js'
-import { parseDurationMs } from './duration.js'
-import { tryParseJson } from './json.js'
-import { splitPair } from './key-value.js'
-import { parseTime } from './time.js'
+import { parseDurationMs } from './text/duration.js'
+import { tryParseJson } from './text/json.js'
+import { splitPair } from './text/key-value.js'
+import { parseTime } from './text/time.js'
 
 type Labels = Readonly<Record<string, string>> | null | undefined
 

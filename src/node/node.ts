@@ -7,9 +7,9 @@ import { newId } from '../env/id.js'
 import type { IoEnv } from '../env/io.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Manager } from '../manager/manager.js'
-import type { DataPathDescription } from '../model/data-path.js'
+import type { DataPathDescription } from '../model/networks/data-path.js'
 import { errorText, hasCode, SwarmError } from '../model/errors.js'
-import type { StopScope } from '../model/node-absence.js'
+import type { StopScope } from '../model/nodes/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
 import type { PartHost, WorkerPart } from '../worker/agent/part.js'
@@ -47,7 +47,7 @@ import { leaveRoles, startRoles, stopRoles, type NodeParts, type Roles } from '.
 import { restartBackoff } from './roles/manager.js'
 import { SwarmDirectory, type SavedNodeState } from './membership/state-file.js'
 import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
-import { advising, option } from '../model/remedies.js'
+import { advising, option } from '../model/problems/remedies.js'
 
 export interface NodeOptions {
   readonly dataRoot: string

@@ -6,7 +6,7 @@ import { declaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manag
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
-import { administrators } from '../model/audience.js'
+import { administrators } from '../model/access/audience.js'
 import { SwarmError, wrongState } from '../model/errors.js'
 import {
   localMountsOf,
@@ -15,13 +15,19 @@ import {
   parseVolumeName,
   replicaName,
   volumeKey,
-} from '../model/local-volumes.js'
-import { isDeclaredScratch } from '../model/mount-kinds.js'
-import { acceptsTasks } from '../model/node-absence.js'
+} from '../model/volumes/local-volumes.js'
+import { isDeclaredScratch } from '../model/volumes/mount-kinds.js'
+import { acceptsTasks } from '../model/nodes/node-absence.js'
 import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
-import { argv, inline } from '../model/shell.js'
-import { isActiveTask, isAssigned, isLive, runsAsDesired, runsOnlyOnce } from '../model/task-predicates.js'
-import { TaskState } from '../model/task-state.js'
+import { argv, inline } from '../model/text/shell.js'
+import {
+  isActiveTask,
+  isAssigned,
+  isLive,
+  runsAsDesired,
+  runsOnlyOnce,
+} from '../model/tasks/task-predicates.js'
+import { TaskState } from '../model/tasks/task-state.js'
 import { copyOn, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
 import { slotKey } from '../store/index-keys.js'
 import { activeMoveOf } from '../manager/data/moves.js'

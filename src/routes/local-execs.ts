@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream'
 import { Type } from 'typebox'
 import { SwarmError } from '../model/errors.js'
-import { Shape } from '../model/shape.js'
+import { Shape } from '../model/validation/shape.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { contentOf } from './http/engine.js'
 

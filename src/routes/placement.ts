@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { taskName } from '../model/objects.js'
-import { taskStateName } from '../model/task-state.js'
+import { taskStateName } from '../model/tasks/task-state.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { drainPlanOperation, placementOperations as operations } from './schema/placement.js'

@@ -1,5 +1,5 @@
 import { mapValues } from '../env/own.js'
-import type { Structure } from '../model/structure.js'
+import type { Structure } from '../model/validation/structure.js'
 import { operations } from './schema/index.js'
 
 interface Schema extends Structure {

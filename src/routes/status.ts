@@ -6,14 +6,14 @@ import { judgeService } from '../manager/deployments/service-verdict.js'
 import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
-import { clusterVersion, type VersionView } from '../model/cluster-version.js'
+import { clusterVersion, type VersionView } from '../model/cluster/cluster-version.js'
 import { hasCode, notFound } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
-import { dataTargets } from '../model/service-data.js'
-import type { SiteState } from '../model/sites.js'
-import { stackOf } from '../model/stack.js'
-import { hasHealthCheck } from '../model/task-predicates.js'
-import { formatTime } from '../model/time.js'
+import { dataTargets } from '../model/volumes/service-data.js'
+import type { SiteState } from '../model/services/sites.js'
+import { stackOf } from '../model/stacks/stack.js'
+import { hasHealthCheck } from '../model/tasks/task-predicates.js'
+import { formatTime } from '../model/text/time.js'
 import {
   isSettled,
   serviceState,
@@ -24,7 +24,7 @@ import {
 } from '../manager/orchestrator/status/service-state.js'
 import { findStage } from '../manager/orchestrator/status/stage.js'
 import { currentRevision } from '../manager/policy/revisions.js'
-import { counted } from '../model/units.js'
+import { counted } from '../model/text/units.js'
 import type { View } from '../store/store.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { ManagerReader } from './backend.js'
@@ -37,7 +37,7 @@ import type { SwarmState } from './schema/types.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/history.js'
 import { serve } from './serve.js'
-import { outcomeOf } from '../model/deployment.js'
+import { outcomeOf } from '../model/stacks/deployment.js'
 
 /** Workers never load this code. */
 const loadProblems = () => import('../manager/problems/index.js')

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { formatUnlockKey } from '../ca/index.js'
-import { existingCluster } from '../model/cluster-of.js'
+import { existingCluster } from '../model/cluster/cluster-of.js'
 import type { RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'

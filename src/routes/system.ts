@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { networksShortOfAddresses } from '../manager/allocator/address-use.js'
-import { clusterOf } from '../model/cluster-of.js'
+import { clusterOf } from '../model/cluster/cluster-of.js'
 import type { Backend, DaemonFacts, SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
 import { omitEmpty } from './convert/meta.js'

@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
-import type { ApiCaller } from '../model/access.js'
-import { auditText, oldestFirst } from '../model/audit.js'
+import type { ApiCaller } from '../model/access/access.js'
+import { auditText, oldestFirst } from '../model/access/audit.js'
 import type { AuditRecord } from '../model/objects.js'
 import type { Tx } from './transaction.js'
 

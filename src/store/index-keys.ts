@@ -1,6 +1,6 @@
 // The keys of indexes that readers compute too. Routes use them on workers, which load no tables.
 import type { Task } from '../model/objects.js'
-import { joinsProxyNetwork, proxyNetwork } from '../model/sites.js'
+import { joinsProxyNetwork, proxyNetwork } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
 /**

@@ -1,6 +1,6 @@
-import { publishedText } from '../model/host-ports.js'
-import { localMountsOf, volumeKey } from '../model/local-volumes.js'
-import { commonVolumeKeys } from '../model/mount-kinds.js'
+import { publishedText } from '../model/networks/host-ports.js'
+import { localMountsOf, volumeKey } from '../model/volumes/local-volumes.js'
+import { commonVolumeKeys } from '../model/volumes/mount-kinds.js'
 import type {
   AuditRecord,
   Cluster,
@@ -17,11 +17,11 @@ import type {
   Task,
   Volume,
 } from '../model/objects.js'
-import { liveReleases } from '../model/releases.js'
-import { isProxy, isSite } from '../model/sites.js'
+import { liveReleases } from '../model/services/releases.js'
+import { isProxy, isSite } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
-import { stackOf } from '../model/stack.js'
-import { isLive, isServing, isStopping } from '../model/task-predicates.js'
+import { stackOf } from '../model/stacks/stack.js'
+import { isLive, isServing, isStopping } from '../model/tasks/task-predicates.js'
 import { referencesOf, slotKey } from './index-keys.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
 

@@ -1,6 +1,6 @@
 import { getOrInsert } from '../env/maps.js'
 import type { Service, TableName, Tables } from '../model/objects.js'
-import { storedSpecs } from '../model/releases.js'
+import { storedSpecs } from '../model/services/releases.js'
 import type { TaskSpec } from '../model/spec/index.js'
 
 /** An object from the store, paired with the name of its table. */

@@ -1,6 +1,6 @@
 import type { Env } from '../env/env.js'
-import { administrators, type Audience } from '../model/audience.js'
-import { features, requireFeature } from '../model/cluster-version.js'
+import { administrators, type Audience } from '../model/access/audience.js'
+import { features, requireFeature } from '../model/cluster/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import { fieldGroup } from '../model/field-group.js'
 import {

@@ -1,4 +1,4 @@
-import { latestClusterVersion } from '../model/cluster-version.js'
+import { latestClusterVersion } from '../model/cluster/cluster-version.js'
 import { SwarmError } from '../model/errors.js'
 import { tableNames } from '../model/objects.js'
 

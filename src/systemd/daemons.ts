@@ -4,7 +4,7 @@ import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
-import { dockerSocketFdName, movedDockerSocket } from '../model/docker-socket.js'
+import { dockerSocketFdName, movedDockerSocket } from '../model/services/docker-socket.js'
 import { errorText } from '../model/errors.js'
 import { commandLineOf, execute, propertyOf, systemctl } from './systemd.js'
 import {

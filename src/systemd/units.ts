@@ -3,7 +3,7 @@ import {
   dockerSocketFdName,
   isDockerSocket,
   movedDockerSocket,
-} from '../model/docker-socket.js'
+} from '../model/services/docker-socket.js'
 
 /**
  * The presence of this systemd drop-in marks that skepd has taken over Docker's socket. It is therefore the first file

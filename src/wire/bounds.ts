@@ -1,8 +1,8 @@
 import { Type, type TSchema } from 'typebox'
 import { ownValue } from '../env/own.js'
 import type { SchemaNode } from '../model/spec/schema.js'
-import { lastTimeMs } from '../model/time.js'
-import { printable, printableLines } from '../model/printable.js'
+import { lastTimeMs } from '../model/text/time.js'
+import { printable, printableLines } from '../model/text/printable.js'
 
 /**
  * Limits on the data that nodes send to managers. Managers store that data and return it to API clients, so a single

@@ -1,7 +1,7 @@
 import type { TSchema } from 'typebox'
 import { badRequest } from '../model/errors.js'
-import { tryParseJson } from '../model/json.js'
-import { Shape } from '../model/shape.js'
+import { tryParseJson } from '../model/text/json.js'
+import { Shape } from '../model/validation/shape.js'
 import { maxDescriptionBytes, plain } from './bounds.js'
 import { checkJsonWeight, jsonWeight } from './json-weight.js'
 import {

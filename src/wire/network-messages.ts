@@ -5,14 +5,14 @@ import type {
   DataPathNetwork,
   DataPathNode,
   DataPathService,
-} from '../model/data-path.js'
-import { encryptionPhases } from '../model/encryption.js'
+} from '../model/networks/data-path.js'
+import { encryptionPhases } from '../model/networks/encryption.js'
 import { schemes } from '../model/labels/http.js'
-import type { Sites } from '../model/sites.js'
+import type { Sites } from '../model/services/sites.js'
 import { PortConfigSchema } from '../model/spec/index.js'
 import { Id, Lines, WholeNumber } from './bounds.js'
 
-/** The messages in which managers and agents exchange overlay network state. `model/data-path.ts` defines the types. */
+/** The messages in which managers and agents exchange overlay network state. `model/networks/data-path.ts` defines the types. */
 
 /** Size limits for the strings and warnings in a `DataPathDescription`. Agents truncate their reports to fit. */
 export const maxDataPathTextLength = 1024

@@ -1,6 +1,6 @@
 import { Type, type Static } from 'typebox'
 import { badRequest } from '../model/errors.js'
-import { Shape } from '../model/shape.js'
+import { Shape } from '../model/validation/shape.js'
 
 /**
  * The frames with which a manager relays agent sessions to the leader. One connection carries the sessions of many

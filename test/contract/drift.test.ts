@@ -7,7 +7,7 @@ import { namespaceOf, type DataPath } from '../../src/worker/dataplane/interface
 import { gatewayNetworkId } from '../../src/worker/dataplane/local-endpoint.js'
 import { openDataPath } from '../../src/worker/dataplane/node-network.js'
 import { ProbeResponder } from '../../src/worker/dataplane/peers/host-probe.js'
-import type { NetworkTables } from '../../src/model/data-path.js'
+import type { NetworkTables } from '../../src/model/networks/data-path.js'
 import { endpoint, network, service } from '../lib/network/dataplane-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { dualStackGateway } from '../lib/network/gateway.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import type { DataPathNode } from '../../src/model/data-path.js'
+import type { DataPathNode } from '../../src/model/networks/data-path.js'
 import { DataPathLab, endpoint, network, service } from '../lib/network/dataplane-lab.js'
 import type { TrafficClient } from '../lib/network/traffic.js'
 import { eventually } from '../lib/eventually.js'

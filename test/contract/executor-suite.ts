@@ -7,9 +7,9 @@ import {
   type Dependencies,
   type Executor,
 } from '../../src/worker/executor/index.js'
-import type { LogMessage } from '../../src/model/logs.js'
+import type { LogMessage } from '../../src/model/logs/logs.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
-import { TaskState } from '../../src/model/task-state.js'
+import { TaskState } from '../../src/model/tasks/task-state.js'
 import { eventually } from '../lib/eventually.js'
 
 /** Container specs that produce each behaviour that the suite needs on one engine. */

@@ -1,14 +1,14 @@
 import { gatewayRoutes } from '../../src/worker/dataplane/attach/routes.js'
 import { addressIn, withPrefixOf, type Gateway } from '../../src/worker/dataplane/gateway.js'
 import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
-import { withoutPrefix } from '../../src/model/ip.js'
+import { withoutPrefix } from '../../src/model/networks/ip.js'
 import type {
   DataPathEndpoint,
   DataPathNetwork,
   DataPathNode,
   DataPathService,
   NetworkTables,
-} from '../../src/model/data-path.js'
+} from '../../src/model/networks/data-path.js'
 import { CallProcess } from '../lib/hosts/call-process.js'
 import type { DataPathCalls } from '../lib/network/dataplane-process.js'
 import { dualStackGateway } from '../lib/network/gateway.js'

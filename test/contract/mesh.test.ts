@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import type { DataPathEndpoint, DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathService,
+  ServiceNetworkOptions,
+} from '../../src/model/networks/data-path.js'
 import { gatewayOf } from '../../src/worker/dataplane/gateway.js'
 import { eventually } from '../lib/eventually.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../lib/network/gateway.js'

@@ -13,7 +13,7 @@ const foreignTexts = {
   'src/migrate/docker-services.ts': 'dockerd',
   'src/migrate/host/leftovers.ts': 'iptables and ip',
   'src/migrate/host/steps.ts': 'dockerd',
-  'src/model/registry-failure.ts': 'registries',
+  'src/model/images/registry-failure.ts': 'registries',
   'src/node/attachments/memberships.ts': 'the engine',
   'src/node/cluster-port/connect.ts': 'OpenSSL',
   'src/routes/networks/create.ts': 'dockerd',
@@ -53,11 +53,11 @@ test("code matches only on other programs' texts", () => {
   assert.deepEqual(filesMatching(readsSentence), Object.keys(foreignTexts))
 })
 
-test('only model/update-state.ts interprets the state of an update', () => {
+test('only model/services/update-state.ts interprets the state of an update', () => {
   const comparesState = /[uU]pdateStatus\??\.[sS]tate\??(\.| [!=]== ')|([!=]==|case) 'rollback_/
   assert.deepEqual(filesMatching(comparesState), [])
 })
 
-test('only model/parse-constraint.ts takes a placement constraint apart', () => {
+test('only model/placement/parse-constraint.ts takes a placement constraint apart', () => {
   assert.deepEqual(filesMatching(/node\\\.\S*[=\]]=|\.(startsWith|slice)\('node\.\w+[!=]=/), [])
 })

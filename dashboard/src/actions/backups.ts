@@ -1,4 +1,4 @@
-import { argv } from '../../../src/model/shell.js'
+import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
 import type { BackupSnapshot, BackupState } from '../api/types.js'
 import { ownerOf, volumesText } from '../model/backups.js'

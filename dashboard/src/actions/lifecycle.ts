@@ -1,4 +1,4 @@
-import { argv } from '../../../src/model/shell.js'
+import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
 import { refreshStatus } from '../api/live.js'
 import type { Action } from '../parts/dialog.js'

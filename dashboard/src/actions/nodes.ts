@@ -1,5 +1,5 @@
 import { ownValue } from '../../../src/env/own.js'
-import { argv, inline } from '../../../src/model/shell.js'
+import { argv, inline } from '../../../src/model/text/shell.js'
 import { hostname, nodeName, nodes, tasksByNode } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { swarm } from '../api/live.js'

@@ -1,4 +1,4 @@
-import { argv } from '../../../src/model/shell.js'
+import { argv } from '../../../src/model/text/shell.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { serviceName } from '../api/derived.js'
 import { call } from '../api/http.js'

@@ -1,5 +1,5 @@
-import { describeLastBackup } from '../../../src/model/backup-text.js'
-import { argv } from '../../../src/model/shell.js'
+import { describeLastBackup } from '../../../src/model/backups/backup-text.js'
+import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
 import type { Deployment } from '../api/types.js'
 import { user } from '../api/user.js'

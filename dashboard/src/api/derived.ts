@@ -1,6 +1,6 @@
 import { computed, signal } from '@preact/signals'
-import { getTraits } from '../../../src/model/problem-kinds.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { getTraits } from '../../../src/model/problems/problem-kinds.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { group } from '../model/group.js'
 import { isSettled } from '../model/marks.js'
 import { hasFailed, isActive, isInCrashLoop, slotsOf } from '../model/slots.js'

@@ -1,4 +1,4 @@
-import { hasEnded } from '../../../src/model/volume-move.js'
+import { hasEnded } from '../../../src/model/volumes/volume-move.js'
 import type { BackupState } from '../api/types.js'
 import { group } from './group.js'
 import type { Mark } from './marks.js'

@@ -1,4 +1,4 @@
-import { printableLines } from '../../../src/model/printable.js'
+import { printableLines } from '../../../src/model/text/printable.js'
 
 export interface LogLine {
   /** The timestamp has nine fractional digits, so that it sorts correctly as a string. */

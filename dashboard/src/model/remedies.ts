@@ -1,5 +1,5 @@
 import { ownValue } from '../../../src/env/own.js'
-import { labelInKey, parseConstraint, valueSatisfies } from '../../../src/model/parse-constraint.js'
+import { labelInKey, parseConstraint, valueSatisfies } from '../../../src/model/placement/parse-constraint.js'
 import type { Explanation, Node, NodeVerdict, Service } from '../api/types.js'
 
 /** Changes that would let a waiting task run. */

@@ -1,9 +1,9 @@
-import { endWords } from '../../../src/model/task-end.js'
+import { endWords } from '../../../src/model/tasks/task-end.js'
 import type { Revision, SwarmEvent } from '../api/types.js'
 import { shortImage } from './format.js'
 import type { Mark } from './marks.js'
 import { hasFailed } from './slots.js'
-import { updateTraits } from '../../../src/model/update-state.js'
+import { updateTraits } from '../../../src/model/services/update-state.js'
 
 /** One entry of the timeline. */
 export interface Moment {

@@ -1,4 +1,4 @@
-import { loginCallerName } from '../../../src/model/access.js'
+import { loginCallerName } from '../../../src/model/access/access.js'
 
 export const roleNames = { admin: 'administrator', deploy: 'deployer', view: 'viewer' }
 

@@ -1,4 +1,4 @@
-import { commandLine } from '../../../src/model/shell.js'
+import { commandLine } from '../../../src/model/text/shell.js'
 import { changeImage, removeService, replicasOf, rollBack, scale } from '../actions/services.js'
 import { now, serviceName, stackOf, stateOf, tasksByService } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks'
-import { argv } from '../../../src/model/shell.js'
+import { argv } from '../../../src/model/text/shell.js'
 import { rebalance } from '../actions/nodes.js'
 import { hostname, isOneHost, nodes } from '../api/derived.js'
 import { call } from '../api/http.js'

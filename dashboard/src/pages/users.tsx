@@ -1,4 +1,4 @@
-import { argv } from '../../../src/model/shell.js'
+import { argv } from '../../../src/model/text/shell.js'
 import { now } from '../api/derived.js'
 import { call } from '../api/http.js'
 import type { Grants, User } from '../api/types.js'

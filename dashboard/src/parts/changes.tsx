@@ -1,4 +1,4 @@
-import { effectSentences, isDisruptive, type ServiceEffect } from '../../../src/model/effects.js'
+import { effectSentences, isDisruptive, type ServiceEffect } from '../../../src/model/stacks/effects.js'
 import { changeValues } from '../../../src/routes/services/change-values.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { writtenChanges } from '../model/changes.js'

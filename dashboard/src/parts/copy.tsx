@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
-import { aimed, type TargetFlags } from '../../../src/model/aimed-commands.js'
-import { commandLine, type Argv } from '../../../src/model/shell.js'
+import { aimed, type TargetFlags } from '../../../src/model/problems/aimed-commands.js'
+import { commandLine, type Argv } from '../../../src/model/text/shell.js'
 
 const shownMs = 1500
 const target = decodeURIComponent(document.documentElement.dataset['target'] ?? '')

@@ -1,4 +1,4 @@
-import { causeSentence } from '../../../src/model/task-end.js'
+import { causeSentence } from '../../../src/model/tasks/task-end.js'
 import { rollBackStack } from '../actions/stacks.js'
 import { serviceName, servicesByStack } from '../api/derived.js'
 import { call } from '../api/http.js'

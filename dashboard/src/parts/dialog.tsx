@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Argv } from '../../../src/model/shell.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import type { Argv } from '../../../src/model/text/shell.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { ApiError } from '../api/http.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { actionCount, useLoaded } from '../api/use.js'
@@ -9,7 +9,7 @@ import { Changes, Effects, ObjectChanges } from './changes.js'
 import { aimedText, Command } from './copy.js'
 import { Await } from './layout.js'
 import { isAdministrator, isViewer, user } from '../api/user.js'
-import type { ServiceEffect } from '../../../src/model/effects.js'
+import type { ServiceEffect } from '../../../src/model/stacks/effects.js'
 
 /** A user action that changes the swarm. A dialog previews its effect first. */
 export interface Action {

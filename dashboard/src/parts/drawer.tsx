@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import type { ComponentType } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { argv, type Argv } from '../../../src/model/shell.js'
+import { argv, type Argv } from '../../../src/model/text/shell.js'
 import { tables } from '../api/live.js'
 import { nodeName } from '../api/derived.js'
 import type { Task } from '../api/types.js'

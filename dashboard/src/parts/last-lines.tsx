@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import { neverStarted } from '../../../src/model/task-failure.js'
+import { neverStarted } from '../../../src/model/tasks/task-failure.js'
 import { tasksByService } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import { readLogs } from '../api/logs.js'

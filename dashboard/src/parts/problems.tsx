@@ -1,5 +1,5 @@
-import { getTraits, pickNextStep } from '../../../src/model/problem-kinds.js'
-import { argv } from '../../../src/model/shell.js'
+import { getTraits, pickNextStep } from '../../../src/model/problems/problem-kinds.js'
+import { argv } from '../../../src/model/text/shell.js'
 import { rollBack } from '../actions/services.js'
 import { crashLooping, serviceNamed, stateOf, tasksByService, troubled } from '../api/derived.js'
 import { call } from '../api/http.js'

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact'
-import { getTraits } from '../../../src/model/problem-kinds.js'
+import { getTraits } from '../../../src/model/problems/problem-kinds.js'
 import { isOneHost, problemCount, troubled } from '../api/derived.js'
 import { swarm } from '../api/live.js'
 import type { StateName, SwarmState } from '../api/types.js'

@@ -1,4 +1,4 @@
-import { endWords } from '../../../src/model/task-end.js'
+import { endWords } from '../../../src/model/tasks/task-end.js'
 import { crashLooping, nodeName, now } from '../api/derived.js'
 import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'

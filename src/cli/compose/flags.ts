@@ -1,5 +1,5 @@
 import { Option, type Command } from 'commander'
-import type { Argv } from '../../model/shell.js'
+import type { Argv } from '../../model/text/shell.js'
 import { nonEmpty, repeated } from '../flags.js'
 import { targetFlags } from '../target.js'
 

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { isWithin } from '../../model/local-volumes.js'
+import { isWithin } from '../../model/volumes/local-volumes.js'
 import {
   asMapping,
   isMapping,

@@ -4,8 +4,8 @@ import { dirname, join, relative } from 'node:path'
 import type { Project } from '../../compose/project.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import type { StackSource } from '../../model/objects.js'
-import { commandLine } from '../../model/shell.js'
-import { parseTime } from '../../model/time.js'
+import { commandLine } from '../../model/text/shell.js'
+import { parseTime } from '../../model/text/time.js'
 import { commandWith, projectFlags } from '../compose/flags.js'
 import {
   compareSources,

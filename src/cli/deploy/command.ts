@@ -1,9 +1,9 @@
 import { Command, Option } from 'commander'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
-import { parseDurationMs } from '../../model/duration.js'
-import { argv, inline } from '../../model/shell.js'
-import { stackOf } from '../../model/stack.js'
+import { parseDurationMs } from '../../model/text/duration.js'
+import { argv, inline } from '../../model/text/shell.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
 import { readProject, removesOrphans } from '../compose/project.js'
 import {

@@ -1,6 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { parseDurationMs } from '../../model/duration.js'
+import { parseDurationMs } from '../../model/text/duration.js'
 import type { Project } from '../../compose/project.js'
 import { dockerEnvironment, proxyVariables } from '../../client/endpoint.js'
 import type { UserFiles } from '../../deploy/bind-facts.js'

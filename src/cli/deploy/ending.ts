@@ -1,7 +1,7 @@
 // The lines below the display: remarks first, and the result last.
-import { getTraits, pickNextStep } from '../../model/problem-kinds.js'
-import { argv, inline } from '../../model/shell.js'
-import { counted } from '../../model/units.js'
+import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
+import { argv, inline } from '../../model/text/shell.js'
+import { counted } from '../../model/text/units.js'
 import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
 import { announce, secondsText } from '../progress-view.js'

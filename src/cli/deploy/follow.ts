@@ -1,6 +1,6 @@
 import { tolerating, withMarkedLineBreaks, type DaemonClient } from '../../client/daemon-client.js'
 import { readLines } from '../../client/multiplexed.js'
-import { stages, type Stage } from '../../model/deployment.js'
+import { stages, type Stage } from '../../model/stacks/deployment.js'
 import type { DeploymentResponse } from '../../routes/schema/types.js'
 import { call, open, replyOf } from '../../routes/call.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'

@@ -1,6 +1,6 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { askRegistry } from '../../deploy/registry.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
 import { pullHeaders } from './registry-headers.js'
 
 /** Pins one image to its tag's current digest. If the registry does not answer, warns and returns the tag. */

@@ -2,7 +2,7 @@ import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync, type Stat
 import { join } from 'node:path'
 import type { PathContent } from '../../compose/files/binds.js'
 import { errorText } from '../../model/errors.js'
-import { shippingLimits, type ShippedEntry } from '../../model/shipped-files.js'
+import { shippingLimits, type ShippedEntry } from '../../model/stacks/shipped-files.js'
 
 /**
  * Reads a file or folder that a service bind-mounts from the Compose project, so that it can be copied to the nodes.

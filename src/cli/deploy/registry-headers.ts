@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { registryAuthHeader } from '../../worker/executor/registry/credentials.js'
 import { DockerConfigCredentials } from '../../worker/executor/registry/docker-config.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { configFolder } from '../../client/contexts.js'
 import { env } from '../env.js'

@@ -1,9 +1,9 @@
 import type { DeployPlan, PlannedChange, SpecChange } from '../../routes/schema/types.js'
 import { changeTexts, withoutHash, type ShippedPaths } from '../change-text.js'
 import { table } from '../table.js'
-import { usesLocalImage } from '../../model/local-images.js'
+import { usesLocalImage } from '../../model/images/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { effectSentences, isLasting, type ServiceEffect } from '../../model/effects.js'
+import { effectSentences, isLasting, type ServiceEffect } from '../../model/stacks/effects.js'
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 

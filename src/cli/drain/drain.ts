@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { DrainPlan } from '../../routes/schema/placement.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import type { DaemonClient } from '../../client/daemon-client.js'

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { groupBy } from '../../env/group-by.js'
-import { byteText, cpuText } from '../../model/units.js'
+import { byteText, cpuText } from '../../model/text/units.js'
 import type { Explanation, TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
-import { tunnelPort } from '../../model/data-path.js'
-import { isPublicAddress } from '../../model/ip.js'
+import { tunnelPort } from '../../model/networks/data-path.js'
+import { isPublicAddress } from '../../model/networks/ip.js'
 import { contextUrl } from './context.js'
 import type { HostInventory } from './facts.js'
 import { packageText } from './install.js'

@@ -1,8 +1,8 @@
 import { Type, type Static } from 'typebox'
-import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../../model/docker-socket.js'
+import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../../model/services/docker-socket.js'
 import { errorText } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
-import { shell } from '../../model/shell.js'
+import { Shape } from '../../model/validation/shape.js'
+import { shell } from '../../model/text/shell.js'
 import { sshHost, type SshHost } from './ssh-host.js'
 import type { NodeInventory } from './swarm.js'
 

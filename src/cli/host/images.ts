@@ -1,5 +1,5 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { followedImage, isFollowed, type ImageProgram } from '../../model/programs.js'
+import { followedImage, isFollowed, type ImageProgram } from '../../model/images/programs.js'
 import { askRegistry } from '../../deploy/registry.js'
 import { pullHeaders } from '../deploy/registry-headers.js'
 import { printerOf, type HostPlan, type PlanOptions, type SshStep } from './plan.js'

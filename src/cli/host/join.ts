@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { errorText, hasCode } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import { call } from '../../routes/call.js'
 import { awaitNoLack, type NodeInventory } from './swarm.js'
 

@@ -1,4 +1,4 @@
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { DrainPlan } from '../../routes/schema/placement.js'
 import { moveText } from '../drain/drain.js'
 import type { ShortPath } from '../names/index.js'

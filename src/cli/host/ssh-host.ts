@@ -4,9 +4,9 @@ import { readAll } from '../../client/connection.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { logOut, startSession } from '../../client/ssh.js'
 import { memoize } from '../../env/memoize.js'
-import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { systemSkepdSocket } from '../../model/services/docker-socket.js'
 import { errorText } from '../../model/errors.js'
-import { shell } from '../../model/shell.js'
+import { shell } from '../../model/text/shell.js'
 import { ask } from '../ask.js'
 
 /** Suffices for the list of several thousand nodes. */

@@ -1,5 +1,5 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { systemSkepdSocket } from '../../model/docker-socket.js'
+import { systemSkepdSocket } from '../../model/services/docker-socket.js'
 import { errorText } from '../../model/errors.js'
 import { call } from '../../routes/call.js'
 import { examineNodeHost, type HostInventory } from './facts.js'

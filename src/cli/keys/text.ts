@@ -1,4 +1,4 @@
-import type { KeyKind } from '../../model/key-rotation.js'
+import type { KeyKind } from '../../model/cluster/key-rotation.js'
 import type { KeyList } from '../../routes/schema/keys.js'
 import { timeText } from '../times.js'
 import { adviceLines } from '../status/text.js'

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
 import type { ServiceAction } from '../../manager/control/interface.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { exitCodes, followReplicas } from '../deploy/apply.js'
 import { hostOption, stopTimeoutOption } from '../flags.js'

@@ -1,4 +1,4 @@
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import type { Api } from '../../routes/call.js'
 import { listServices, type StackOrService } from '../names/index.js'
 import { deploymentsOf } from '../deploy/history.js'

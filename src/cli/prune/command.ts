@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { byteText } from '../../model/units.js'
+import { byteText } from '../../model/text/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'

@@ -1,7 +1,7 @@
 // Compose's `port`, `images` and `stats`, which show parts of what `skep ps` finds.
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
 import { runDocker } from '../exec/docker.js'
 import { choiceOption, hostOption, tableFormatOption, wholeNumber } from '../flags.js'

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { counted } from '../../model/units.js'
+import { counted } from '../../model/text/units.js'
 import { DaemonClient } from '../../client/daemon-client.js'
 import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'

@@ -14,8 +14,8 @@ import {
   hostOption,
   repeated,
 } from '../flags.js'
-import { cronLabel } from '../../model/cron.js'
-import { dataTargets } from '../../model/service-data.js'
+import { cronLabel } from '../../model/services/cron.js'
+import { dataTargets } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'

@@ -1,10 +1,10 @@
 import type { Writable } from 'node:stream'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { noticeStream } from '../../model/logs.js'
+import { noticeStream } from '../../model/logs/logs.js'
 import { readOutput } from '../../client/multiplexed.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { escapedLine } from '../../model/printable.js'
+import { escapedLine } from '../../model/text/printable.js'
 import { open } from '../../routes/call.js'
 import { writeExactly } from '../exec/relay.js'
 

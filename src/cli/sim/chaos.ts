@@ -1,6 +1,6 @@
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
-import { parseJsonInput } from '../../model/json.js'
+import { parseJsonInput } from '../../model/text/json.js'
 
 const chaosFields = {
   /**

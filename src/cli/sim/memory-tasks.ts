@@ -1,5 +1,5 @@
 import type { StoredTask, TaskStorage } from '../../worker/agent/index.js'
-import type { NetworkTables } from '../../model/data-path.js'
+import type { NetworkTables } from '../../model/networks/data-path.js'
 
 /** In-memory storage for a simulated agent's tasks and network state. Everything is lost when the process exits. */
 export class MemoryTasks implements TaskStorage {

@@ -1,5 +1,5 @@
 import { Argument, Command } from 'commander'
-import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
+import { dockerSocket, movedDockerSocket } from '../../model/services/docker-socket.js'
 import { formatOption } from '../flags.js'
 import { isSocketOn } from '../../systemd/daemons.js'
 import { switchOff, switchOn } from './switch.js'

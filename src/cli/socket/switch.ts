@@ -1,7 +1,7 @@
 import { DockerClient } from '../../client/client.js'
 import { containersShape } from '../../client/responses.js'
 import { readResponse } from '../../client/transport.js'
-import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
+import { dockerSocket, movedDockerSocket } from '../../model/services/docker-socket.js'
 import { engineConnection } from '../../client/connection.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { errorText } from '../../model/errors.js'

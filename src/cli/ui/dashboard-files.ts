@@ -1,6 +1,6 @@
 import { promisify } from 'node:util'
 import { gunzip } from 'node:zlib'
-import type { TargetFlags } from '../../model/aimed-commands.js'
+import type { TargetFlags } from '../../model/problems/aimed-commands.js'
 import { SwarmError } from '../../model/errors.js'
 
 export interface DashboardFile {

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { isSetAsideFrom } from '../../model/volume-move.js'
+import { isSetAsideFrom } from '../../model/volumes/volume-move.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs, repeated } from '../flags.js'
 import { findData, findVolume, mustKnowNodes, shortPaths } from '../names/index.js'

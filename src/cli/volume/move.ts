@@ -1,4 +1,4 @@
-import { hasEnded } from '../../model/volume-move.js'
+import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import { DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'

@@ -1,6 +1,6 @@
 import { DaemonClient } from '../../client/daemon-client.js'
 import { textOf, valueAt } from '../../compose/tree.js'
-import { nearest } from '../../model/nearest.js'
+import { nearest } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { confirm } from '../ask.js'

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { emptyFolder, packFiles, withMountPoints } from '../../model/shipped-files.js'
+import { emptyFolder, packFiles, withMountPoints } from '../../model/stacks/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel } from '../../model/stack.js'
+import { stackLabel } from '../../model/stacks/stack.js'
 import { mountsOf, type ProjectBind } from './binds.js'
 
 /**

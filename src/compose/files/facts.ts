@@ -1,5 +1,5 @@
 import type { NodeRef } from '../../model/objects.js'
-import type { ServiceData } from '../../model/service-data.js'
+import type { ServiceData } from '../../model/volumes/service-data.js'
 import type { PathContent } from './binds.js'
 
 /** A service that the swarm has. If it was removed, the swarm still has its data. */

@@ -1,4 +1,4 @@
-import { isTemplate } from '../../model/local-volumes.js'
+import { isTemplate } from '../../model/volumes/local-volumes.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { deployedDataMounts } from '../stack/local-data.js'
 import type { BindFacts, DeployedService } from './facts.js'

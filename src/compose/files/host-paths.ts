@@ -1,7 +1,7 @@
-import { isDockerSocket } from '../../model/docker-socket.js'
-import { localMountsIn, isWithin } from '../../model/local-volumes.js'
+import { isDockerSocket } from '../../model/services/docker-socket.js'
+import { localMountsIn, isWithin } from '../../model/volumes/local-volumes.js'
 import type { NodeRef } from '../../model/objects.js'
-import { isGlobal } from '../../model/service-mode.js'
+import { isGlobal } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { deployedDataMounts, withLocalDataLabels } from '../stack/local-data.js'
 import {

@@ -1,4 +1,4 @@
-import { isWithin } from '../../model/local-volumes.js'
+import { isWithin } from '../../model/volumes/local-volumes.js'
 import type { NodeRef } from '../../model/objects.js'
 import {
   leaveDataFlags,
@@ -6,8 +6,8 @@ import {
   type DataHome,
   type ServiceData,
   type StoredData,
-} from '../../model/service-data.js'
-import { argv, inline } from '../../model/shell.js'
+} from '../../model/volumes/service-data.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { deployedDataMounts } from '../stack/local-data.js'

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
-import { repositoryOfImage } from '../../model/image-reference.js'
-import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
+import { repositoryOfImage } from '../../model/images/image-reference.js'
+import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { standardNames, type Project } from '../project.js'
 import { overlap, type ProjectBind } from './binds.js'

@@ -1,4 +1,4 @@
-import type { Dependency } from '../../model/dependencies.js'
+import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { ServiceSpec } from '../../model/spec/service-spec.js'
 import type { ComposeModel } from '../model.js'
 

@@ -1,7 +1,7 @@
-import { localMountsIn, type LocalMount } from '../../model/local-volumes.js'
-import { dataMountsIn, declaredKind, withDeclared } from '../../model/mount-kinds.js'
-import { protectedMounts } from '../../model/service-data.js'
-import { isGlobal } from '../../model/service-mode.js'
+import { localMountsIn, type LocalMount } from '../../model/volumes/local-volumes.js'
+import { dataMountsIn, declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
+import { protectedMounts } from '../../model/volumes/service-data.js'
+import { isGlobal } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 
 /** Whether the service stores data that outlives its tasks, on a node or elsewhere. */

@@ -1,5 +1,5 @@
 import type { Mount } from '../../model/spec/index.js'
-import { stackLabel } from '../../model/stack.js'
+import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, MountModel, ServiceModel, Environment } from '../model.js'
 import { toBytes } from '../scalars.js'
 import { filled, present } from './present.js'

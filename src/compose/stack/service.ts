@@ -10,7 +10,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../model/spec/index.js'
-import { stackImageLabel, stackLabel } from '../../model/stack.js'
+import { stackImageLabel, stackLabel } from '../../model/stacks/stack.js'
 import type {
   ComposeDeviceRequest,
   ComposeModel,

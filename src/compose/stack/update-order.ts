@@ -1,8 +1,8 @@
-import type { Dependency } from '../../model/dependencies.js'
+import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { ComposeService } from '../../model/objects.js'
-import { writableMounts } from '../../model/service-data.js'
-import { isJob } from '../../model/service-mode.js'
-import { isSite } from '../../model/sites.js'
+import { writableMounts } from '../../model/volumes/service-data.js'
+import { isJob } from '../../model/services/service-mode.js'
+import { isSite } from '../../model/services/sites.js'
 import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import { isAwaited } from './dependencies.js'
 

@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { inSlices } from '../../env/turns.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import { serviceState, shownState, unknownState } from '../../manager/orchestrator/index.js'
 import type { ManagerBackend } from '../../routes/backend.js'
 

@@ -1,8 +1,8 @@
 import { chunksOf } from '../../env/chunks.js'
 import { inSlices } from '../../env/turns.js'
-import { clusterOf } from '../../model/cluster-of.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
 import type { NodeState, Task } from '../../model/objects.js'
-import { TaskState, taskStateName } from '../../model/task-state.js'
+import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import type { Collector } from './collector.js'
 
 const nodeStates: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']

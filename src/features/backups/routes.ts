@@ -21,18 +21,18 @@ import {
   swarmRepository,
   swarmTag,
   variablesOf,
-} from '../../model/backups.js'
-import { existingCluster } from '../../model/cluster-of.js'
-import { secondOf } from '../../model/data-check.js'
+} from '../../model/backups/backups.js'
+import { existingCluster } from '../../model/cluster/cluster-of.js'
+import { secondOf } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import { parseImageReference } from '../../model/image-reference.js'
-import { parseVolumeName, replicaName, volumeKey } from '../../model/local-volumes.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
+import { parseVolumeName, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { BackupTarget, LocalVolume } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
-import { mayRun } from '../../model/task-predicates.js'
-import { formatTime, parseTime } from '../../model/time.js'
-import { timetableOf } from '../../model/timetable.js'
+import { mayRun } from '../../model/tasks/task-predicates.js'
+import { formatTime, parseTime } from '../../model/text/time.js'
+import { timetableOf } from '../../model/services/timetable.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson, sendNothing } from '../../routes/http/response.js'
@@ -61,7 +61,7 @@ import {
 } from './manager/plans.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve, type RequestOf } from '../../routes/serve.js'
-import { advising, option } from '../../model/remedies.js'
+import { advising, option } from '../../model/problems/remedies.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {

@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import type { CsiVolume } from '../../model/cluster-volumes.js'
+import type { CsiVolume } from '../../model/volumes/cluster-volumes.js'
 import type { VolumeInfo } from '../../model/objects.js'
 import { Id, Lines, WholeNumber } from '../../wire/bounds.js'
 import { defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'

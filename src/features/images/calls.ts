@@ -1,5 +1,5 @@
 import { Type, type Static } from 'typebox'
-import { DigestSchema as Digest } from '../../model/local-images.js'
+import { DigestSchema as Digest } from '../../model/images/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 

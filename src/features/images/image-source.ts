@@ -1,5 +1,5 @@
 import { SwarmError } from '../../model/errors.js'
-import type { FoundImage } from '../../model/local-images.js'
+import type { FoundImage } from '../../model/images/local-images.js'
 
 export type EngineImage = Omit<FoundImage, 'nodeId'>
 

@@ -1,6 +1,6 @@
 import { reportingEvery } from '../../env/reporting.js'
 import { badRequest, errorText } from '../../model/errors.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
 import type { Routes } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { ResponseStream } from '../../routes/http/stream.js'

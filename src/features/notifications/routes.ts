@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { newId } from '../../env/id.js'
-import { existingCluster } from '../../model/cluster-of.js'
+import { existingCluster } from '../../model/cluster/cluster-of.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { statusOperations } from '../../routes/schema/status.js'

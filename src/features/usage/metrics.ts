@@ -1,5 +1,5 @@
 import { nanosPerCpu, ofNode, type Collector } from '../../daemon/metrics/collector.js'
-import { stackLabel } from '../../model/stack.js'
+import { stackLabel } from '../../model/stacks/stack.js'
 import { UsageSampler } from './worker/sampler.js'
 
 const ofTask = [...ofNode, 'service', 'stack', 'slot', 'task_id'] as const

@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import type { ApiCaller } from '../../model/access.js'
+import type { ApiCaller } from '../../model/access/access.js'
 import { addAuditRecord, type AuditEntry } from '../../store/audit.js'
 import type { Store, Tx } from '../../store/store.js'
 import { createControl, type ControlOptions } from '../control/control.js'
@@ -9,7 +9,7 @@ import { userOf } from '../deployer-rules/admission.js'
 import { checkChanges, checkNewStacks } from './changes.js'
 import { describeWrite } from './describe.js'
 import { SwarmError } from '../../model/errors.js'
-import type { RequestKey } from '../../model/request-key.js'
+import type { RequestKey } from '../../model/access/request-key.js'
 import { audienceOf } from './restricted-view.js'
 
 /** The arguments that matter here, in the writes that have them. */

@@ -1,5 +1,5 @@
-import { grantsOfKind, parseMountGrant } from '../../model/access.js'
-import { liveReleases } from '../../model/releases.js'
+import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
+import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
 import { grantsFor, objectionsTo, objectionsToStored } from '../deployer-rules/admission.js'
 

@@ -1,4 +1,4 @@
-import { formatIp, isInSubnet, lastValueOf, type IpAddress, type IpSubnet } from '../../model/ip.js'
+import { formatIp, isInSubnet, lastValueOf, type IpAddress, type IpSubnet } from '../../model/networks/ip.js'
 
 /**
  * Allocates the addresses of one subnet in sequence. A freed address is therefore reused late, when it is no longer

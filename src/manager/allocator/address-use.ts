@@ -1,6 +1,13 @@
-import { isInSubnet, lastValueOf, parseIp, parseIpSubnet, sizeOf, type IpSubnet } from '../../model/ip.js'
+import {
+  isInSubnet,
+  lastValueOf,
+  parseIp,
+  parseIpSubnet,
+  sizeOf,
+  type IpSubnet,
+} from '../../model/networks/ip.js'
 import type { Network } from '../../model/objects.js'
-import { isDead } from '../../model/task-predicates.js'
+import { isDead } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 
 type AddressView = Pick<View, 'networks' | 'services' | 'tasks'>

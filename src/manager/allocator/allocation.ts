@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
-import { readersOfStack } from '../../model/audience.js'
-import { withoutPrefix } from '../../model/ip.js'
-import { joinedNetworks } from '../../model/joined-networks.js'
+import { readersOfStack } from '../../model/access/audience.js'
+import { withoutPrefix } from '../../model/networks/ip.js'
+import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import type {
   Cluster,
   Endpoint,
@@ -12,11 +12,11 @@ import type {
   TaskNetwork,
   VirtualIP,
 } from '../../model/objects.js'
-import { liveReleases, releaseOf } from '../../model/releases.js'
-import { joinsProxyNetwork, proxyNetwork } from '../../model/sites.js'
+import { liveReleases, releaseOf } from '../../model/services/releases.js'
+import { joinsProxyNetwork, proxyNetwork } from '../../model/services/sites.js'
 import type { EndpointSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
-import { TaskState } from '../../model/task-state.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
 import { defaultPoolsOf } from './default-pools.js'

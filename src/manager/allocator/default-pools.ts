@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import { defaultAddressPools, defaultSubnetSize } from '../../model/cluster-defaults.js'
-import { parseIpSubnet, type IpFamily, type IpSubnet } from '../../model/ip.js'
+import { defaultAddressPools, defaultSubnetSize } from '../../model/cluster/cluster-defaults.js'
+import { parseIpSubnet, type IpFamily, type IpSubnet } from '../../model/networks/ip.js'
 import type { Cluster, Node } from '../../model/objects.js'
 
 /** The pools that supply subnets to networks that specify none, by IP family. */

@@ -7,14 +7,14 @@ import {
   type IpFamily,
   type IpSubnet,
   withoutPrefix,
-} from '../../model/ip.js'
+} from '../../model/networks/ip.js'
 import {
   predefinedNetworkLabel,
   vxlanIdsOption,
   type Network,
   type NetworkIpam,
 } from '../../model/objects.js'
-import { firstVxlanId, lastVxlanId } from '../../model/reserved-ranges.js'
+import { firstVxlanId, lastVxlanId } from '../../model/networks/reserved-ranges.js'
 import type { IPAMConfig } from '../../model/spec/index.js'
 import { AddressPool } from './address-pool.js'
 import { auxiliaryIn } from './address-use.js'

@@ -1,5 +1,5 @@
 import { getOrInsert } from '../../env/maps.js'
-import { publishedText } from '../../model/host-ports.js'
+import { publishedText } from '../../model/networks/host-ports.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { NumberSpace } from './number-space.js'
 

@@ -5,7 +5,7 @@ import {
   subnetAround,
   type IpFamily,
   type IpSubnet,
-} from '../../model/ip.js'
+} from '../../model/networks/ip.js'
 
 /** The subnets in use, sorted by base address within each IP family. They never overlap. */
 export class SubnetSpace {

@@ -14,22 +14,22 @@ import {
   type NodeIdentity,
   type Signer,
 } from '../../ca/index.js'
-import { epochProblem } from '../../model/data-format.js'
+import { epochProblem } from '../../model/cluster/data-format.js'
 import { externalCaUrls } from '../control/root-ca.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
-import { requireManagerVersion } from '../../model/cluster-version.js'
-import { nanosPerMs } from '../../model/duration.js'
-import { clusterOf } from '../../model/cluster-of.js'
+import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
+import { nanosPerMs } from '../../model/text/duration.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../../model/errors.js'
 import { hostnameOf, type Cluster, type Role } from '../../model/objects.js'
-import { inline } from '../../model/shell.js'
+import { inline } from '../../model/text/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
   isRealNode,
   isSimulatedNode,
-} from '../../model/simulated-nodes.js'
+} from '../../model/cluster/simulated-nodes.js'
 import type { Store, View } from '../../store/store.js'
 import type { CertificateRequest, IssuedCertificate } from '../../wire/calls/manager-calls.js'
 import { requireReachable, type WhyUnreachable } from '../policy/reachable-manager.js'

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { memoize } from '../../env/memoize.js'
 import { createJoinToken, parseCertificate, tlsInfo } from '../../ca/index.js'
-import { clusterOf } from '../../model/cluster-of.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
 import type { Node, RootCa } from '../../model/objects.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'

@@ -1,7 +1,7 @@
-import type { UserRole } from '../../model/access.js'
-import type { Dependency } from '../../model/dependencies.js'
-import type { FoundImage } from '../../model/local-images.js'
-import type { RotationStep } from '../../model/key-rotation.js'
+import type { UserRole } from '../../model/access/access.js'
+import type { Dependency } from '../../model/stacks/dependencies.js'
+import type { FoundImage } from '../../model/images/local-images.js'
+import type { RotationStep } from '../../model/cluster/key-rotation.js'
 import type {
   ComposeService,
   StackSource,
@@ -12,7 +12,7 @@ import type {
   Service,
   VolumeRestore,
 } from '../../model/objects.js'
-import type { DataHome } from '../../model/service-data.js'
+import type { DataHome } from '../../model/volumes/service-data.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -23,7 +23,7 @@ import type {
   VolumeCreateOptions,
 } from '../../model/spec/index.js'
 import type { AuditEntry } from '../../store/audit.js'
-import type { ServiceEffect } from '../../model/effects.js'
+import type { ServiceEffect } from '../../model/stacks/effects.js'
 import type { CopyChoice } from '../data/choices.js'
 
 /** The objects of a stack. Its services refer to its configs, secrets and networks by name. */

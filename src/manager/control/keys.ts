@@ -7,11 +7,11 @@ import {
   parseCertificate,
 } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
-import { existingCluster } from '../../model/cluster-of.js'
+import { existingCluster } from '../../model/cluster/cluster-of.js'
 import { wrongState } from '../../model/errors.js'
-import { hasReached, type RotationStep } from '../../model/key-rotation.js'
+import { hasReached, type RotationStep } from '../../model/cluster/key-rotation.js'
 import type { RootCa } from '../../model/objects.js'
-import { argv } from '../../model/shell.js'
+import { argv } from '../../model/text/shell.js'
 import type { Tx } from '../../store/store.js'
 import { heldKeys, nextStep, type KeyHolder } from '../keys/inventory.js'
 import { rootObstacle, stateHolders } from '../keys/own-keys.js'
@@ -19,7 +19,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { accessCaOf } from './users.js'
-import { advising, otherStep } from '../../model/remedies.js'
+import { advising, otherStep } from '../../model/problems/remedies.js'
 
 /** Implements `Control.rotateKeys`. */
 export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, parts }: ControlContext): void {

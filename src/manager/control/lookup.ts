@@ -2,7 +2,7 @@ import { badRequest, notFound, type SwarmError } from '../../model/errors.js'
 import type { Config, Meta, Network, Node, Secret, Service, Task, Volume } from '../../model/objects.js'
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
-import { isOneOff } from '../../model/one-off.js'
+import { isOneOff } from '../../model/services/one-off.js'
 
 /**
  * Finds an object by full ID, else by full name, else by ID prefix.

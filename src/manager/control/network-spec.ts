@@ -1,4 +1,4 @@
-import { mtuOption } from '../../model/data-path-network.js'
+import { mtuOption } from '../../model/networks/data-path-network.js'
 import { badRequest, badSpec, clusterError, SwarmError } from '../../model/errors.js'
 import {
   formatIpSubnet,
@@ -7,10 +7,10 @@ import {
   parseIp,
   parseIpSubnet,
   type IpSubnet,
-} from '../../model/ip.js'
-import { checkServiceOrNetworkName } from '../../model/names.js'
+} from '../../model/networks/ip.js'
+import { checkServiceOrNetworkName } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, vxlanIdsOption } from '../../model/objects.js'
-import { lastVxlanId, reservedSubnetIn } from '../../model/reserved-ranges.js'
+import { lastVxlanId, reservedSubnetIn } from '../../model/networks/reserved-ranges.js'
 import {
   canonical,
   NetworkSpecSchema,

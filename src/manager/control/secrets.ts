@@ -1,8 +1,8 @@
 import { newId } from '../../env/id.js'
-import { hidden } from '../../model/audience.js'
+import { hidden } from '../../model/access/audience.js'
 import { badSpec, clusterError } from '../../model/errors.js'
 import type { Config, Secret } from '../../model/objects.js'
-import { checkSecretOrConfigName } from '../../model/names.js'
+import { checkSecretOrConfigName } from '../../model/validation/names.js'
 import {
   canonical,
   ConfigSpecSchema,
@@ -11,7 +11,7 @@ import {
   type SecretSpec,
   type WithName,
 } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
 import { dropEarlierReleases, servicesNeeding } from '../policy/good-release.js'
 import { checkVersion, type ControlContext, type ControlPart } from './context.js'

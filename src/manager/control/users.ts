@@ -8,17 +8,17 @@ import {
   isNamedAfter,
   isValidGrant,
   localCallerName,
-} from '../../model/access.js'
-import { existingCluster } from '../../model/cluster-of.js'
+} from '../../model/access/access.js'
+import { existingCluster } from '../../model/cluster/cluster-of.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess } from '../../model/objects.js'
-import { stackOf } from '../../model/stack.js'
-import { oldestFirst } from '../../model/audit.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { oldestFirst } from '../../model/access/audit.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
 import type { Control, WriteArgs } from './interface.js'
-import { advising, option } from '../../model/remedies.js'
+import { advising, option } from '../../model/problems/remedies.js'
 
 const dayMs = 86_400_000
 const maxLifetimeMs = 3650 * dayMs

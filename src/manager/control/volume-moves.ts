@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { constraintsIn, nodeMatches } from '../../model/constraint.js'
+import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   isBelow,
@@ -13,8 +13,8 @@ import {
   slotIn,
   volumeKey,
   type VolumeName,
-} from '../../model/local-volumes.js'
-import { isDeclaredScratch } from '../../model/mount-kinds.js'
+} from '../../model/volumes/local-volumes.js'
+import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import {
   hostnameOf,
   type LocalVolume,
@@ -23,9 +23,9 @@ import {
   type VolumeMove,
 } from '../../model/objects.js'
 import { placementOf } from '../policy/placement.js'
-import { argv } from '../../model/shell.js'
-import { mayRun } from '../../model/task-predicates.js'
-import { hasEnded, restoredNamePattern } from '../../model/volume-move.js'
+import { argv } from '../../model/text/shell.js'
+import { mayRun } from '../../model/tasks/task-predicates.js'
+import { hasEnded, restoredNamePattern } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
 import { holdsRestoredDump } from '../data/leases.js'
@@ -35,7 +35,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findNode } from './lookup.js'
-import { advising, option, otherStep } from '../../model/remedies.js'
+import { advising, option, otherStep } from '../../model/problems/remedies.js'
 
 /** Number of finished moves kept in the store, so that clients can read their outcome. */
 const keptMoves = 50

@@ -1,10 +1,10 @@
 // A task gets the anonymous volumes of the task that it replaces, unless an update has changed the container.
 import { isDeepStrictEqual } from 'node:util'
-import { targetOf } from '../../model/local-volumes.js'
-import { isDeclaredScratch } from '../../model/mount-kinds.js'
+import { targetOf } from '../../model/volumes/local-volumes.js'
+import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { AnonymousVolume, Task, TaskAssignment } from '../../model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
-import { isCandidate, mayRun, newestTask } from '../../model/task-predicates.js'
+import { isCandidate, mayRun, newestTask } from '../../model/tasks/task-predicates.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 import { mustComplete } from '../policy/completion.js'

@@ -1,14 +1,19 @@
 // Knows whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
-import { imageKey } from '../../model/image-reference.js'
-import { localMountsOf, serviceNameIn, volumeKey, type LocalMount } from '../../model/local-volumes.js'
+import { imageKey } from '../../model/images/image-reference.js'
+import {
+  localMountsOf,
+  serviceNameIn,
+  volumeKey,
+  type LocalMount,
+} from '../../model/volumes/local-volumes.js'
 import { createdClusterMs, type LocalVolume, type Service, type Task } from '../../model/objects.js'
-import { dataTargets, writableMounts } from '../../model/service-data.js'
-import { argv, inline } from '../../model/shell.js'
+import { dataTargets, writableMounts } from '../../model/volumes/service-data.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { Mount, TaskSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
-import { isDead, runsAsDesired } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
-import { isRollback } from '../../model/update-state.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { isDead, runsAsDesired } from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 import { openDeployment } from '../policy/deployments.js'
 import { mayHaveStarted } from '../policy/holder.js'

@@ -1,6 +1,6 @@
 import { wrongState } from '../../model/errors.js'
-import { dataIdOf, isSameData, replicaOf, targetOf } from '../../model/local-volumes.js'
-import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
+import { dataIdOf, isSameData, replicaOf, targetOf } from '../../model/volumes/local-volumes.js'
+import { isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import {
   mountAt,
   mountName,
@@ -8,11 +8,11 @@ import {
   writableMounts,
   type ServiceData,
   type StoredData,
-} from '../../model/service-data.js'
+} from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { droppedMounts, servicesWithData } from './services.js'
-import { advising, option } from '../../model/remedies.js'
+import { advising, option } from '../../model/problems/remedies.js'
 
 /** A change of a stack, or of one service. */
 export interface DataChange {

@@ -1,11 +1,11 @@
 import { groupBy } from '../../env/group-by.js'
-import { dataMountsIn, scratchLabel } from '../../model/mount-kinds.js'
-import type { DataHome } from '../../model/service-data.js'
+import { dataMountsIn, scratchLabel } from '../../model/volumes/mount-kinds.js'
+import type { DataHome } from '../../model/volumes/service-data.js'
 import { copiesNeededBy, isNewTo, twinsOf, wantsOneCopy } from './homes.js'
 import { askNodes, findingOf, type Answer } from './search.js'
 import { waitText } from './waits.js'
-import { constraintsIn, nodeMatches } from '../../model/constraint.js'
-import { mayHaveData, mismatchText, writerText } from '../../model/data-check.js'
+import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
 import { wrongState } from '../../model/errors.js'
 import {
   isChosen,
@@ -14,10 +14,10 @@ import {
   volumeKey,
   type LocalMount,
   type VolumeName,
-} from '../../model/local-volumes.js'
+} from '../../model/volumes/local-volumes.js'
 import { hostnameOf, type Node } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { isDesired, isRunning } from '../../model/task-predicates.js'
+import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import {
   copiesOf,
   copyOn,

@@ -14,12 +14,12 @@ import {
   volumeKey,
   volumeOnNode,
   type VolumeName,
-} from '../../model/local-volumes.js'
-import { isData } from '../../model/mount-kinds.js'
+} from '../../model/volumes/local-volumes.js'
+import { isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, NodeRef, Service, Stamp, Task } from '../../model/objects.js'
-import type { DataHome } from '../../model/service-data.js'
-import { argv, inline } from '../../model/shell.js'
-import { isDesired, isRunning } from '../../model/task-predicates.js'
+import type { DataHome } from '../../model/volumes/service-data.js'
+import { argv, inline } from '../../model/text/shell.js'
+import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
 import type { VolumeRemoval } from '../../wire/calls/volume-calls.js'
@@ -41,7 +41,7 @@ import { copiesToRead, wantsOneCopy } from './homes.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
 import { droppedMounts, leaveMounts } from './services.js'
-import { advising, option } from '../../model/remedies.js'
+import { advising, option } from '../../model/problems/remedies.js'
 
 /** A deployment records the data's node for at most this many replicas. The scheduler chooses for the others. */
 const maxPlacedSlots = 100

@@ -1,5 +1,5 @@
-import { readersOfTask, taskNameFor } from '../../model/audience.js'
-import { constraintsIn, nodeMatches } from '../../model/constraint.js'
+import { readersOfTask, taskNameFor } from '../../model/access/audience.js'
+import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
 import { fieldGroup } from '../../model/field-group.js'
 import {
   isCurrent,
@@ -9,7 +9,7 @@ import {
   serviceNameIn,
   volumeKey,
   type VolumeName,
-} from '../../model/local-volumes.js'
+} from '../../model/volumes/local-volumes.js'
 import {
   hostnameOf,
   type Copy,
@@ -18,8 +18,8 @@ import {
   type Task,
   type TaskData,
 } from '../../model/objects.js'
-import type { Constraint } from '../../model/parse-constraint.js'
-import { isGlobal } from '../../model/service-mode.js'
+import type { Constraint } from '../../model/placement/parse-constraint.js'
+import { isGlobal } from '../../model/services/service-mode.js'
 import {
   isActiveTask,
   isDesired,
@@ -27,8 +27,8 @@ import {
   mayRun,
   newestTask,
   runsAsDesired,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { inheritanceOf, writersOn } from './anonymous.js'
 import {
   copiesInReach,

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
-import { isLeftOut } from '../../model/backups.js'
-import { clusterOf } from '../../model/cluster-of.js'
-import type { DataFacts } from '../../model/data-check.js'
+import { isLeftOut } from '../../model/backups/backups.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import type { DataFacts } from '../../model/volumes/data-check.js'
 import {
   isChosen,
   localMountsOf,
@@ -12,8 +12,8 @@ import {
   volumeKey,
   type LocalMount,
   type VolumeName,
-} from '../../model/local-volumes.js'
-import { acceptsTasks } from '../../model/node-absence.js'
+} from '../../model/volumes/local-volumes.js'
+import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import {
   hostnameOf,
   type BackupJob,
@@ -26,8 +26,8 @@ import {
   type Task,
   type HeldVolume,
 } from '../../model/objects.js'
-import { earlierReleases } from '../../model/releases.js'
-import { isDesired, mayRun } from '../../model/task-predicates.js'
+import { earlierReleases } from '../../model/services/releases.js'
+import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { releaseAfter } from '../policy/holder.js'
 import { interruptTask } from '../policy/stop-task.js'

@@ -1,7 +1,7 @@
 // Remembers the data that a failed first start has left half written. See DESIGN.md.
-import { localMountsOf, replicaName } from '../../model/local-volumes.js'
+import { localMountsOf, replicaName } from '../../model/volumes/local-volumes.js'
 import type { MountStamp, Task } from '../../model/objects.js'
-import { isDead, isOpeningPorts, isPortless, runsAsDesired } from '../../model/task-predicates.js'
+import { isDead, isOpeningPorts, isPortless, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
 import { copyOn } from './copies.js'
 

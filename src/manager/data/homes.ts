@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { constraintsIn, nodeMatches } from '../../model/constraint.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
 import {
   isChosen,
   isCurrent,
@@ -15,14 +15,14 @@ import {
   type LocalMount,
   type ReplicaIdentity,
   type VolumeName,
-} from '../../model/local-volumes.js'
-import { commonVolumeKeys, dataMountsIn } from '../../model/mount-kinds.js'
+} from '../../model/volumes/local-volumes.js'
+import { commonVolumeKeys, dataMountsIn } from '../../model/volumes/mount-kinds.js'
 import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
-import type { Constraint } from '../../model/parse-constraint.js'
+import type { Constraint } from '../../model/placement/parse-constraint.js'
 import { placementOf } from '../policy/placement.js'
-import { isJob } from '../../model/service-mode.js'
+import { isJob } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
+import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import {
   copiesOf,
   copyUsedBy,

@@ -1,4 +1,4 @@
-import { obstacleOf } from '../../model/data-check.js'
+import { obstacleOf } from '../../model/volumes/data-check.js'
 import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'

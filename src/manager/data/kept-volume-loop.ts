@@ -1,4 +1,4 @@
-import { mayHaveData } from '../../model/data-check.js'
+import { mayHaveData } from '../../model/volumes/data-check.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'

@@ -1,9 +1,9 @@
 // The core's part of `skep.failover`: data leaves an unreachable node only after that node's lease has expired.
-import { backupRulesOf } from '../../model/backups.js'
-import { secondOf } from '../../model/data-check.js'
-import { parseVolumeName, serviceNameIn, type VolumeName } from '../../model/local-volumes.js'
+import { backupRulesOf } from '../../model/backups/backups.js'
+import { secondOf } from '../../model/volumes/data-check.js'
+import { parseVolumeName, serviceNameIn, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
 import { copiesOf, copyOn, serviceOfReplica } from './copies.js'
 

@@ -1,4 +1,4 @@
-import { faultOf, stampOf } from '../../model/data-check.js'
+import { faultOf, stampOf } from '../../model/volumes/data-check.js'
 import {
   hostnameOf,
   type LocalVolume,
@@ -6,7 +6,7 @@ import {
   type FoundFolder,
   type Stamp,
 } from '../../model/objects.js'
-import { hasEnded } from '../../model/volume-move.js'
+import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { copyOn, isOn, serviceOfReplica } from './copies.js'
 import { copiesNeededBy } from './homes.js'

@@ -1,4 +1,4 @@
-import { isCurrent } from '../../model/local-volumes.js'
+import { isCurrent } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { MarkOld } from '../../wire/calls/inspect-data.js'

@@ -9,13 +9,13 @@ import {
   volumeKey,
   type LocalMount,
   type VolumeName,
-} from '../../model/local-volumes.js'
-import { declaredKind, isData } from '../../model/mount-kinds.js'
+} from '../../model/volumes/local-volumes.js'
+import { declaredKind, isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, Service, Task } from '../../model/objects.js'
-import { earlierReleases, releaseOf } from '../../model/releases.js'
+import { earlierReleases, releaseOf } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { isLive, mayRun } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { holderOf } from '../policy/holder.js'
 import type { View } from '../../store/schema.js'
 import { copiesOf, serviceOfReplica, exposes } from './copies.js'

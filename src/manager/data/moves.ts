@@ -2,23 +2,23 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
 import { wrongState } from '../../model/errors.js'
-import { holdText, type Hold } from '../../model/hold.js'
-import { isWithin, parseVolumeName, replicaName, volumeKey } from '../../model/local-volumes.js'
+import { holdText, type Hold } from '../../model/volumes/hold.js'
+import { isWithin, parseVolumeName, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Task, VolumeMove } from '../../model/objects.js'
-import { argv } from '../../model/shell.js'
+import { argv } from '../../model/text/shell.js'
 import {
   endedByItself,
   isActiveTask,
   isMarkedForRemoval,
   isRunning,
   newestTask,
-} from '../../model/task-predicates.js'
-import { hasEnded } from '../../model/volume-move.js'
+} from '../../model/tasks/task-predicates.js'
+import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View, TimedView } from '../../store/store.js'
 import { copiesInReach, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
 import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
-import { advising, otherStep } from '../../model/remedies.js'
+import { advising, otherStep } from '../../model/problems/remedies.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
 

@@ -1,8 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
-import { requiredNodes } from '../../model/constraint.js'
-import { isChosen, isTemplate, isWithin, volumeKey, type LocalMount } from '../../model/local-volumes.js'
-import { commonVolumeKeys, dataMountsIn } from '../../model/mount-kinds.js'
-import type { DataHome } from '../../model/service-data.js'
+import { requiredNodes } from '../../model/placement/constraint.js'
+import {
+  isChosen,
+  isTemplate,
+  isWithin,
+  volumeKey,
+  type LocalMount,
+} from '../../model/volumes/local-volumes.js'
+import { commonVolumeKeys, dataMountsIn } from '../../model/volumes/mount-kinds.js'
+import type { DataHome } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { copiesOf, hostnameOfCopy, serviceOfReplica } from './copies.js'
 import { copiesNeededBy, wantsOneCopy } from './homes.js'

@@ -8,13 +8,13 @@ import {
   replicaName,
   volumeKey,
   type LocalMount,
-} from '../../model/local-volumes.js'
-import { isData, isDeclaredScratch } from '../../model/mount-kinds.js'
-import { isLostNode } from '../../model/node-absence.js'
+} from '../../model/volumes/local-volumes.js'
+import { isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
+import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { LocalVolume, RecordedMount, Service, Task } from '../../model/objects.js'
-import { oneOffLabel } from '../../model/one-off.js'
-import { isGlobal } from '../../model/service-mode.js'
-import { isAssigned, isDesired, mayRun, newestTask } from '../../model/task-predicates.js'
+import { oneOffLabel } from '../../model/services/one-off.js'
+import { isGlobal } from '../../model/services/service-mode.js'
+import { isAssigned, isDesired, mayRun, newestTask } from '../../model/tasks/task-predicates.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
 import { expectedDataOn } from './choose.js'

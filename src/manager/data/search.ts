@@ -1,6 +1,6 @@
 import { mapLimit } from '../../env/map-limit.js'
-import { mayHaveData, type DataFacts } from '../../model/data-check.js'
-import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import { mayHaveData, type DataFacts } from '../../model/volumes/data-check.js'
+import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'

@@ -1,4 +1,4 @@
-import { isNamedAfter } from '../../model/access.js'
+import { isNamedAfter } from '../../model/access/access.js'
 import {
   dataIdOf,
   isSameData,
@@ -7,11 +7,11 @@ import {
   serviceNameIn,
   slotIn,
   targetOf,
-} from '../../model/local-volumes.js'
-import { isDeclaredScratch } from '../../model/mount-kinds.js'
+} from '../../model/volumes/local-volumes.js'
+import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
-import { isOneOff } from '../../model/one-off.js'
-import { earlierReleases } from '../../model/releases.js'
+import { isOneOff } from '../../model/services/one-off.js'
+import { earlierReleases } from '../../model/services/releases.js'
 import {
   mountAt,
   mountName,
@@ -19,9 +19,9 @@ import {
   protectedMounts,
   type ServiceData,
   type StoredData,
-} from '../../model/service-data.js'
+} from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
+import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 import { hostnameOfCopy, serviceOfReplica, withoutMounts } from './copies.js'
 import { dataMountsOf, hasStarted, mayMount, mountsCopy } from './mounts.js'

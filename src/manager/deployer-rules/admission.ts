@@ -1,11 +1,11 @@
 import { groupBy } from '../../env/group-by.js'
-import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access.js'
+import { confinedLabel, isNamedAfter, refusalError, type ApiCaller } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
-import { formatTime } from '../../model/time.js'
+import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/store.js'
 import {
   below,

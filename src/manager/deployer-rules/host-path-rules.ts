@@ -1,8 +1,8 @@
 import { ownValue } from '../../env/own.js'
-import { oneOffLabel } from '../../model/one-off.js'
-import { parseProjectPaths, projectPathsLabel } from '../../model/service-data.js'
+import { oneOffLabel } from '../../model/services/one-off.js'
+import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
 
 /** The rules by which a deployer keeps the read-only host paths that an administrator has given a service. */

@@ -1,10 +1,10 @@
-import { isNamedAfter } from '../../model/access.js'
-import { backupLabel } from '../../model/backups.js'
+import { isNamedAfter } from '../../model/access/access.js'
+import { backupLabel } from '../../model/backups/backups.js'
 import { affinityTerms } from '../../model/labels/affinity.js'
 import { redirectedNames, routes, secretName, tls } from '../../model/labels/http.js'
 import { durationMs } from '../../model/labels/parsers.js'
 import type { LabelName, labelTable } from '../../model/labels/table.js'
-import { stackImageLabel, stackLabel } from '../../model/stack.js'
+import { stackImageLabel, stackLabel } from '../../model/stacks/stack.js'
 import { certificateInSecret } from '../policy/certificate-secret.js'
 import { keptProjectPaths } from './host-path-rules.js'
 import {

@@ -1,4 +1,4 @@
-import { isNamedAfter } from '../../model/access.js'
+import { isNamedAfter } from '../../model/access/access.js'
 import type { Mount } from '../../model/spec/index.js'
 import { grantedPath } from './host-path-rules.js'
 import { objectLabels } from './label-rules.js'

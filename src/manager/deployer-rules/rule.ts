@@ -5,12 +5,12 @@ import {
   isNamedAfter,
   isValidGrant,
   type GrantKind,
-} from '../../model/access.js'
-import { argv, inline } from '../../model/shell.js'
+} from '../../model/access/access.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
-import { hasOnlyPlaceholders } from '../../model/template.js'
-import { byteText } from '../../model/units.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { hasOnlyPlaceholders } from '../../model/services/template.js'
+import { byteText } from '../../model/text/units.js'
 import type { View } from '../../store/store.js'
 
 /**

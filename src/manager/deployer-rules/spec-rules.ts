@@ -1,10 +1,10 @@
-import { isNamedAfter } from '../../model/access.js'
-import { mtuOption } from '../../model/data-path-network.js'
-import { parseImageReference } from '../../model/image-reference.js'
-import { joinedNetworks } from '../../model/joined-networks.js'
-import { localDigestOf, ownRegistry, usesLocalImage } from '../../model/local-images.js'
-import { containerNameLabel } from '../../model/network-labels.js'
-import { joinsProxyNetwork } from '../../model/sites.js'
+import { isNamedAfter } from '../../model/access/access.js'
+import { mtuOption } from '../../model/networks/data-path-network.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
+import { joinedNetworks } from '../../model/networks/joined-networks.js'
+import { localDigestOf, ownRegistry, usesLocalImage } from '../../model/images/local-images.js'
+import { containerNameLabel } from '../../model/networks/network-labels.js'
+import { joinsProxyNetwork } from '../../model/services/sites.js'
 import type {
   ContainerSpec,
   Driver,
@@ -20,7 +20,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../model/spec/index.js'
-import { byteText, parseBytes } from '../../model/units.js'
+import { byteText, parseBytes } from '../../model/text/units.js'
 import { revisionsOf } from '../policy/revisions.js'
 import { objectLabels, workloadLabels } from './label-rules.js'
 import { mountRule, plainPath } from './mount-rules.js'

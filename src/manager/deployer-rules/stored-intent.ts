@@ -1,6 +1,6 @@
 import { ownValue } from '../../env/own.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import { objectionsToStored } from './admission.js'
 import { workloadLabels } from './label-rules.js'

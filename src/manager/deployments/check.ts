@@ -1,4 +1,4 @@
-import type { DeploymentCause } from '../../model/deployment.js'
+import type { DeploymentCause } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 
 /** A deployment with some of its healthy services. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { DeploymentCause } from '../../model/deployment.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
+import type { DeploymentCause } from '../../model/stacks/deployment.js'
+import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import type { ControlPart } from '../control/context.js'
 import { prune, pruneForRoom } from '../control/stacks/prune.js'

@@ -1,5 +1,5 @@
 import type { Service } from '../../model/objects.js'
-import { isRollback, isUpdating } from '../../model/update-state.js'
+import { isRollback, isUpdating } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'

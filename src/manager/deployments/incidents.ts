@@ -1,6 +1,6 @@
 import { createdClusterMs, type Task } from '../../model/objects.js'
-import { howItEnded } from '../../model/task-end.js'
-import { TaskState } from '../../model/task-state.js'
+import { howItEnded } from '../../model/tasks/task-end.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/schema.js'
 import { sameButPlacement } from '../policy/same-spec.js'
 import { statusTimeMs } from '../orchestrator/spec.js'

@@ -1,5 +1,5 @@
 import { createdClusterMs, type Task } from '../../model/objects.js'
-import { slowStartMs } from '../../model/sites.js'
+import { slowStartMs } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'
 import { runsInit } from '../data/failed-init.js'
 import { failedInitProblems } from '../problems/data.js'

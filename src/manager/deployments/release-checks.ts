@@ -1,7 +1,7 @@
 // Runs the features' checks on the services of one deployment.
 import { mapLimit } from '../../env/map-limit.js'
 import type { Service } from '../../model/objects.js'
-import { isSite } from '../../model/sites.js'
+import { isSite } from '../../model/services/sites.js'
 import type { Tx, View } from '../../store/store.js'
 import { relatedServices } from '../orchestrator/dependencies/related.js'
 import { hasReached } from '../orchestrator/status/stage.js'

@@ -1,6 +1,6 @@
-import type { DeploymentCause, Stage } from '../../model/deployment.js'
+import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import { type Service, type Task } from '../../model/objects.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import {
   endedByItself,
   hasFailed,
@@ -9,8 +9,8 @@ import {
   isRunning,
   newestTask,
   runsAsDesired,
-} from '../../model/task-predicates.js'
-import { isPaused, isRollback, isUpdating } from '../../model/update-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { isPaused, isRollback, isUpdating } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { hasProvenRelease } from '../orchestrator/dirty.js'
 import { blocksSuccessor } from '../orchestrator/slot.js'

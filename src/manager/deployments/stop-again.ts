@@ -1,7 +1,7 @@
 // A failed deployment returns to the state before it. For a service that was switched off, that state is stopped.
 import type { Service } from '../../model/objects.js'
-import { isSwitchedOff } from '../../model/releases.js'
-import { isActiveTask, isAssigned, isServing } from '../../model/task-predicates.js'
+import { isSwitchedOff } from '../../model/services/releases.js'
+import { isActiveTask, isAssigned, isServing } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
 import { relatedServices } from '../orchestrator/dependencies/related.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'

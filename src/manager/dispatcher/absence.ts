@@ -1,6 +1,6 @@
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { restartGraceMs } from '../../model/node-absence.js'
+import { restartGraceMs } from '../../model/nodes/node-absence.js'
 import type { Evidence } from '../../model/objects.js'
 
 /** Probes are this far apart because Linux sends each peer only one ICMP error per second. */

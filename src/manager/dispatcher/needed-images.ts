@@ -1,5 +1,5 @@
-import { imageKey } from '../../model/image-reference.js'
-import { localDigestOf } from '../../model/local-images.js'
+import { imageKey } from '../../model/images/image-reference.js'
+import { localDigestOf } from '../../model/images/local-images.js'
 import type { Tx, View } from '../../store/store.js'
 import { setPresence } from '../policy/local-images.js'
 import { recentSpecs } from '../policy/revisions.js'

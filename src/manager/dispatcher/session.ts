@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
-import type { Sites } from '../../model/sites.js'
+import type { Sites } from '../../model/services/sites.js'
 import type { Commit, View } from '../../store/store.js'
 import {
   CloseCode,

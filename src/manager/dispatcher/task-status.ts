@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { fieldGroup } from '../../model/field-group.js'
 import type { Task, TaskReport, TaskStatus } from '../../model/objects.js'
-import { isProxy } from '../../model/sites.js'
+import { isProxy } from '../../model/services/sites.js'
 
 /** Maximum number of ports in a task status, to bound the Raft log. A port may be listed once for each IP family. */
 const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)

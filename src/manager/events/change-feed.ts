@@ -1,5 +1,5 @@
 import { Condition } from '../../env/condition.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
+import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { Change, Store, View } from '../../store/store.js'
 import { attemptsOf } from '../policy/deployments.js'
 

@@ -1,5 +1,5 @@
 import { taskName, type Node, type Service, type Task } from '../../model/objects.js'
-import { taskStateName } from '../../model/task-state.js'
+import { taskStateName } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/store.js'
 
 /** A change to an object of the cluster, as `docker events` reports it. */

@@ -1,11 +1,11 @@
-import { existingCluster } from '../../model/cluster-of.js'
+import { existingCluster } from '../../model/cluster/cluster-of.js'
 import {
   hasReached,
   keyKinds,
   rotationSteps,
   type KeyKind,
   type RotationStep,
-} from '../../model/key-rotation.js'
+} from '../../model/cluster/key-rotation.js'
 import type { View } from '../../store/schema.js'
 import type { KeyPart, KeyState } from './key-state.js'
 import * as own from './own-keys.js'

@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import type { KeyKind, RotationStep } from '../../model/key-rotation.js'
+import type { KeyKind, RotationStep } from '../../model/cluster/key-rotation.js'
 import type { Cluster } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'

@@ -1,4 +1,4 @@
-import { serviceNameIn, slotIn } from '../../model/local-volumes.js'
+import { serviceNameIn, slotIn } from '../../model/volumes/local-volumes.js'
 import { hostnameOf, type Service } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 

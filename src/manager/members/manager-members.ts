@@ -1,8 +1,8 @@
 import type { NodeIdentity } from '../../ca/index.js'
 import type { RaftMembers } from '../control/context.js'
-import { requireManagerVersion } from '../../model/cluster-version.js'
+import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
 import { clusterError, errorText } from '../../model/errors.js'
-import { managerAddressPatch } from '../../model/node-address.js'
+import { managerAddressPatch } from '../../model/nodes/node-address.js'
 import type { Node } from '../../model/objects.js'
 import {
   decodeMemberContext,

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { ServiceEffect } from '../../model/effects.js'
-import { acceptsTasks } from '../../model/node-absence.js'
+import type { ServiceEffect } from '../../model/stacks/effects.js'
+import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
-import { isGlobal, isJob, modeOf } from '../../model/service-mode.js'
+import { isGlobal, isJob, modeOf } from '../../model/services/service-mode.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import {
   isDead,
@@ -11,9 +11,9 @@ import {
   hasDialledPorts,
   isPortless,
   runsAsDesired,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
-import { isPaused, lacksVerdict } from '../../model/update-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { isPaused, lacksVerdict } from '../../model/services/update-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'

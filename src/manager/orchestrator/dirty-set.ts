@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { WorkQueue } from '../../env/work-queue.js'
-import { isLostNode } from '../../model/node-absence.js'
+import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
-import { isHeldBack, runsNoTasks } from '../../model/releases.js'
-import { modeOf } from '../../model/service-mode.js'
+import { isHeldBack, runsNoTasks } from '../../model/services/releases.js'
+import { modeOf } from '../../model/services/service-mode.js'
 import {
   isDead,
   isLive,
@@ -11,9 +11,9 @@ import {
   isRunning,
   isServing,
   standsBy,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
-import { isUpdating } from '../../model/update-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { isUpdating } from '../../model/services/update-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Change, View } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'

@@ -1,6 +1,6 @@
-import { constraintsIn, nodeMatches } from '../../model/constraint.js'
-import { isOnDataPath } from '../../model/data-path.js'
-import { isLostNode } from '../../model/node-absence.js'
+import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { isOnDataPath } from '../../model/networks/data-path.js'
+import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Release, Service } from '../../model/objects.js'
 import { sameValue } from '../policy/equal.js'
 

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createdClusterMs, type Node, type Release, type Task } from '../../model/objects.js'
-import { isHeldBack, releaseOf } from '../../model/releases.js'
-import { isSite } from '../../model/sites.js'
+import { isHeldBack, releaseOf } from '../../model/services/releases.js'
+import { isSite } from '../../model/services/sites.js'
 import {
   endedByItself,
   isDead,
@@ -16,9 +16,9 @@ import {
   servesAsDesired,
   standsBy,
   stopTimeoutSeconds,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
-import { awaitsVerdict, isPaused } from '../../model/update-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { awaitsVerdict, isPaused } from '../../model/services/update-state.js'
 import { candidateOf, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { isPrepared } from '../policy/successors.js'
 import { isInvalidNode, belongsOn, meetsConstraints } from './node.js'

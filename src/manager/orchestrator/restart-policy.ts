@@ -1,5 +1,5 @@
-import { mayComplete } from '../../model/compose-service.js'
-import { cronLabel } from '../../model/cron.js'
+import { mayComplete } from '../../model/stacks/compose-service.js'
+import { cronLabel } from '../../model/services/cron.js'
 import { createdClusterMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
 import {
   endedByItself,
@@ -13,7 +13,7 @@ import {
   isMonitored,
   newestTask,
   runsOnlyOnce,
-} from '../../model/task-predicates.js'
+} from '../../model/tasks/task-predicates.js'
 import { restartRules, statusTimeMs } from './spec.js'
 
 /**

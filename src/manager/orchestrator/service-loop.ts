@@ -1,8 +1,8 @@
 import { chunksOf } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
-import { runsNoTasks } from '../../model/releases.js'
-import { isJob, modeOf } from '../../model/service-mode.js'
+import { runsNoTasks } from '../../model/services/releases.js'
+import { isJob, modeOf } from '../../model/services/service-mode.js'
 import {
   isCandidate,
   isDead,
@@ -10,9 +10,9 @@ import {
   isMarkedForRemoval,
   isRunning,
   runsAsDesired,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
-import { isRollingBack, isUpdating } from '../../model/update-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { isRollingBack, isUpdating } from '../../model/services/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import { type Change, type Store, type Tx, type TimedView, timedViewOf } from '../../store/store.js'

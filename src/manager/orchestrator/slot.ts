@@ -1,10 +1,16 @@
 import { groupBy } from '../../env/group-by.js'
-import { isLostNode } from '../../model/node-absence.js'
+import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Release, Service, Task } from '../../model/objects.js'
-import { isHeldBack } from '../../model/releases.js'
-import { isDead, isDesired, isStopping, runsAsDesired, runsOnlyOnce } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
-import { isRollback, isRollingBack, isUpdating } from '../../model/update-state.js'
+import { isHeldBack } from '../../model/services/releases.js'
+import {
+  isDead,
+  isDesired,
+  isStopping,
+  runsAsDesired,
+  runsOnlyOnce,
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
+import { isRollback, isRollingBack, isUpdating } from '../../model/services/update-state.js'
 import { holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
 import { isFinal } from './restart-policy.js'

@@ -1,7 +1,7 @@
-import { nanosPerMs } from '../../model/duration.js'
-import { monitorPeriodMs } from '../../model/monitor-period.js'
+import { nanosPerMs } from '../../model/text/duration.js'
+import { monitorPeriodMs } from '../../model/services/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
-import { isRollingBack } from '../../model/update-state.js'
+import { isRollingBack } from '../../model/services/update-state.js'
 import type { RestartPolicy, ServiceSpec } from '../../model/spec/index.js'
 
 /** Defaults for missing parts of a spec. Source: moby/swarmkit api/defaults/service.go. */

@@ -1,10 +1,10 @@
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
-import { logLimitBytes } from '../../model/disk.js'
+import { logLimitBytes } from '../../model/nodes/disk.js'
 import { fieldGroup } from '../../model/field-group.js'
 import type { Cluster, Release, Service, Task, TaskRestart, TaskRollout } from '../../model/objects.js'
 import type { NewObject } from '../../store/action.js'
-import { TaskState } from '../../model/task-state.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { updateRules } from './spec.js'
 
 /** Identifies a replica of a service: by slot number, or by node for a global service. */

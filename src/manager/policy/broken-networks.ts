@@ -1,6 +1,6 @@
 import { groupBy } from '../../env/group-by.js'
 import { memoize } from '../../env/memoize.js'
-import { faultSearchMs } from '../../model/data-path.js'
+import { faultSearchMs } from '../../model/networks/data-path.js'
 import type { Node } from '../../model/objects.js'
 
 /** A node's report that its packets to another node get lost. */

@@ -1,4 +1,4 @@
-import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/cluster-volumes.js'
+import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/volumes/cluster-volumes.js'
 import { hostnameOf, type Volume, type VolumePublishStatus } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
 

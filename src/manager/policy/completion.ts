@@ -1,7 +1,7 @@
 import { memoize } from '../../env/memoize.js'
-import type { Dependency } from '../../model/dependencies.js'
+import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { Service } from '../../model/objects.js'
-import { isJob } from '../../model/service-mode.js'
+import { isJob } from '../../model/services/service-mode.js'
 import type { View } from '../../store/schema.js'
 
 /** Whether the service is meant to end: it is a job, or another service waits for it to complete. */

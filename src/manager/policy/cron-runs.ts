@@ -1,4 +1,4 @@
-import type { CronStatus, RunOutcome } from '../../model/cron.js'
+import type { CronStatus, RunOutcome } from '../../model/services/cron.js'
 import type { Service } from '../../model/objects.js'
 import type { Tx } from '../../store/transaction.js'
 

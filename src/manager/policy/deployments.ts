@@ -1,7 +1,7 @@
-import type { Attempt } from '../../model/deployment.js'
+import type { Attempt } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 
 export type Attempted = Deployment & { readonly attempt: Attempt }

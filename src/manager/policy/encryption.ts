@@ -1,8 +1,8 @@
-import { clusterOf } from '../../model/cluster-of.js'
-import { isOnDataPath } from '../../model/data-path.js'
-import { getEncryptionPhase, type EncryptionPhase } from '../../model/encryption.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { isOnDataPath } from '../../model/networks/data-path.js'
+import { getEncryptionPhase, type EncryptionPhase } from '../../model/networks/encryption.js'
 import type { Node } from '../../model/objects.js'
-import { isRealNode } from '../../model/simulated-nodes.js'
+import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import type { View } from '../../store/schema.js'
 
 /** Lists the nodes that send real overlay traffic, including those that are down. */

@@ -1,12 +1,12 @@
 // Finds the ports and objects that earlier releases keep, although the newest spec no longer names them.
 import { isDeepStrictEqual } from 'node:util'
-import { publishedText } from '../../model/host-ports.js'
+import { publishedText } from '../../model/networks/host-ports.js'
 import type { Release, Service } from '../../model/objects.js'
-import { earlierReleases, isHeldBack, liveReleases, releaseOf } from '../../model/releases.js'
-import { guardsOf, publishedRoute } from '../../model/sites.js'
+import { earlierReleases, isHeldBack, liveReleases, releaseOf } from '../../model/services/releases.js'
+import { guardsOf, publishedRoute } from '../../model/services/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
-import { isDesired } from '../../model/task-predicates.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { isDesired } from '../../model/tasks/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
 

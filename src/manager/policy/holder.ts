@@ -1,15 +1,15 @@
 // A slot has one holder, which heals with its own release, and at most one candidate. See `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
-import { fallbackOf, releaseOf } from '../../model/releases.js'
-import { neverStarted } from '../../model/task-failure.js'
+import { fallbackOf, releaseOf } from '../../model/services/releases.js'
+import { neverStarted } from '../../model/tasks/task-failure.js'
 import {
   isCandidate,
   isLive,
   isMarkedForRemoval,
   isRunning,
   newestTask,
-} from '../../model/task-predicates.js'
-import { TaskState, taskStateName } from '../../model/task-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 

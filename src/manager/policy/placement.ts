@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import { ownValue } from '../../env/own.js'
-import { constrainedValue } from '../../model/constraint.js'
+import { constrainedValue } from '../../model/placement/constraint.js'
 import type { AffinityTerm, ServiceSelector } from '../../model/labels/affinity.js'
 import { readValidLabel, type LabelValue } from '../../model/labels/index.js'
 import type { Node } from '../../model/objects.js'

@@ -1,11 +1,11 @@
 // A task follows its service's `PublishOptions` until a new release replaces its own. It then keeps those that it had.
 import { isDeepStrictEqual } from 'node:util'
-import type { PublishOptions } from '../../model/data-path.js'
+import type { PublishOptions } from '../../model/networks/data-path.js'
 import { labelsReplaceTasks, type Labels } from '../../model/labels/index.js'
-import { networkLabelsOf } from '../../model/network-labels.js'
+import { networkLabelsOf } from '../../model/networks/network-labels.js'
 import type { Service, Task } from '../../model/objects.js'
-import { isProxy } from '../../model/sites.js'
-import { isDead } from '../../model/task-predicates.js'
+import { isProxy } from '../../model/services/sites.js'
+import { isDead } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
 import { sameButPlacement, sameEndpoint } from './same-spec.js'
 

@@ -1,6 +1,6 @@
 import { groupBy } from '../../env/group-by.js'
 import type { Revision, RevisionCause, Service } from '../../model/objects.js'
-import { storedSpecs } from '../../model/releases.js'
+import { storedSpecs } from '../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import type { Tx, View } from '../../store/store.js'
 import { keepPublishOptions } from './publish-options.js'

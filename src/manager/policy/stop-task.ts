@@ -1,7 +1,7 @@
 import type { Task } from '../../model/objects.js'
-import { oneOffLabel } from '../../model/one-off.js'
-import { runsOnlyOnce, isDead } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+import { oneOffLabel } from '../../model/services/one-off.js'
+import { runsOnlyOnce, isDead } from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import type { Tx } from '../../store/transaction.js'
 
 /**

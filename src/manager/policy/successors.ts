@@ -1,6 +1,6 @@
 import type { Node, Task } from '../../model/objects.js'
-import { isCandidate, isLive, mayRun, runsAsDesired } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+import { isCandidate, isLive, mayRun, runsAsDesired } from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 

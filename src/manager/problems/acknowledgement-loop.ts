@@ -1,5 +1,5 @@
-import { clusterOf } from '../../model/cluster-of.js'
-import { acknowledgedForMs, getTraits } from '../../model/problem-kinds.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { acknowledgedForMs, getTraits } from '../../model/problems/problem-kinds.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import { failedInitId } from './data.js'

@@ -1,5 +1,5 @@
-import { backupLabel } from '../../model/backups.js'
-import { replacementId } from '../../model/data-check.js'
+import { backupLabel } from '../../model/backups/backups.js'
+import { replacementId } from '../../model/volumes/data-check.js'
 import { readValidLabel } from '../../model/labels/index.js'
 import {
   dataIdOf,
@@ -11,8 +11,8 @@ import {
   serviceNameIn,
   replicaName,
   volumeKey,
-} from '../../model/local-volumes.js'
-import { scratchLabel } from '../../model/mount-kinds.js'
+} from '../../model/volumes/local-volumes.js'
+import { scratchLabel } from '../../model/volumes/mount-kinds.js'
 import {
   hostnameOf,
   type Copy,
@@ -22,12 +22,12 @@ import {
   type Task,
   type VolumeMove,
 } from '../../model/objects.js'
-import { mountAt } from '../../model/service-data.js'
-import { liveReleases } from '../../model/releases.js'
-import { argv, commandLine, inline } from '../../model/shell.js'
-import { isRunning } from '../../model/task-predicates.js'
-import { isRollback } from '../../model/update-state.js'
-import { hasEnded } from '../../model/volume-move.js'
+import { mountAt } from '../../model/volumes/service-data.js'
+import { liveReleases } from '../../model/services/releases.js'
+import { argv, commandLine, inline } from '../../model/text/shell.js'
+import { isRunning } from '../../model/tasks/task-predicates.js'
+import { isRollback } from '../../model/services/update-state.js'
+import { hasEnded } from '../../model/volumes/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
 import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'

@@ -1,9 +1,9 @@
-import { clusterOf } from '../../model/cluster-of.js'
-import { tunnelPort } from '../../model/data-path.js'
-import { isPreparing, wantsEncryption, wireGuardRemedy } from '../../model/encryption.js'
-import { isPublicAddress } from '../../model/ip.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { tunnelPort } from '../../model/networks/data-path.js'
+import { isPreparing, wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
+import { isPublicAddress } from '../../model/networks/ip.js'
 import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import {
   isHiddenByNat,

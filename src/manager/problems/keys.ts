@@ -1,5 +1,5 @@
-import { clusterOf } from '../../model/cluster-of.js'
-import { argv } from '../../model/shell.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { argv } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Problem } from './problem.js'
 

@@ -1,5 +1,5 @@
-import { clusterOf } from '../../model/cluster-of.js'
-import type { LoopError } from '../../model/loop-errors.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import type { LoopError } from '../../model/problems/loop-errors.js'
 import { hostnameOf, type Node } from '../../model/objects.js'
 import { wholeCluster } from '../loop/loop.js'
 import { subjectOf } from '../loop/subject.js'

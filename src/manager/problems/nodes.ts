@@ -1,19 +1,19 @@
-import { clusterOf } from '../../model/cluster-of.js'
-import { isOnDataPath, tunnelPort } from '../../model/data-path.js'
-import { wantsEncryption } from '../../model/encryption.js'
-import { pressureText, type DiskPressure } from '../../model/disk.js'
-import { joinedNetworks } from '../../model/joined-networks.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { isOnDataPath, tunnelPort } from '../../model/networks/data-path.js'
+import { wantsEncryption } from '../../model/networks/encryption.js'
+import { pressureText, type DiskPressure } from '../../model/nodes/disk.js'
+import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
-import { argv, commandLine, inline } from '../../model/shell.js'
+import { argv, commandLine, inline } from '../../model/text/shell.js'
 import {
   allowSimulatedCommand,
   allowsSimulatedNodes,
   isRealNode,
   isSimulatedNode,
-} from '../../model/simulated-nodes.js'
-import { isProxy } from '../../model/sites.js'
-import { isActiveTask } from '../../model/task-predicates.js'
-import { liveReleases } from '../../model/releases.js'
+} from '../../model/cluster/simulated-nodes.js'
+import { isProxy } from '../../model/services/sites.js'
+import { isActiveTask } from '../../model/tasks/task-predicates.js'
+import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
 import { isCutOff, isSettled, suspectsOf, type LostLink } from '../policy/broken-networks.js'
 import { hasRejoined, restoreGoal, serviceOfReplica } from '../data/copies.js'

@@ -1,8 +1,13 @@
 import type { Service } from '../../model/objects.js'
-import { argv } from '../../model/shell.js'
-import { isSite } from '../../model/sites.js'
-import { hasDialledPorts, portFaultOf, runsAsDesired, servesAsDesired } from '../../model/task-predicates.js'
-import { isMidUpdate } from '../../model/update-state.js'
+import { argv } from '../../model/text/shell.js'
+import { isSite } from '../../model/services/sites.js'
+import {
+  hasDialledPorts,
+  portFaultOf,
+  runsAsDesired,
+  servesAsDesired,
+} from '../../model/tasks/task-predicates.js'
+import { isMidUpdate } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { waitingReason } from '../orchestrator/index.js'
 import { problemId, type Advice, type Problem, type Warning } from './problem.js'

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import type { Node, Service } from '../../model/objects.js'
-import type { ProblemKind } from '../../model/problem-kinds.js'
-import type { Argv } from '../../model/shell.js'
-import type { SiteState } from '../../model/sites.js'
+import type { ProblemKind } from '../../model/problems/problem-kinds.js'
+import type { Argv } from '../../model/text/shell.js'
+import type { SiteState } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'
 
 export interface Advice {

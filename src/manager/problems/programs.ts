@@ -1,5 +1,5 @@
-import { type ImageProgram } from '../../model/programs.js'
-import { argv, inline, type Argv } from '../../model/shell.js'
+import { type ImageProgram } from '../../model/images/programs.js'
+import { argv, inline, type Argv } from '../../model/text/shell.js'
 
 /** Updates the programs whose images Skep follows. */
 export const updateCommand = argv('skep host upgrade --images')

@@ -1,15 +1,15 @@
 import { groupBy } from '../../env/group-by.js'
-import { formatDuration, second } from '../../model/duration.js'
+import { formatDuration, second } from '../../model/text/duration.js'
 import type { Service, Task } from '../../model/objects.js'
-import { isOneOff } from '../../model/one-off.js'
-import { isJob } from '../../model/service-mode.js'
-import { argv } from '../../model/shell.js'
-import { neverStarted } from '../../model/task-failure.js'
-import { hasCompleted, isActiveTask, lacksAddress, portFaultOf } from '../../model/task-predicates.js'
-import { taskStateName } from '../../model/task-state.js'
-import { formatTime } from '../../model/time.js'
-import { counted } from '../../model/units.js'
-import { isRollback } from '../../model/update-state.js'
+import { isOneOff } from '../../model/services/one-off.js'
+import { isJob } from '../../model/services/service-mode.js'
+import { argv } from '../../model/text/shell.js'
+import { neverStarted } from '../../model/tasks/task-failure.js'
+import { hasCompleted, isActiveTask, lacksAddress, portFaultOf } from '../../model/tasks/task-predicates.js'
+import { taskStateName } from '../../model/tasks/task-state.js'
+import { formatTime } from '../../model/text/time.js'
+import { counted } from '../../model/text/units.js'
+import { isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import {
   isSettled,
@@ -41,7 +41,7 @@ import {
   type ProblemFacts,
   type Warning,
 } from './problem.js'
-import { replicaName } from '../../model/local-volumes.js'
+import { replicaName } from '../../model/volumes/local-volumes.js'
 import { slotState } from '../orchestrator/status/slot-state.js'
 
 /** Finds the problems of one service: its state, its schedule, and its data while it has no tasks. */

@@ -1,6 +1,6 @@
 import type { User } from '../../model/objects.js'
-import { argv, inline, type Argv } from '../../model/shell.js'
-import { formatTime } from '../../model/time.js'
+import { argv, inline, type Argv } from '../../model/text/shell.js'
+import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/schema.js'
 import type { ProblemFacts, Warning } from './problem.js'
 

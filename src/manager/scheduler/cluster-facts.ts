@@ -1,4 +1,4 @@
-import { clusterOf } from '../../model/cluster-of.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
 import type { ServiceSelector } from '../../model/labels/affinity.js'
 import type { Service } from '../../model/objects.js'
 import { hasPlacementLabels, placementOf, selects, type Strategy } from '../policy/placement.js'

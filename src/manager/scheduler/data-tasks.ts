@@ -1,8 +1,8 @@
 import { deleteFrom, getOrInsert } from '../../env/maps.js'
-import { localMountsOf, replicaName, volumeKey } from '../../model/local-volumes.js'
+import { localMountsOf, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { Task } from '../../model/objects.js'
-import { awaitsScheduling, isAssigned } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+import { awaitsScheduling, isAssigned } from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 
 /**
  * Tracks the tasks that keep data on their node, in a named local volume or a writable bind mount. Each may need a

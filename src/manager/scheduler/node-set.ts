@@ -1,7 +1,7 @@
 import { addTo, deleteFrom, getOrInsert } from '../../env/maps.js'
-import { isOnDataPath } from '../../model/data-path.js'
+import { isOnDataPath } from '../../model/networks/data-path.js'
 import type { Node, Task } from '../../model/objects.js'
-import { isRealNode } from '../../model/simulated-nodes.js'
+import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { loadOf, loadOn, NodeInfo, sameLoad, type Load, type Neighbours } from './node-info.js'
 

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { readersOfTask } from '../../model/audience.js'
-import { hasLocalMounts } from '../../model/local-volumes.js'
+import { readersOfTask } from '../../model/access/audience.js'
+import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import {
@@ -10,8 +10,8 @@ import {
   isCandidate,
   isDesired,
   mayRun,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { roommateOf, slotMates } from '../policy/successors.js'
 import type { ClusterFacts } from './cluster-facts.js'

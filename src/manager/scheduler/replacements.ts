@@ -1,5 +1,5 @@
 import { createdClusterMs, type Task } from '../../model/objects.js'
-import { isDesired, mayRun } from '../../model/task-predicates.js'
+import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/store.js'
 

@@ -1,4 +1,4 @@
-import { taskNameFor, type Audience } from '../../model/audience.js'
+import { taskNameFor, type Audience } from '../../model/access/audience.js'
 import type { View } from '../../store/schema.js'
 import { failingFilters, failingFilter, filters, type Filter } from './filters/index.js'
 import { volumes } from './filters/load.js'

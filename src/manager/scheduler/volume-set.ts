@@ -1,6 +1,6 @@
 import { getOrInsert } from '../../env/maps.js'
 import { ownValue } from '../../env/own.js'
-import { isExclusive, isReleasing, pluginOn } from '../../model/cluster-volumes.js'
+import { isExclusive, isReleasing, pluginOn } from '../../model/volumes/cluster-volumes.js'
 import {
   hostnameOf,
   type Node,
@@ -10,7 +10,7 @@ import {
   type VolumePublishStatus,
 } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
-import { isDead } from '../../model/task-predicates.js'
+import { isDead } from '../../model/tasks/task-predicates.js'
 import { uncertaintyOf } from '../policy/cluster-volumes.js'
 import type { View } from '../../store/schema.js'
 

@@ -1,10 +1,10 @@
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
-import { repositoryOf } from '../../model/backups.js'
+import { repositoryOf } from '../../model/backups/backups.js'
 import { wrongState } from '../../model/errors.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import { maxCopyMs } from '../../wire/calls/volume-calls.js'
 
 /**

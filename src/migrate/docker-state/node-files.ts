@@ -5,7 +5,7 @@ import type { NodeCredentials } from '../../ca/index.js'
 import { parsePem } from '../../ca/pem.js'
 import type { Files } from '../../env/io.js'
 import { SwarmError } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import { readJsonFile } from '../json-file.js'
 import { unknownFormat, unseal } from './records.js'
 

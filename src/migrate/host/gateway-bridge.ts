@@ -1,7 +1,7 @@
 // Saves and restores the settings of Docker's `docker_gwbridge` network, which skepd replaces. Users may have changed
 // its subnet or MTU because the defaults broke their network.
 import Type from 'typebox'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { gatewayNetworkName } from '../../worker/dataplane/gateway.js'

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import Type from 'typebox'
 import type { Files } from '../../env/io.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { readJsonFile, writeJsonFile } from '../json-file.js'
 import { PlanSchema } from '../protocol.js'

@@ -1,10 +1,10 @@
 // Sends the probes of `skep doctor`: before the switch from Docker's containers, and afterwards from Skep's.
 import Type from 'typebox'
 import { groupBy } from '../../env/group-by.js'
-import { tunnelPort } from '../../model/data-path.js'
+import { tunnelPort } from '../../model/networks/data-path.js'
 import { errorText } from '../../model/errors.js'
 import { filtersQuery } from '../../model/filters.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import { FindingSchema } from '../../routes/schema/doctor.js'
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import { HostPrograms } from '../../worker/dataplane/apply/programs.js'

@@ -1,8 +1,8 @@
 // Carries this host's standalone (non-task) containers through the restart of the engine, in both directions.
 import Type, { type Static } from 'typebox'
 import { sleep, type Env } from '../../env/env.js'
-import { Shape } from '../../model/shape.js'
-import { argv, inline } from '../../model/shell.js'
+import { Shape } from '../../model/validation/shape.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
 import { chosenSettings, endpointRequestOf } from '../../node/attachments/requests.js'

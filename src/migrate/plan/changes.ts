@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { normaliseServiceSpec } from '../../manager/control/services/normalise.js'
 import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
-import { secretVariables } from '../../model/template.js'
+import { secretVariables } from '../../model/services/template.js'
 import type { ObjectDigest } from '../protocol.js'
 import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
 

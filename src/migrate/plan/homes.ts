@@ -1,9 +1,9 @@
 import { groupBy } from '../../env/group-by.js'
-import { isTemplate, localMountsIn, withNamedVolumes } from '../../model/local-volumes.js'
-import { declaredKind, withDeclared } from '../../model/mount-kinds.js'
+import { isTemplate, localMountsIn, withNamedVolumes } from '../../model/volumes/local-volumes.js'
+import { declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
 import type { FormerContainer } from '../../model/objects.js'
-import { hasKey, parseConstraint } from '../../model/parse-constraint.js'
-import { updateTraits } from '../../model/update-state.js'
+import { hasKey, parseConstraint } from '../../model/placement/parse-constraint.js'
+import { updateTraits } from '../../model/services/update-state.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
 import {

@@ -1,7 +1,7 @@
 // Docker deletes the tasks of a service that is scaled to zero, so only the hosts' disks show where its data is.
-import { localMountsIn, isTemplate, volumeKey, type VolumeName } from '../../model/local-volumes.js'
-import { dataMountsIn } from '../../model/mount-kinds.js'
-import { argv, inline } from '../../model/shell.js'
+import { localMountsIn, isTemplate, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
+import { dataMountsIn } from '../../model/volumes/mount-kinds.js'
+import { argv, inline } from '../../model/text/shell.js'
 import type { Inventories } from '../protocol.js'
 import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
 import { declaredSpec } from './homes.js'

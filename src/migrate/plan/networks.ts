@@ -1,8 +1,8 @@
 import { normaliseNetworkSpec } from '../../manager/control/network-spec.js'
 import { predefinedNetworkLabel, vxlanIdsOption, type Network } from '../../model/objects.js'
-import { firstVxlanId } from '../../model/reserved-ranges.js'
+import { firstVxlanId } from '../../model/networks/reserved-ranges.js'
 import type { NetworkSpec, WithName } from '../../model/spec/index.js'
-import { parseTime } from '../../model/time.js'
+import { parseTime } from '../../model/text/time.js'
 import type { NewObject } from '../../store/action.js'
 import type { ApiNetwork, SwarmObjects } from '../swarm-objects.js'
 

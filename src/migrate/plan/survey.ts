@@ -1,6 +1,6 @@
 // Builds the preview of a migration operation (switch to Skep, undo or finish): what it will do, and what blocks it.
-import { stopTimeoutSeconds } from '../../model/task-predicates.js'
-import { counted } from '../../model/units.js'
+import { stopTimeoutSeconds } from '../../model/tasks/task-predicates.js'
+import { counted } from '../../model/text/units.js'
 import {
   migrationPort,
   type Goal,

@@ -1,4 +1,4 @@
-import { parseBytes } from '../units.js'
+import { parseBytes } from '../text/units.js'
 import { commaList, oneOf, type LabelParser } from './parsers.js'
 
 /**

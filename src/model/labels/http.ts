@@ -1,4 +1,4 @@
-import { formatIp, formatIpSubnet, parseIp, parseIpSubnet } from '../ip.js'
+import { formatIp, formatIpSubnet, parseIp, parseIpSubnet } from '../networks/ip.js'
 import type { LabelParser } from './parsers.js'
 
 /** What a server may speak instead of plain HTTP/1. `h2c` is HTTP/2 without TLS, as gRPC uses it. */

@@ -1,5 +1,5 @@
 import { SwarmError } from '../errors.js'
-import { nearest } from '../nearest.js'
+import { nearest } from '../text/nearest.js'
 import type { LabelParser } from './parsers.js'
 import { labelTable, type LabelDefinition, type LabelName, type LabelScope } from './table.js'
 

@@ -1,9 +1,9 @@
 import { posix } from 'node:path'
 import { tryOr } from '../../env/expected-errors.js'
-import { parseDurationMs } from '../duration.js'
-import { parseIp } from '../ip.js'
-import { tryParseJson } from '../json.js'
-import { parseBytes } from '../units.js'
+import { parseDurationMs } from '../text/duration.js'
+import { parseIp } from '../networks/ip.js'
+import { tryParseJson } from '../text/json.js'
+import { parseBytes } from '../text/units.js'
 
 /** The parser of a label's value. */
 export interface LabelParser<T> {

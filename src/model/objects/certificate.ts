@@ -1,4 +1,4 @@
-import type { ChainAndKey, orderFailures } from '../sites.js'
+import type { ChainAndKey, orderFailures } from '../services/sites.js'
 import type { Meta } from './meta.js'
 
 /** The certificate that the leader gets for a host name in a label `skep.http`. The ID is that name. */

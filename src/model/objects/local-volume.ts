@@ -1,4 +1,4 @@
-import type { Hold } from '../hold.js'
+import type { Hold } from '../volumes/hold.js'
 import type { Meta } from './meta.js'
 import type { NodeRef } from './node.js'
 

@@ -1,7 +1,7 @@
-import type { DataPathDescription } from '../data-path.js'
-import type { DiskPressure } from '../disk.js'
-import type { Harm } from '../harm.js'
-import type { LoopError } from '../loop-errors.js'
+import type { DataPathDescription } from '../networks/data-path.js'
+import type { DiskPressure } from '../nodes/disk.js'
+import type { Harm } from '../nodes/harm.js'
+import type { LoopError } from '../problems/loop-errors.js'
 import type { NodeDescription, NodeSpec } from '../spec/index.js'
 import type { Meta } from './meta.js'
 

@@ -1,9 +1,9 @@
-import type { DeploymentCause } from '../deployment.js'
-import type { CronStatus } from '../cron.js'
-import type { Dependency } from '../dependencies.js'
-import type { SiteOutage } from '../sites.js'
+import type { DeploymentCause } from '../stacks/deployment.js'
+import type { CronStatus } from '../services/cron.js'
+import type { Dependency } from '../stacks/dependencies.js'
+import type { SiteOutage } from '../services/sites.js'
 import type { EndpointSpec, PortConfig, ServiceSpec, WithName } from '../spec/index.js'
-import type { UpdateState } from '../update-state.js'
+import type { UpdateState } from '../services/update-state.js'
 import type { Meta } from './meta.js'
 
 export interface Service extends Meta, Release {

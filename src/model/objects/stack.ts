@@ -1,5 +1,5 @@
-import type { Dependency } from '../dependencies.js'
-import type { Attempt } from '../deployment.js'
+import type { Dependency } from '../stacks/dependencies.js'
+import type { Attempt } from '../stacks/deployment.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../spec/index.js'
 import type { Meta } from './meta.js'
 import type { ComposeService } from './service.js'

@@ -1,6 +1,6 @@
 import type { PortConfig } from '../spec/index.js'
-import type { TaskFailure } from '../task-failure.js'
-import type { TaskState } from '../task-state.js'
+import type { TaskFailure } from '../tasks/task-failure.js'
+import type { TaskState } from '../tasks/task-state.js'
 import type { DataWait } from './data-wait.js'
 import type { Stamp } from './local-volume.js'
 

@@ -1,6 +1,6 @@
-import type { PublishOptions } from '../data-path.js'
+import type { PublishOptions } from '../networks/data-path.js'
 import type { Driver, GenericResource, TaskSpec } from '../spec/index.js'
-import type { TaskState } from '../task-state.js'
+import type { TaskState } from '../tasks/task-state.js'
 import type { ExpectedData } from './local-volume.js'
 import type { Meta } from './meta.js'
 import type { Endpoint } from './service.js'

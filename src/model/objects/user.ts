@@ -1,5 +1,5 @@
-import type { UserRole } from '../access.js'
-import type { RequestKey } from '../request-key.js'
+import type { UserRole } from '../access/access.js'
+import type { RequestKey } from '../access/request-key.js'
 import type { Meta } from './meta.js'
 
 /** A person or program that may use the API through the port for users. The ID is its name. */

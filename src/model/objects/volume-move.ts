@@ -1,4 +1,4 @@
-import type { MoveState, recoverySteps } from '../volume-move.js'
+import type { MoveState, recoverySteps } from '../volumes/volume-move.js'
 import type { Meta } from './meta.js'
 import type { NodeRef } from './node.js'
 

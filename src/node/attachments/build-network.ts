@@ -1,8 +1,8 @@
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import { addressOption, driverName, driverOptions, taskOption } from '../../worker/dataplane/attach/index.js'
 import type { NetworkCreateBody } from '../../worker/engine/types.js'
-import type { AssignedTask } from '../../model/assigned-task.js'
-import { dataPathNetwork } from '../../model/data-path-network.js'
+import type { AssignedTask } from '../../model/tasks/assigned-task.js'
+import { dataPathNetwork } from '../../model/networks/data-path-network.js'
 import { overlayNetworks } from '../../worker/executor/task-networks.js'
 
 /** Marks an engine network that was created for one image build. The value is the build's name, `skep-build-ID`. */

@@ -1,6 +1,6 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { NetworkIdentity } from '../../manager/control/attachments.js'
-import type { AssignedTask } from '../../model/assigned-task.js'
+import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import { defineCall, kilobytes, megabytes, type Callee } from '../../wire/rpc/index.js'
 
 /** The length is limited because every manager stores these names. */

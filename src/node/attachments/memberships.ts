@@ -1,4 +1,4 @@
-import { withoutPrefix } from '../../model/ip.js'
+import { withoutPrefix } from '../../model/networks/ip.js'
 import { namespacePath } from '../../worker/dataplane/attach/index.js'
 import type {
   ContainerInspect,
@@ -9,7 +9,7 @@ import type {
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
-import type { AssignedTask } from '../../model/assigned-task.js'
+import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import {
   chosenSettings,
   containerRequestOf,

@@ -3,7 +3,7 @@ import { linksOption, macOption } from '../../worker/dataplane/attach/index.js'
 import { EndpointSchema, PortBindingsSchema } from '../../client/responses.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { chosenOptions } from '../../worker/executor/task-networks.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 
 // Skep rewrites a container's network settings before passing them to the engine, but still needs the user's original

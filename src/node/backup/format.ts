@@ -2,11 +2,11 @@ import { createHash, type Hash } from 'node:crypto'
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
 import { readAll } from '../../client/connection.js'
-import { formatProblem } from '../../model/data-format.js'
+import { formatProblem } from '../../model/cluster/data-format.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import { observed } from '../../env/chunks.js'
 import { readTar, writeTar, type TarFile } from '../../env/tar.js'
-import { tryParseJson } from '../../model/json.js'
+import { tryParseJson } from '../../model/text/json.js'
 
 /**
  * A backup is a tar archive of a manager's `DATA_ROOT/swarm`. It starts with a manifest, and ends with the SHA-256 of

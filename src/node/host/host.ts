@@ -1,5 +1,5 @@
-import type { Harm } from '../../model/harm.js'
-import type { TakenPort, WantedPort } from '../../model/host-ports.js'
+import type { Harm } from '../../model/nodes/harm.js'
+import type { TakenPort, WantedPort } from '../../model/networks/host-ports.js'
 import type { NetworkConsumer } from '../../worker/agent/index.js'
 import type { Finding } from '../../worker/doctor/index.js'
 import type { HostEngine } from '../../worker/engine/interface.js'

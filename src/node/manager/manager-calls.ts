@@ -6,7 +6,7 @@ import { noLeaderError, repeatable } from '../../manager/leader-access.js'
 import type { Manager } from '../../manager/manager.js'
 import type { ManagerCallServer, ManagerPart } from '../../manager/part.js'
 import { clusterError } from '../../model/errors.js'
-import type { LogBatch } from '../../model/logs.js'
+import type { LogBatch } from '../../model/logs/logs.js'
 import {
   certificateCall,
   joinRaftCall,

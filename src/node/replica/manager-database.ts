@@ -9,7 +9,7 @@ import {
 } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { EventLog, eventSchema } from '../../manager/events/event-log.js'
-import { epoch, formatProblem } from '../../model/data-format.js'
+import { epoch, formatProblem } from '../../model/cluster/data-format.js'
 import { wrongState } from '../../model/errors.js'
 import { raftLogSchema, SqliteLog, type LogState } from '../../raft/index.js'
 import { loadObjects, objectSchema, type StoredState } from '../../store/persistence.js'

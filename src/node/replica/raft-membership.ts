@@ -1,6 +1,6 @@
 import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
-import { latestClusterVersion } from '../../model/cluster-version.js'
+import { latestClusterVersion } from '../../model/cluster/cluster-version.js'
 import { errorText, isTransient, hasCode, hasReason } from '../../model/errors.js'
 import { joinRaftCall, leaveRaftCall } from '../../wire/calls/manager-calls.js'
 import type { Callee } from '../../wire/rpc/index.js'

@@ -5,7 +5,7 @@ import type { IoEnv } from '../../env/io.js'
 import { reserveFractions } from '../../env/reserve.js'
 import type { EventLog } from '../../manager/events/event-log.js'
 import { noLeaderError } from '../../manager/manager.js'
-import { isFull } from '../../model/disk.js'
+import { isFull } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
 import {
   NotLeaderError,

@@ -1,6 +1,6 @@
 import { DatabaseError } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { isFull, pressureOn, pressureText, type DiskPressure } from '../../model/disk.js'
+import { isFull, pressureOn, pressureText, type DiskPressure } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
 import { hostnameOf, type Task } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'

@@ -8,11 +8,11 @@ import {
   publicKeyDer,
 } from '../../ca/index.js'
 import { firstRoot } from '../../manager/control/root-ca.js'
-import { withHiddenUrl } from '../../model/notify-url.js'
+import { withHiddenUrl } from '../../model/cluster/notify-url.js'
 import type { IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
 import type { NewCluster } from '../../manager/bootstrap.js'
-import { latestClusterVersion } from '../../model/cluster-version.js'
+import { latestClusterVersion } from '../../model/cluster/cluster-version.js'
 import type { InitPlan } from './init-request.js'
 import type { SwarmDirectory } from '../membership/state-file.js'
 

@@ -1,14 +1,14 @@
 import { normaliseSwarmSpec, validateSwarmSpec } from '../../manager/control/swarm.js'
-import { withHiddenUrl } from '../../model/notify-url.js'
+import { withHiddenUrl } from '../../model/cluster/notify-url.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
 import {
   defaultAddressPools,
   defaultDataPathPort,
   defaultSubnetSize,
   initialSwarmSpec,
-} from '../../model/cluster-defaults.js'
-import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
-import { reservedSubnetIn } from '../../model/reserved-ranges.js'
+} from '../../model/cluster/cluster-defaults.js'
+import { formatIpSubnet, parseIpSubnet } from '../../model/networks/ip.js'
+import { reservedSubnetIn } from '../../model/networks/reserved-ranges.js'
 import type { CAConfig, SwarmInitRequest, SwarmSpec } from '../../model/spec/index.js'
 import { availabilityOf } from './join-request.js'
 

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
-import { clusterOf } from '../../model/cluster-of.js'
+import { clusterOf } from '../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../model/errors.js'
-import { mergedSwarmSpec } from '../../model/cluster-defaults.js'
+import { mergedSwarmSpec } from '../../model/cluster/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
 import type { SwarmInitRequest } from '../../model/spec/index.js'
 import type { Manager } from '../../manager/manager.js'
@@ -11,7 +11,7 @@ import { defaultClusterPort, formatHostPort, parseHostPort } from '../cluster-po
 import type { InitPlan } from './init-request.js'
 import type { SavedNodeState } from '../membership/state-file.js'
 import type { Membership } from '../membership/membership.js'
-import { advising, option } from '../../model/remedies.js'
+import { advising, option } from '../../model/problems/remedies.js'
 
 const anyHost = '0.0.0.0'
 

@@ -11,7 +11,7 @@ import {
   findService,
   findTask,
 } from '../../manager/control/lookup.js'
-import { localCallerName, type ApiCaller } from '../../model/access.js'
+import { localCallerName, type ApiCaller } from '../../model/access/access.js'
 import { hasCode, SwarmError } from '../../model/errors.js'
 import type { AuditOutcome } from '../../store/audit.js'
 import type { View } from '../../store/store.js'

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { FastifyRequest } from 'fastify'
 import { taskName } from '../../model/objects.js'
-import { stackLabel } from '../../model/stack.js'
+import { stackLabel } from '../../model/stacks/stack.js'
 import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import { splitVersion } from '../http/versions.js'

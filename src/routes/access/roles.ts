@@ -1,4 +1,4 @@
-import { userRoles } from '../../model/access.js'
+import { userRoles } from '../../model/access/access.js'
 import type { ApiRole, RouteDefinition } from '../schema/operation.js'
 
 /** The weakest role comes first. */

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { predefinedNetworkLabel, type Task } from '../../model/objects.js'
-import { isRunning } from '../../model/task-predicates.js'
+import { isRunning } from '../../model/tasks/task-predicates.js'
 import { chosenOptions } from '../../worker/executor/task-networks.js'
 import type { View } from '../../store/store.js'
 import { protocolOf } from '../../worker/dataplane/plan/published.js'

@@ -1,5 +1,5 @@
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
-import type { AssignedTask } from '../../model/assigned-task.js'
+import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import { chosenOptions } from '../../worker/executor/task-networks.js'
 import {
   containerRequestOf,

@@ -1,4 +1,4 @@
-import { apiLabel, usesDiscovery } from '../../model/discovery.js'
+import { apiLabel, usesDiscovery } from '../../model/services/discovery.js'
 import { badRequest } from '../../model/errors.js'
 import { mapBindSources, mountsRelay, userSource } from '../../worker/executor/socket-mounts/sources.js'
 import type { RouteContext } from '../context.js'

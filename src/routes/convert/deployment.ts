@@ -8,10 +8,10 @@ import {
   unknownState,
 } from '../../manager/orchestrator/status/service-state.js'
 import { deploymentsOf, isAttempted, type Attempted } from '../../manager/policy/deployments.js'
-import type { Attempt } from '../../model/deployment.js'
-import { isOneOff } from '../../model/one-off.js'
-import { stackOf } from '../../model/stack.js'
-import { formatTime } from '../../model/time.js'
+import type { Attempt } from '../../model/stacks/deployment.js'
+import { isOneOff } from '../../model/services/one-off.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { formatTime } from '../../model/text/time.js'
 import type { TimedView, View } from '../../store/store.js'
 import type { DeploymentResponse } from '../schema/types.js'
 

@@ -1,5 +1,5 @@
 import type { Meta } from '../../model/objects.js'
-import { formatTime } from '../../model/time.js'
+import { formatTime } from '../../model/text/time.js'
 
 /** Converts a counter to Docker's `Version` object, which is empty for 0. */
 export function versionObject(index: number): { readonly Index?: number } {

@@ -1,8 +1,8 @@
 import { memoize } from '../../env/memoize.js'
-import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
+import { formatIpSubnet, parseIpSubnet } from '../../model/networks/ip.js'
 import type { Network } from '../../model/objects.js'
 import type { IPAM } from '../../model/spec/index.js'
-import { formatTime } from '../../model/time.js'
+import { formatTime } from '../../model/text/time.js'
 import { stringifyExact } from './json.js'
 import { head, omitEmpty } from './meta.js'
 

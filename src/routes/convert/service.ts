@@ -8,8 +8,8 @@ import {
   type PortConfig,
   type ServiceSpec,
 } from '../../model/spec/index.js'
-import { formatTime } from '../../model/time.js'
-import { isPaused } from '../../model/update-state.js'
+import { formatTime } from '../../model/text/time.js'
+import { isPaused } from '../../model/services/update-state.js'
 import type { ServiceResponse } from '../schema/types.js'
 import { stringifyExact } from './json.js'
 import { head, omitEmpty, versionObject } from './meta.js'

@@ -1,6 +1,6 @@
 import type { Cluster } from '../../model/objects.js'
 import { canonical, SwarmSpecSchema } from '../../model/spec/index.js'
-import { zeroTime } from '../../model/time.js'
+import { zeroTime } from '../../model/text/time.js'
 import type { ManagerBackend } from '../backend.js'
 import { head } from './meta.js'
 

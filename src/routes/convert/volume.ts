@@ -1,6 +1,6 @@
 import type { Volume } from '../../model/objects.js'
 import { canonical, ClusterVolumeSpecSchema } from '../../model/spec/index.js'
-import { formatTime } from '../../model/time.js'
+import { formatTime } from '../../model/text/time.js'
 import { head, omitEmpty } from './meta.js'
 
 /**

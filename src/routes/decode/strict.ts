@@ -1,6 +1,6 @@
 import type { TSchema } from 'typebox'
 import { SwarmError, type ErrorReason } from '../../model/errors.js'
-import { nearest } from '../../model/nearest.js'
+import { nearest } from '../../model/text/nearest.js'
 import type { SchemaNode } from '../../model/spec/schema.js'
 import { isInRange, parseGoBoolean, toPlain } from './decode.js'
 import type { QueryOf } from '../schema/infer.js'

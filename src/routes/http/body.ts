@@ -1,7 +1,7 @@
 import { IncomingMessage } from 'node:http'
 import type { Env } from '../../env/env.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import { tryParseJson } from '../../model/json.js'
+import { tryParseJson } from '../../model/text/json.js'
 import { JsonValueCounter } from './json-values.js'
 
 /** The request body exceeds a limit. This is the only error with HTTP status 413. */

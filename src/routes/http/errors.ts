@@ -5,7 +5,7 @@ import { SwarmError, errorText, hasReason, withoutRpcPrefix, type ErrorCode } fr
 import { DaemonError } from '../../client/client.js'
 import { mediaTypeFault } from '../decode/body.js'
 import { isOwnPath } from '../schema/route-name.js'
-import { inApiWords } from '../../model/remedies.js'
+import { inApiWords } from '../../model/problems/remedies.js'
 
 /** The HTTP status for each error code. All other codes map to 500. Source: moby daemon/server/httpstatus. */
 const statusOf: Partial<Record<ErrorCode, number>> = {

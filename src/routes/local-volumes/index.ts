@@ -1,13 +1,18 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
-import { secondOf, stampOf } from '../../model/data-check.js'
+import { secondOf, stampOf } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import { parseVolumeName, replicaName, volumeKey, type VolumeName } from '../../model/local-volumes.js'
+import {
+  parseVolumeName,
+  replicaName,
+  volumeKey,
+  type VolumeName,
+} from '../../model/volumes/local-volumes.js'
 import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
-import { argv, inline } from '../../model/shell.js'
-import { isLive, isRunning } from '../../model/task-predicates.js'
-import { volumeNamePattern } from '../../model/volume-move.js'
+import { argv, inline } from '../../model/text/shell.js'
+import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
+import { volumeNamePattern } from '../../model/volumes/volume-move.js'
 import { copiesOf, isMissing } from '../../manager/data/copies.js'
 import { anonymousTargets } from '../../manager/data/anonymous.js'
 import { declaringSpec } from '../../manager/data/mounts.js'

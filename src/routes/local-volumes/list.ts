@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { secondOf } from '../../model/data-check.js'
+import { secondOf } from '../../model/volumes/data-check.js'
 import {
   anonymousName,
   isChosen,
@@ -10,7 +10,7 @@ import {
   serviceNameIn,
   replicaName,
   type VolumeName,
-} from '../../model/local-volumes.js'
+} from '../../model/volumes/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
 import { backupsOf, copyOn, isUnknown, tasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'

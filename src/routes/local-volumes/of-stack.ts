@@ -1,9 +1,9 @@
 // Decides which volumes a stack's removal may delete. Pure.
-import { isNamedAfter } from '../../model/access.js'
-import { serviceNameIn } from '../../model/local-volumes.js'
-import { liveReleases } from '../../model/releases.js'
+import { isNamedAfter } from '../../model/access/access.js'
+import { serviceNameIn } from '../../model/volumes/local-volumes.js'
+import { liveReleases } from '../../model/services/releases.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stack.js'
+import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import type { StackVolume } from '../schema/lifecycle.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'

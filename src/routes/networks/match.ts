@@ -1,7 +1,7 @@
 import { runInNewContext } from 'node:vm'
 import { hasErrno, tryOr } from '../../env/expected-errors.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
-import { predefinedNetworks } from '../../model/names.js'
+import { predefinedNetworks } from '../../model/validation/names.js'
 import type { NetworkInspect } from '../convert/network.js'
 import { booleanOf, type Filters } from '../../model/filters.js'
 

@@ -1,8 +1,8 @@
 import { addressUseOf } from '../../manager/allocator/address-use.js'
 import { dataPathAddress } from '../../manager/dispatcher/networks/rows.js'
-import { withoutPrefix } from '../../model/ip.js'
+import { withoutPrefix } from '../../model/networks/ip.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
-import { isRunning } from '../../model/task-predicates.js'
+import { isRunning } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/store.js'
 import { isIpv6, macOf } from '../../worker/dataplane/addresses.js'
 

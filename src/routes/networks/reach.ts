@@ -1,7 +1,7 @@
 // Tells users what will not work in a swarm without a data path.
-import { isOnDataPath } from '../../model/data-path.js'
+import { isOnDataPath } from '../../model/networks/data-path.js'
 import { SwarmError } from '../../model/errors.js'
-import { joinedNetworks } from '../../model/joined-networks.js'
+import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/store.js'
 

@@ -1,4 +1,4 @@
-import { clusterOf, type ClusterView } from '../../model/cluster-of.js'
+import { clusterOf, type ClusterView } from '../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../model/errors.js'
 
 /**

@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { userRoles } from '../../model/access.js'
+import { userRoles } from '../../model/access/access.js'
 import { example, flag, int64, list, struct, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
 import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'

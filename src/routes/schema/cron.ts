@@ -1,4 +1,4 @@
-import { runResults } from '../../model/cron.js'
+import { runResults } from '../../model/services/cron.js'
 import { flag, int64, text, type Spec } from '../../model/spec/schema.js'
 import { serviceId } from './objects.js'
 import { operation } from './operation.js'

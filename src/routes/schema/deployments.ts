@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { causeKinds, deploymentStatuses, outcomes } from '../../model/deployment.js'
+import { causeKinds, deploymentStatuses, outcomes } from '../../model/stacks/deployment.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
 import { oneOf, optional, responseStruct, time } from './response.js'
 

@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { downtimes } from '../../model/effects.js'
+import { downtimes } from '../../model/stacks/effects.js'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, text, texts } from '../../model/spec/schema.js'
 import { nullable, objectResponse, oneOf, optional, responseStruct, time } from './response.js'

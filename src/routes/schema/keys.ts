@@ -1,4 +1,4 @@
-import { keyKinds, rotationSteps } from '../../model/key-rotation.js'
+import { keyKinds, rotationSteps } from '../../model/cluster/key-rotation.js'
 import { list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
 import { oneOf, optional, responseStruct, time, requestStruct } from './response.js'

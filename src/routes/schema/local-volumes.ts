@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
-import { moveStates, recoverySteps } from '../../model/volume-move.js'
+import { moveStates, recoverySteps } from '../../model/volumes/volume-move.js'
 import { nodeRef } from './objects.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
 import { operation, planOf } from './operation.js'

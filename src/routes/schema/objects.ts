@@ -27,8 +27,8 @@ import {
   uint64,
 } from '../../model/spec/schema.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
-import { taskFailures } from '../../model/task-failure.js'
-import { updateStates } from '../../model/update-state.js'
+import { taskFailures } from '../../model/tasks/task-failure.js'
+import { updateStates } from '../../model/services/update-state.js'
 
 /** Response schemas of the swarm's objects, for the OpenAPI document and for tests. */
 

@@ -1,5 +1,5 @@
 import { Type, type TSchema } from 'typebox'
-import type { userRoles } from '../../model/access.js'
+import type { userRoles } from '../../model/access/access.js'
 import { text } from '../../model/spec/schema.js'
 import { isOwnPath, splitRoute, type RouteName } from './route-name.js'
 import type { Tag } from './tags.js'

@@ -1,4 +1,4 @@
-import { stages } from '../../model/deployment.js'
+import { stages } from '../../model/stacks/deployment.js'
 import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { CauseSchema, outcome, timeoutSeconds, verdictFields, waitArguments } from './deployments.js'
 import { linesOf, operation } from './operation.js'

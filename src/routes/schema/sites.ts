@@ -1,4 +1,4 @@
-import { certificateStates, siteFailures } from '../../model/sites.js'
+import { certificateStates, siteFailures } from '../../model/services/sites.js'
 import { flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
 import { objectResponse, oneOf, optional, responseStruct, time } from './response.js'

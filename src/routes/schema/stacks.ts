@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { dependencyConditions } from '../../model/dependencies.js'
+import { dependencyConditions } from '../../model/stacks/dependencies.js'
 import {
   ConfigSpecSchema,
   NetworkSpecSchema,

@@ -1,14 +1,14 @@
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
-import { encryptionPhases } from '../../model/encryption.js'
-import { problemKinds } from '../../model/problem-kinds.js'
+import { encryptionPhases } from '../../model/networks/encryption.js'
+import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { nodeRef } from './objects.js'
 import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 import { SiteStateSchema } from './sites.js'
-import { outcomes, replicaStages } from '../../model/deployment.js'
+import { outcomes, replicaStages } from '../../model/stacks/deployment.js'
 
 const FirstFailureSchema = responseStruct(
   'FirstFailure',

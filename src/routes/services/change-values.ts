@@ -1,6 +1,6 @@
 // Writes the values of a spec as a Compose file would. The dashboard bundles this file, so it must not import Node's modules.
-import { formatDuration } from '../../model/duration.js'
-import { byteText } from '../../model/units.js'
+import { formatDuration } from '../../model/text/duration.js'
+import { byteText } from '../../model/text/units.js'
 import type { SpecChange } from '../schema/types.js'
 
 type Fields = Readonly<Record<string, unknown>>

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { second } from '../../model/duration.js'
+import { second } from '../../model/text/duration.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import type { ServiceSpec, UpdateConfig } from '../../model/spec/index.js'
 import type { RouteContext } from '../context.js'

@@ -1,5 +1,5 @@
-import type { LogSource, TaskLogMessage } from '../../model/logs.js'
-import { formatTime } from '../../model/time.js'
+import type { LogSource, TaskLogMessage } from '../../model/logs/logs.js'
+import { formatTime } from '../../model/text/time.js'
 
 export interface LineFormat {
   readonly timestamps: boolean

@@ -2,14 +2,14 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { badRequest, errorText, SwarmError } from '../../model/errors.js'
-import { wholeLines } from '../../model/log-lines.js'
+import { wholeLines } from '../../model/logs/log-lines.js'
 import {
   noticeStream,
   type LogOptions,
   type LogSelector,
   type TaskLogMessage,
   type TaskLocation,
-} from '../../model/logs.js'
+} from '../../model/logs/logs.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 import type { RouteContext } from '../context.js'

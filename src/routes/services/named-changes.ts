@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { deploymentsOf } from '../../manager/policy/deployments.js'
-import { hidden } from '../../model/audience.js'
+import { hidden } from '../../model/access/audience.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stack.js'
+import { stackOf } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { SpecChange } from '../schema/types.js'
 

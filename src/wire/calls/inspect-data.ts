@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
-import type { DataFacts } from '../../model/data-check.js'
-import { volumeOnNode, type VolumeName } from '../../model/local-volumes.js'
+import type { DataFacts } from '../../model/volumes/data-check.js'
+import { volumeOnNode, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { Node } from '../../model/objects.js'
 import type { CalleeOf } from '../rpc/index.js'
 import { volumeCalls } from './volume-calls.js'

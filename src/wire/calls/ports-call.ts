@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import type { TakenPort, WantedPort } from '../../model/host-ports.js'
+import type { TakenPort, WantedPort } from '../../model/networks/host-ports.js'
 import { defineNodeCall, kilobytes } from '../rpc/index.js'
 
 const port = { protocol: Type.String({ maxLength: 4 }), port: Type.Integer() }

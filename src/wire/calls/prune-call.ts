@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { DigestSchema } from '../../model/local-images.js'
+import { DigestSchema } from '../../model/images/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 

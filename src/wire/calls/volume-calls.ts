@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
-import { restoredNamePattern, volumeNamePattern } from '../../model/volume-move.js'
+import { restoredNamePattern, volumeNamePattern } from '../../model/volumes/volume-move.js'
 import { ContainerName, Id, stampFields, Time, WholeNumber } from '../bounds.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 

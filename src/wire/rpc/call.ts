@@ -1,6 +1,6 @@
 import { Type, type Static, type TSchema } from 'typebox'
-import type { NodeIdentity, NodeRole } from '../../model/node-identity.js'
-import { Shape } from '../../model/shape.js'
+import type { NodeIdentity, NodeRole } from '../../model/nodes/node-identity.js'
+import { Shape } from '../../model/validation/shape.js'
 
 export const kilobytes = 1024
 export const megabytes = 1024 * kilobytes

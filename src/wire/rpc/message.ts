@@ -1,6 +1,6 @@
 import { Type, type TSchema } from 'typebox'
 import { errorCodes, SwarmError, parseDetails } from '../../model/errors.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import type { Spec } from '../../model/spec/index.js'
 import { plain } from '../bounds.js'
 import { jsonWeight, maxJsonWeight } from '../json-weight.js'

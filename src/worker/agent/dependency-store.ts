@@ -1,4 +1,4 @@
-import { fileRefs, type FileRef } from '../../model/assigned-task.js'
+import { fileRefs, type FileRef } from '../../model/tasks/assigned-task.js'
 import type { AssignedTask, Dependencies } from '../executor/interface.js'
 import type { FileAssignment } from '../../wire/index.js'
 

@@ -1,8 +1,14 @@
 import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { LogQueue, oldestOf } from '../../model/log-queue.js'
-import type { LogMessage, LogPosition, LogSource, TaskLogMessage, TaskLocation } from '../../model/logs.js'
+import { LogQueue, oldestOf } from '../../model/logs/log-queue.js'
+import type {
+  LogMessage,
+  LogPosition,
+  LogSource,
+  TaskLogMessage,
+  TaskLocation,
+} from '../../model/logs/logs.js'
 import {
   encodeLogFrame,
   logMessageBytes,

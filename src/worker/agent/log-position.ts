@@ -5,7 +5,7 @@ import {
   type LogMessage,
   type LogOptions,
   type LogPosition,
-} from '../../model/logs.js'
+} from '../../model/logs/logs.js'
 
 export type ReadLog = Controller['logs']
 

@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import type { LogMessage, LogOptions, LogPosition, LogStart, LogStarts } from '../../model/logs.js'
-import { TaskState } from '../../model/task-state.js'
+import type { LogMessage, LogOptions, LogPosition, LogStart, LogStarts } from '../../model/logs/logs.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import {
   cutText,
   decodeLogStarts,

@@ -1,6 +1,6 @@
 import { sleep, type Env } from '../../env/env.js'
 import { WorkQueue } from '../../env/work-queue.js'
-import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/data-path.js'
+import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/networks/data-path.js'
 import {
   maxDataPathTextLength,
   maxDataPathWarnings,

@@ -1,4 +1,4 @@
-import { TaskState } from '../../model/task-state.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 
 /** The next step of a task. `state` is the task's state after the step. */
 export type Step =

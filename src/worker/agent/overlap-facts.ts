@@ -1,4 +1,4 @@
-import { hasDialledPorts, isRunning } from '../../model/task-predicates.js'
+import { hasDialledPorts, isRunning } from '../../model/tasks/task-predicates.js'
 import type { OverlapFacts, TaskMemory } from '../../wire/calls/overlap-call.js'
 import { measurable, type Meter } from '../executor/meter.js'
 import type { TaskManager } from './task-manager.js'

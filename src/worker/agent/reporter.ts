@@ -2,7 +2,7 @@ import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { WorkQueue } from '../../env/work-queue.js'
 import type { TaskReport } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { maxUpdatesPerReport, type AgentMessage } from '../../wire/index.js'
 
 /** Maximum size of a status report, far below the limit that managers accept. */

@@ -5,10 +5,10 @@ import { Condition } from '../../env/condition.js'
 import { withDeadline } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
 import { packageVersion } from '../../env/package-version.js'
-import { latestClusterVersion } from '../../model/cluster-version.js'
-import { epoch } from '../../model/data-format.js'
+import { latestClusterVersion } from '../../model/cluster/cluster-version.js'
+import { epoch } from '../../model/cluster/data-format.js'
 import { SwarmError } from '../../model/errors.js'
-import type { NodeFacts } from '../../model/node-facts.js'
+import type { NodeFacts } from '../../model/nodes/node-facts.js'
 import {
   CloseCode,
   decodeManagerMessage,

@@ -8,8 +8,8 @@ import type {
   DataPathNode,
   DataPathService,
   NetworkTables,
-} from '../../model/data-path.js'
-import type { EncryptionPhase } from '../../model/encryption.js'
+} from '../../model/networks/data-path.js'
+import type { EncryptionPhase } from '../../model/networks/encryption.js'
 import type { TaskReport } from '../../model/objects.js'
 
 /** Persists the agent's overlay network state (nodes, networks, endpoints and services) across restarts. */

@@ -8,9 +8,9 @@ import { fieldGroup } from '../../model/field-group.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { measurable, type Counters, type Meter } from '../executor/meter.js'
 import { errorText } from '../../model/errors.js'
-import { anonymousName } from '../../model/local-volumes.js'
+import { anonymousName } from '../../model/volumes/local-volumes.js'
 import type { ContainerStatus, PortWait, TaskReport } from '../../model/objects.js'
-import { isInteractive } from '../../model/one-off.js'
+import { isInteractive } from '../../model/services/one-off.js'
 import {
   hasDialledPorts,
   hasKeptVolume,
@@ -18,8 +18,8 @@ import {
   isMonitored,
   isServing,
   portFaultOf,
-} from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+} from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { DataError, type DataGuard } from '../data/guard.js'
 import { HealthTimer } from './health-timer.js'

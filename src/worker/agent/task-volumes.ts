@@ -1,4 +1,4 @@
-import type { AttachedVolume } from '../../model/cluster-volumes.js'
+import type { AttachedVolume } from '../../model/volumes/cluster-volumes.js'
 import { type AssignedTask } from '../executor/interface.js'
 
 export function usesVolume({ assignment }: AssignedTask, volumeId: string): boolean {

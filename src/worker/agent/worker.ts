@@ -5,7 +5,7 @@ import { sleep, type Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
-import { localDigestOfTask } from '../../model/local-images.js'
+import { localDigestOfTask } from '../../model/images/local-images.js'
 import {
   TaskError,
   type AssignedTask,
@@ -14,11 +14,11 @@ import {
   type Executor,
 } from '../executor/interface.js'
 import { errorText, SwarmError, wrongState } from '../../model/errors.js'
-import { hasLocalMounts, replicaName } from '../../model/local-volumes.js'
+import { hasLocalMounts, replicaName } from '../../model/volumes/local-volumes.js'
 import type { TaskReport, TaskStatus } from '../../model/objects.js'
-import { isProxy } from '../../model/sites.js'
-import { isLive } from '../../model/task-predicates.js'
-import { TaskState } from '../../model/task-state.js'
+import { isProxy } from '../../model/services/sites.js'
+import { isLive } from '../../model/tasks/task-predicates.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
 import { DataError, DataGuard, type Inspector } from '../data/guard.js'
 import { DependencyStore } from './dependency-store.js'

@@ -2,10 +2,10 @@ import { isDeepStrictEqual } from 'node:util'
 import { abortable } from '../../env/abortable.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { mismatchText, obstacleOf, writerText } from '../../model/data-check.js'
-import { isDatabaseFolder } from '../../model/database-folders.js'
+import { mismatchText, obstacleOf, writerText } from '../../model/volumes/data-check.js'
+import { isDatabaseFolder } from '../../model/volumes/database-folders.js'
 import { errorText } from '../../model/errors.js'
-import { localMountsOf, volumeKey, volumeOn, type LocalMount } from '../../model/local-volumes.js'
+import { localMountsOf, volumeKey, volumeOn, type LocalMount } from '../../model/volumes/local-volumes.js'
 import {
   taskName,
   type DataFault,
@@ -16,7 +16,7 @@ import {
   type TaskData,
   type TaskReport,
 } from '../../model/objects.js'
-import { TaskState } from '../../model/task-state.js'
+import { TaskState } from '../../model/tasks/task-state.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from './inspector.js'
 

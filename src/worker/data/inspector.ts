@@ -10,14 +10,14 @@ import {
   readFstab,
   readMountInfo,
 } from '../../env/mount-table.js'
-import { replacementId, type DataFacts } from '../../model/data-check.js'
+import { replacementId, type DataFacts } from '../../model/volumes/data-check.js'
 import {
   anonymousName,
   isPlainVolume,
   isNetworkFileSystem,
   keepsLocalData,
   type VolumeName,
-} from '../../model/local-volumes.js'
+} from '../../model/volumes/local-volumes.js'
 import type { Stamp } from '../../model/objects.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'

@@ -4,7 +4,7 @@ import { inTime } from '../../env/deadline.js'
 import { replaceFile, type IoEnv } from '../../env/io.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { WorkQueue } from '../../env/work-queue.js'
-import { tryParseJson } from '../../model/json.js'
+import { tryParseJson } from '../../model/text/json.js'
 import { VolumeRemovalSchema, type VolumeRemoval } from '../../wire/calls/volume-calls.js'
 
 /** How long `docker volume rm` waits for the leader. It must also work on a node that is cut off. */

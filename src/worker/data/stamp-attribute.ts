@@ -1,6 +1,6 @@
 import { systemFiles } from '../../env/system-files.js'
-import type { DataFacts } from '../../model/data-check.js'
-import { lastTimeMs } from '../../model/time.js'
+import type { DataFacts } from '../../model/volumes/data-check.js'
+import { lastTimeMs } from '../../model/text/time.js'
 import { cFunctionInPool } from '../../env/libc.js'
 
 /**

@@ -1,6 +1,6 @@
 import { badRequest } from '../../model/errors.js'
-import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, sizeOf } from '../../model/ip.js'
-import { reservedPrefix6 as prefix6 } from '../../model/reserved-ranges.js'
+import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, sizeOf } from '../../model/networks/ip.js'
+import { reservedPrefix6 as prefix6 } from '../../model/networks/reserved-ranges.js'
 
 /**
  * The internal addresses that Skep uses for traffic between nodes. The IPv4

@@ -2,7 +2,7 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import Type, { type TSchema, type TUnsafe } from 'typebox'
 import type { Env } from '../../env/env.js'
 import { systemFiles } from '../../env/system-files.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import { Coalescer } from './coalescer.js'
 import { readSavedState } from './saved-state.js'
 

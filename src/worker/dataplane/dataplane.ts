@@ -10,12 +10,12 @@ import type {
   DataPathNetwork,
   NetworkTable,
   NetworkTables,
-} from '../../model/data-path.js'
-import { hasTunnels } from '../../model/encryption.js'
+} from '../../model/networks/data-path.js'
+import { hasTunnels } from '../../model/networks/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
-import type { Harm } from '../../model/harm.js'
-import { peerAddress } from '../../model/peer-checks.js'
-import { proxyNetwork } from '../../model/sites.js'
+import type { Harm } from '../../model/nodes/harm.js'
+import { peerAddress } from '../../model/networks/peer-checks.js'
+import { proxyNetwork } from '../../model/services/sites.js'
 import { tunnelDevice } from './addresses.js'
 import { forgetUnaccepted, isOneOf, resetConnections } from './apply/connections.js'
 import { ContainerMtus } from './apply/container-mtus.js'

@@ -1,4 +1,4 @@
-import { formatIp, parseIp, parseIpSubnet, withoutPrefix } from '../../model/ip.js'
+import { formatIp, parseIp, parseIpSubnet, withoutPrefix } from '../../model/networks/ip.js'
 import { isIpv6, minIpv6Mtu } from './addresses.js'
 
 /** Docker attaches a container to the network with this name if none of its other networks has a gateway. */

@@ -1,6 +1,6 @@
-import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
-import type { Harm } from '../../model/harm.js'
-import type { WantedPort } from '../../model/host-ports.js'
+import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/networks/data-path.js'
+import type { Harm } from '../../model/nodes/harm.js'
+import type { WantedPort } from '../../model/networks/host-ports.js'
 import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 

@@ -5,7 +5,7 @@ import { replaceFile } from '../../env/io.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { systemFiles } from '../../env/system-files.js'
 import { tryOr } from '../../env/expected-errors.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import { gatewayOf, type Gateway, type GatewaySettings } from './gateway.js'
 import { readSavedState } from './saved-state.js'
 

@@ -1,7 +1,7 @@
 import type { Static, TSchema } from 'typebox'
 import type { Env } from '../../env/env.js'
-import { tryParseJson } from '../../model/json.js'
-import type { Shape } from '../../model/shape.js'
+import { tryParseJson } from '../../model/text/json.js'
+import type { Shape } from '../../model/validation/shape.js'
 
 /**
  * Reads state that an earlier skepd has saved, and that this one can build again. So a file that is damaged or cannot be

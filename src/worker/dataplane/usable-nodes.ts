@@ -1,5 +1,5 @@
-import type { DataPathNode, NetworkTables } from '../../model/data-path.js'
-import { peerAddress } from '../../model/peer-checks.js'
+import type { DataPathNode, NetworkTables } from '../../model/networks/data-path.js'
+import { peerAddress } from '../../model/networks/peer-checks.js'
 
 export interface UsableNodes {
   readonly nodes: NetworkTables['nodes']

@@ -1,5 +1,5 @@
-import type { MeasuredDisk } from '../../model/disk.js'
-import type { Harm } from '../../model/harm.js'
+import type { MeasuredDisk } from '../../model/nodes/disk.js'
+import type { Harm } from '../../model/nodes/harm.js'
 import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 import type { HostEngine } from '../engine/interface.js'

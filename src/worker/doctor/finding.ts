@@ -1,4 +1,4 @@
-import type { HarmScope } from '../../model/harm.js'
+import type { HarmScope } from '../../model/nodes/harm.js'
 
 /** The result of one check on one node. */
 export interface Finding extends Omit<Verdict, 'harms'> {

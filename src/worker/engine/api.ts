@@ -1,6 +1,6 @@
 import { SwarmError } from '../../model/errors.js'
 import { filtersQuery, type ListFilters } from '../../model/filters.js'
-import type { PullEvent, PullProgress } from '../../model/pull-progress.js'
+import type { PullEvent, PullProgress } from '../../model/images/pull-progress.js'
 import { bodyOf, DaemonError, DockerClient, tolerating, type SendOptions } from '../../client/client.js'
 import { readLines } from '../../client/multiplexed.js'
 import type { HostEngine } from './interface.js'

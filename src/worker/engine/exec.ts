@@ -4,7 +4,7 @@ import { readFrames } from '../../client/multiplexed.js'
 import { createdShape } from '../../client/responses.js'
 import { Budget } from '../../env/budget.js'
 import { sleep, type Env } from '../../env/env.js'
-import { Shape } from '../../model/shape.js'
+import { Shape } from '../../model/validation/shape.js'
 import type { EngineApi } from './api.js'
 
 export interface CommandOptions {

@@ -1,7 +1,7 @@
 import { rmdir } from 'node:fs/promises'
 import type { Env } from '../../env/env.js'
 import type { Files } from '../../env/io.js'
-import { hexOf } from '../../model/local-images.js'
+import { hexOf } from '../../model/images/local-images.js'
 import type { EngineInfo } from '../../client/responses.js'
 
 /** The folders in which an engine keeps its data. They may be on different file systems. */

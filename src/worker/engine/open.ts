@@ -1,7 +1,7 @@
 import { cpus, totalmem } from 'node:os'
 import type { Env } from '../../env/env.js'
 import { badRequest, hasCode } from '../../model/errors.js'
-import { dockerSocket, isDockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
+import { dockerSocket, isDockerSocket, movedDockerSocket } from '../../model/services/docker-socket.js'
 import { DockerEngine } from './docker/engine.js'
 import { unknownEngine, type KnownEngine } from './docker/facts.js'
 import type { HostEngine } from './interface.js'

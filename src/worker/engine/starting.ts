@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { dockerSocket } from '../../model/docker-socket.js'
+import { dockerSocket } from '../../model/services/docker-socket.js'
 
 /** The systemd units of engines, with the socket that each listens on. */
 const units = [

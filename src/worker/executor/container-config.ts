@@ -1,14 +1,14 @@
 import { isUtf8 } from 'node:buffer'
-import { keptHostname } from '../../model/compose-service.js'
-import { withNamedVolumes } from '../../model/local-volumes.js'
+import { keptHostname } from '../../model/stacks/compose-service.js'
+import { withNamedVolumes } from '../../model/volumes/local-volumes.js'
 import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
-import { parseContainerOptions } from '../../model/container-options.js'
-import { localDigestOfTask, localImageTag } from '../../model/local-images.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { parseContainerOptions } from '../../model/services/container-options.js'
+import { localDigestOfTask, localImageTag } from '../../model/images/local-images.js'
+import { parseImageReference } from '../../model/images/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
-import { isInteractive } from '../../model/one-off.js'
+import { isInteractive } from '../../model/services/one-off.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
-import { expandContainerSpec, secretVariables, taskTemplateContext } from '../../model/template.js'
+import { expandContainerSpec, secretVariables, taskTemplateContext } from '../../model/services/template.js'
 import {
   TaskError,
   type AssignedTask,

@@ -10,7 +10,7 @@ import {
 } from '../dataplane/attach/index.js'
 import { gatewayNetworkName } from '../dataplane/gateway.js'
 import type { DataPath } from '../dataplane/interface.js'
-import { dataPathNetwork } from '../../model/data-path-network.js'
+import { dataPathNetwork } from '../../model/networks/data-path-network.js'
 import type { AssignedTask } from './interface.js'
 import {
   hasEngineRoute,

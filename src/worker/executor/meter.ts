@@ -1,7 +1,7 @@
 import type { DiskSpace } from '../../env/io.js'
-import type { AssignedTask } from '../../model/assigned-task.js'
+import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import type { TaskReport } from '../../model/objects.js'
-import { isDead } from '../../model/task-predicates.js'
+import { isDead } from '../../model/tasks/task-predicates.js'
 
 /** Measures the resources that a node and its tasks use. */
 export interface Meter {

@@ -1,14 +1,14 @@
 import { errorText } from '../../model/errors.js'
-import { parsePairs } from '../../model/key-value.js'
+import { parsePairs } from '../../model/text/key-value.js'
 import { taskName } from '../../model/objects.js'
-import { shippedTargets } from '../../model/shipped-files.js'
+import { shippedTargets } from '../../model/stacks/shipped-files.js'
 import type { ContainerSpec } from '../../model/spec/index.js'
 import {
   payloadExpander,
   taskTemplateContext,
   type Expand,
   type PayloadSources,
-} from '../../model/template.js'
+} from '../../model/services/template.js'
 import { containerSpecOf } from './container-config.js'
 import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
 

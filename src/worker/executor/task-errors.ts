@@ -1,8 +1,8 @@
 import { errorText } from '../../model/errors.js'
-import { byteText } from '../../model/units.js'
+import { byteText } from '../../model/text/units.js'
 import { TaskError } from './interface.js'
-import { printable } from '../../model/printable.js'
-import type { TaskFailure } from '../../model/task-failure.js'
+import { printable } from '../../model/text/printable.js'
+import type { TaskFailure } from '../../model/tasks/task-failure.js'
 
 /**
  * These messages match Docker's, because users search for them. Source: moby

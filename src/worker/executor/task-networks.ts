@@ -1,11 +1,11 @@
-import { parseIpSubnet, withoutPrefix } from '../../model/ip.js'
+import { parseIpSubnet, withoutPrefix } from '../../model/networks/ip.js'
 import { hostPrefix, isIpv6 } from '../dataplane/addresses.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../engine/swarm-networks.js'
 import type { NetworkSummary } from '../../client/responses.js'
 import type { EndpointSettings, NetworkCreateBody } from '../engine/types.js'
-import { mtuOption } from '../../model/data-path-network.js'
+import { mtuOption } from '../../model/networks/data-path-network.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
-import { isProxy, proxyNetwork } from '../../model/sites.js'
+import { isProxy, proxyNetwork } from '../../model/services/sites.js'
 import type { AssignedTask } from './interface.js'
 
 export type AssignedNetwork = AssignedTask['networks'][number]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { TestBrowser } from '../../lib/clients/browser.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { needs } from '../../lib/needs.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
-import { parseBytes } from '../../../src/model/units.js'
+import { parseBytes } from '../../../src/model/text/units.js'
 import type { Usage } from '../../../src/routes/schema/usage.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'

@@ -6,7 +6,7 @@ import {
   SecretSpecSchema,
   ServiceSpecSchema,
 } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { shopService } from '../attacks/ways-out.js'
 
 interface Schema {

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import type { WebSocket } from 'ws'
-import { epoch } from '../../../src/model/data-format.js'
+import { epoch } from '../../../src/model/cluster/data-format.js'
 import { encodeLogFrame } from '../../../src/wire/index.js'
 import { closed, type Attacker } from './attacker.js'
 import { callBytes, callPreface } from '../fakes/calls.js'

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { cFunction } from '../../../src/env/libc.js'
-import { defaultResticImage } from '../../../src/model/backups.js'
+import { defaultResticImage } from '../../../src/model/backups/backups.js'
 import type { BackupLab } from '../labs/backup-lab.js'
 import { eventually } from '../eventually.js'
 

@@ -6,7 +6,7 @@ import type {
   TaskSpec,
   WithName,
 } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { ok, type ApiCall } from '../cluster/users.js'
 
 /** The ways out of the stack `shop`. Every name of the other stack has `marker` in it. */

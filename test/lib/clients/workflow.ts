@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { parse } from 'yaml'
-import { commandLine } from '../../../src/model/shell.js'
+import { commandLine } from '../../../src/model/text/shell.js'
 import { fileOf } from './page-commands.js'
 
 interface Step {

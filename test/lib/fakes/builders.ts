@@ -1,6 +1,6 @@
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { Cluster, Network, Node, RecordedMount, Service, Task } from '../../../src/model/objects.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import type { TimedView } from '../../../src/store/store.js'
 
 /** Builders for complete test objects. Tests pass only the fields that matter to them. */

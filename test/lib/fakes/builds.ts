@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { latestClusterVersion, type FeatureGate } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion, type FeatureGate } from '../../../src/model/cluster/cluster-version.js'
 import { skepdPath } from '../cluster/programs.js'
 
 /** Tests pretend that the next cluster version adds a table and a label which exist already. */

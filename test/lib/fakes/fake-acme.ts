@@ -9,7 +9,7 @@ import {
 import { formatPem } from '../../../src/ca/pem.js'
 import { sleep, type Env } from '../../../src/env/env.js'
 import type { Web, WebRequest, WebResponse } from '../../../src/env/web.js'
-import { challengePath } from '../../../src/model/sites.js'
+import { challengePath } from '../../../src/model/services/sites.js'
 
 export const swarmAddress = '203.0.113.1'
 const latencyMs = 40

@@ -1,4 +1,4 @@
-import type { CsiVolume } from '../../../src/model/cluster-volumes.js'
+import type { CsiVolume } from '../../../src/model/volumes/cluster-volumes.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { CsiMethod, CsiMethods, CsiPlugin } from '../../../src/features/csi/worker/plugin.js'
 

@@ -7,7 +7,7 @@ import {
   type Executor,
   type NetworkPlan,
 } from '../../../src/worker/executor/interface.js'
-import type { LogMessage, LogOptions } from '../../../src/model/logs.js'
+import type { LogMessage, LogOptions } from '../../../src/model/logs/logs.js'
 import type { ContainerStatus } from '../../../src/model/objects.js'
 import type { NodeDescription } from '../../../src/model/spec/index.js'
 import { SimMeter } from '../../../src/worker/executor/sim/executor.js'

@@ -1,4 +1,4 @@
-import type { LogMessage, LogOptions } from '../../../src/model/logs.js'
+import type { LogMessage, LogOptions } from '../../../src/model/logs/logs.js'
 
 /** A growing container log that, like an engine's, can be read by `tail` or `since`. */
 export class FakeLog {

@@ -1,5 +1,9 @@
 import type { TestContext } from 'node:test'
-import { features, latestClusterVersion, type FeatureGate } from '../../../src/model/cluster-version.js'
+import {
+  features,
+  latestClusterVersion,
+  type FeatureGate,
+} from '../../../src/model/cluster/cluster-version.js'
 
 /** Adds a feature of the next cluster version, until the test ends. */
 export function inventFeature(t: TestContext, parts: Omit<FeatureGate, 'since' | 'title'>): void {

@@ -1,4 +1,4 @@
-import type { LogBatch, LogSelector } from '../../../src/model/logs.js'
+import type { LogBatch, LogSelector } from '../../../src/model/logs/logs.js'
 
 /** Stands in for the nodes' logs. Each task has written one line: `log of ID`. */
 export async function* fakeLogs({ taskIds }: LogSelector): AsyncGenerator<LogBatch> {

@@ -1,7 +1,7 @@
 import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
 import { gatewayOf, type Gateway, type GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
 import type { DataPath } from '../../../src/worker/dataplane/interface.js'
-import type { DataPathNetwork } from '../../../src/model/data-path.js'
+import type { DataPathNetwork } from '../../../src/model/networks/data-path.js'
 
 /** A fake data path that only stores its tables, and does not touch the kernel. */
 export class MemoryDataPath implements DataPath {

@@ -1,6 +1,6 @@
 import type { StoredTask, TaskStorage } from '../../../src/worker/agent/index.js'
 import type { AssignedTask } from '../../../src/worker/executor/interface.js'
-import type { NetworkTables } from '../../../src/model/data-path.js'
+import type { NetworkTables } from '../../../src/model/networks/data-path.js'
 import type { TaskStatus } from '../../../src/model/objects.js'
 
 /** An in-memory replacement for an agent's task database, which survives restarts of the agent. */

@@ -4,7 +4,7 @@ import type {
   DataPathService,
   NetworkTable,
   NetworkTables,
-} from '../../../src/model/data-path.js'
+} from '../../../src/model/networks/data-path.js'
 
 /** A network with addresses of both families. */
 export const dualStackNetwork: DataPathNetwork = {

@@ -1,7 +1,7 @@
 import { changedTables } from '../../../src/worker/agent/network-tables.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { NetworkSet } from '../../../src/manager/dispatcher/networks/network-set.js'
-import type { NetworkTables } from '../../../src/model/data-path.js'
+import type { NetworkTables } from '../../../src/model/networks/data-path.js'
 import type { Store } from '../../../src/store/store.js'
 
 /** Builds the network index from the store's current content. */

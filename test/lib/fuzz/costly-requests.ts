@@ -1,7 +1,7 @@
 // The requests of the deployer of `shop`, and the mutations with which a search makes them more costly.
 import { labelNamesOf } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { merged, specFields, type SpecField } from '../api/spec-bounds.js'
 import { shopService } from '../attacks/ways-out.js'
 import { below, pick, type Random } from './mutations.js'

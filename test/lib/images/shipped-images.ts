@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { followedImage, type ImageProgram } from '../../../src/model/programs.js'
+import { followedImage, type ImageProgram } from '../../../src/model/images/programs.js'
 import { cachedFile } from '../runner/cache.js'
 import { online } from '../runner/sandbox.js'
 

@@ -9,7 +9,7 @@ import type {
   DataPathNode,
   DataPathService,
   NetworkTables,
-} from '../../../src/model/data-path.js'
+} from '../../../src/model/networks/data-path.js'
 import { CallProcess } from '../hosts/call-process.js'
 import type { DataPathCalls } from './dataplane-process.js'
 import { Hosts } from '../hosts/hosts.js'

@@ -5,7 +5,7 @@ import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint
 import type { Env } from '../../../src/env/env.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { silentLog } from '../../../src/env/log.js'
-import type { DataPathNetwork, NetworkTables } from '../../../src/model/data-path.js'
+import type { DataPathNetwork, NetworkTables } from '../../../src/model/networks/data-path.js'
 import { openDataPath } from '../../../src/worker/dataplane/node-network.js'
 import { serveCalls } from '../hosts/call-process.js'
 

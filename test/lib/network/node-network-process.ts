@@ -2,7 +2,7 @@ import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint
 import { NodeNetwork } from '../../../src/worker/dataplane/node-network.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
-import type { DataPathNetwork, NetworkTables } from '../../../src/model/data-path.js'
+import type { DataPathNetwork, NetworkTables } from '../../../src/model/networks/data-path.js'
 import { serveCalls } from '../hosts/call-process.js'
 
 /** The network of one host as its daemon runs it, for `CallProcess`. Its only argument is the folder of its state. */

@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { invented } from '../../lib/fakes/builds.js'
 import type * as program from './program.js'
 
@@ -22,9 +22,9 @@ export async function loadBuild(clusterVersion: number, patches: readonly Patch[
   const newer = clusterVersion < invented.since ? (invented.tables ?? []) : []
   const pending = new Set<Patch>([
     ...patches,
-    ['model/cluster-version.js', 'features = [', `features = [${JSON.stringify(invented)},`],
+    ['model/cluster/cluster-version.js', 'features = [', `features = [${JSON.stringify(invented)},`],
     [
-      'model/cluster-version.js',
+      'model/cluster/cluster-version.js',
       `latestClusterVersion = ${latestClusterVersion}`,
       `latestClusterVersion = ${clusterVersion}`,
     ],

@@ -1,7 +1,7 @@
 // Makes the work for one random object throw, in each loop. The others must converge, and the status must name it.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { seeds } from '../seeds.js'
 import { loadBuild, type Build, type Patch } from './builds.js'
 import type { Cluster } from './cluster.js'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { hexOf, localDigestOf } from '../../../src/model/local-images.js'
+import { hexOf, localDigestOf } from '../../../src/model/images/local-images.js'
 import type { Service } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import type { Cluster } from './cluster.js'

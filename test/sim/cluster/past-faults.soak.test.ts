@@ -13,7 +13,7 @@ findPastFaults({
     from: 72,
   },
   'a new label reaches a node that is too old for it': {
-    patches: [['model/cluster-version.js', 'Object.hasOwn(labels, label)', 'false']],
+    patches: [['model/cluster/cluster-version.js', 'Object.hasOwn(labels, label)', 'false']],
     until: /which is too old/,
     from: 53,
   },

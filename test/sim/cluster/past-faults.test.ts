@@ -3,7 +3,7 @@ import { findPastFaults } from './past-faults.js'
 // Each fault needs a build of its own, so `past-faults.soak.test.ts` has the others.
 findPastFaults({
   'a node starts a task on a volume that was pruned': {
-    patches: [['model/data-check.js', 'if (!facts.exists)', 'if (false)']],
+    patches: [['model/volumes/data-check.js', 'if (!facts.exists)', 'if (false)']],
     until: /its volume was created again/,
     from: 1,
   },

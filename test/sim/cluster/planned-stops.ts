@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SwarmError } from '../../../src/model/errors.js'
 import { taskName, type Task } from '../../../src/model/objects.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { slotKey } from '../../../src/store/index-keys.js'
 import type { View } from '../../../src/store/schema.js'
 import { cannotMove } from '../orchestrator/disruptions.js'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { Control } from '../../../src/manager/control/interface.js'
 import type { Manager } from '../../../src/manager/manager.js'
-import { stackOf } from '../../../src/model/stack.js'
-import { isDesired } from '../../../src/model/task-predicates.js'
+import { stackOf } from '../../../src/model/stacks/stack.js'
+import { isDesired } from '../../../src/model/tasks/task-predicates.js'
 import type { Cluster } from './cluster.js'
 import { pause } from './world.js'
 

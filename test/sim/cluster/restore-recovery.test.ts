@@ -1,7 +1,7 @@
 // A stack with a database, two jobs in a row and a web server comes back from a backup.
 import assert from 'node:assert/strict'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { moveResponse } from '../../../src/routes/local-volumes/index.js'
 import { harm, history } from './failover-history.js'
 import { image, labels, target, type FailoverShop } from './failover-shop.js'

@@ -1,6 +1,6 @@
 import { writeSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { SeedShare } from '../../lib/runner/seed-workers.js'
 import { loadBuild, type Patch } from './builds.js'
 import { simulate } from './simulation.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import type { Cluster } from './cluster.js'
 import { Invariants } from './invariants.js'
 import { Operator } from './operator.js'

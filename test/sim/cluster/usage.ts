@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
 import { pause } from './world.js'

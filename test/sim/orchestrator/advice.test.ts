@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { problemLines } from '../../../src/cli/status/text.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { commandLinesIn, paste } from '../../lib/clients/paste.js'
 import { database, on, required, specOf, type World } from './data-world.js'
 

@@ -1,7 +1,7 @@
 // Data that vanishes while no task runs on it.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { composed, database, World } from './data-world.js'
 
 for (const [where, report, wasOnShare, source = '/mnt/data'] of [

@@ -6,8 +6,8 @@ import { noteRemoval, recordHomes } from '../../../src/manager/data/choices.js'
 import { ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
 import { markDataUnconfirmed } from '../../../src/manager/data/locate.js'
 import { holdVolumes } from '../../../src/manager/data/moves.js'
-import type { DataFacts } from '../../../src/model/data-check.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import type { DataFacts } from '../../../src/model/volumes/data-check.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { composed, data, database, on, required, specOf, World, type Options } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }

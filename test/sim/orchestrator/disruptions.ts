@@ -2,8 +2,13 @@ import { groupBy } from '../../../src/env/group-by.js'
 import { isTiedToNode } from '../../../src/manager/data/mounts.js'
 import { isAdded, isBetweenRounds } from '../../../src/manager/orchestrator/update/budget.js'
 import type { Service, Task } from '../../../src/model/objects.js'
-import { endedByItself, hasPlacementError, isLive, runsOnlyOnce } from '../../../src/model/task-predicates.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import {
+  endedByItself,
+  hasPlacementError,
+  isLive,
+  runsOnlyOnce,
+} from '../../../src/model/tasks/task-predicates.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { updateRules } from '../../../src/manager/orchestrator/spec.js'
 import type { Change } from '../../../src/store/apply.js'
 import { slotKey } from '../../../src/store/index-keys.js'

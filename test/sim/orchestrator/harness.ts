@@ -1,7 +1,7 @@
 import { changeService } from '../../../src/manager/control/services/update.js'
 import { recordChangedFiles } from '../../../src/manager/data/changed-files.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { nodeMatches, constraintsIn } from '../../../src/model/constraint.js'
+import { nodeMatches, constraintsIn } from '../../../src/model/placement/constraint.js'
 import {
   tableNames,
   type Cluster,
@@ -12,8 +12,8 @@ import {
   type TaskStatus,
 } from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec, WithName } from '../../../src/model/spec/index.js'
-import { isOpeningPorts, isServing } from '../../../src/model/task-predicates.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { isOpeningPorts, isServing } from '../../../src/model/tasks/task-predicates.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { LoopRunner, type LoopFactory } from '../../../src/manager/loop/loop.js'
 import { type Proposer, Store, type Tx } from '../../../src/store/store.js'
 import type { View } from '../../../src/store/schema.js'

@@ -4,7 +4,7 @@ import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { Mount, ServiceSpec } from '../../../src/model/spec/index.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { ClusterFacts } from '../../../src/manager/scheduler/cluster-facts.js'
 import {
   MovePlanner,

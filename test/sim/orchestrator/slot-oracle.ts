@@ -2,7 +2,7 @@
 import { groupBy } from '../../../src/env/group-by.js'
 import type { LoopFactory } from '../../../src/manager/loop/loop.js'
 import type { Service, Task } from '../../../src/model/objects.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 
 const { Ready, Starting, Running } = TaskState
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lastWorkingDeployment, stackHistory } from '../../../src/manager/control/stack-history.js'
-import type { Argv } from '../../../src/model/shell.js'
+import type { Argv } from '../../../src/model/text/shell.js'
 import { simulateHistory } from '../cluster/simulation.js'
 import { firstSeed } from '../seeds.js'
 import { actions, events, rival, states, type Outcome, type State } from './matrix.js'

@@ -1,8 +1,8 @@
 // Each state of a release meets each event, in both update orders.
 import assert from 'node:assert/strict'
-import { hasFailed, hasPlacementError } from '../../../src/model/task-predicates.js'
+import { hasFailed, hasPlacementError } from '../../../src/model/tasks/task-predicates.js'
 import type { Task } from '../../../src/model/objects.js'
-import { isRollback } from '../../../src/model/update-state.js'
+import { isRollback } from '../../../src/model/services/update-state.js'
 import type { Shop } from './shop.js'
 import { volume, working, type Release } from './stack.js'
 

@@ -1,7 +1,7 @@
 import type { StackSpec } from '../../../src/manager/control/interface.js'
-import { second } from '../../../src/model/duration.js'
+import { second } from '../../../src/model/text/duration.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 
 export const orders = ['stop-first', 'start-first'] as const
 export type Order = (typeof orders)[number]

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { proxyWarnings } from '../../../src/deploy/proxies.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { stackOfText } from './compose/stack-of.js'
 
 const socket = 'volumes: ["/var/run/docker.sock:/var/run/docker.sock"]'

@@ -9,7 +9,7 @@ import {
   unknownName,
 } from '../../../src/cli/names/resolve.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { replyTo } from '../../lib/api/replies.js'
 
 const inStack = (stack: string, key: string, ...sources: string[]) => ({

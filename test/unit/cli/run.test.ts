@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { PassThrough, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { LogPrinter } from '../../../src/cli/run/log-printer.js'
-import { noticeStream } from '../../../src/model/logs.js'
+import { noticeStream } from '../../../src/model/logs/logs.js'
 import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 function frame(stream: number, text: string): Buffer {

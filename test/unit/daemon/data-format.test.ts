@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { claimDataFormat } from '../../../src/daemon/data-format.js'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
-import { epoch } from '../../../src/model/data-format.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
+import { epoch } from '../../../src/model/cluster/data-format.js'
 
 const dataRoot = mkdtempSync(join(tmpdir(), 'skep-format-'))
 const path = join(dataRoot, 'format.json')

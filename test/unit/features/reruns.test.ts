@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { rerun } from '../../../src/features/backups/manager/reruns.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { managerParts } from '../../lib/features.js'
 import { instantStore } from '../../lib/fakes/instant-store.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Harm } from '../../../src/model/harm.js'
+import type { Harm } from '../../../src/model/nodes/harm.js'
 import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { statusAfter } from './problem-fixture.js'
 

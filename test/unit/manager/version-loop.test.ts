@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { versionLoop } from '../../../src/manager/version-loop.js'
-import { clusterVersion, latestClusterVersion, requireFeature } from '../../../src/model/cluster-version.js'
+import {
+  clusterVersion,
+  latestClusterVersion,
+  requireFeature,
+} from '../../../src/model/cluster/cluster-version.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { Fixture } from './control/fixture.js'
 

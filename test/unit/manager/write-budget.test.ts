@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { CountedLeader, type Counts } from '../../lib/fakes/counted-leader.js'
 import { runFor } from '../../lib/fakes/run-for.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'

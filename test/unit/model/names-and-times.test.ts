@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkSecretOrConfigName, checkServiceOrNetworkName, randomName } from '../../../src/model/names.js'
-import { formatTime, parseTime } from '../../../src/model/time.js'
+import {
+  checkSecretOrConfigName,
+  checkServiceOrNetworkName,
+  randomName,
+} from '../../../src/model/validation/names.js'
+import { formatTime, parseTime } from '../../../src/model/text/time.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
 test('names that Docker accepts are accepted', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { taskName } from '../../../src/model/objects.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { locate } from '../../../src/routes/task-container.js'
 import { aTask, newObject } from '../../lib/fakes/builders.js'
 import { instantStore } from '../../lib/fakes/instant-store.js'

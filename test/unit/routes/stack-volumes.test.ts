@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec, WithName } from '../../../src/model/spec/index.js'
-import { stackLabel } from '../../../src/model/stack.js'
+import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { fateOf, type ListedVolume } from '../../../src/routes/local-volumes/of-stack.js'
 import { testApp } from './fake-backend.js'
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
 import { SimulatedEngine, SimWorld } from '../../../src/worker/engine/index.js'
 import { SwarmError } from '../../../src/model/errors.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import {
   sinceNs,
   type LogBatch,
@@ -12,7 +12,7 @@ import {
   type LogSelector,
   type LogSource,
   type TaskLogMessage,
-} from '../../../src/model/logs.js'
+} from '../../../src/model/logs/logs.js'
 import { aNode, aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { TaskState } from '../../../src/model/task-state.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { aNetwork, aTask } from '../../lib/fakes/builders.js'
 import { testApp } from './fake-backend.js'
 

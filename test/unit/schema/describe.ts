@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { API, type Checker, type Type } from 'typescript/sync'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { labelDefinitions } from '../../../src/model/labels/index.js'
 
 const folder = resolve('test/unit/schema')

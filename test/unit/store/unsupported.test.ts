@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { decodeSnapshot } from '../../../src/store/snapshot.js'
 import { checkSupported } from '../../../src/store/unsupported.js'
 import { aService, newObject } from '../../lib/fakes/builders.js'

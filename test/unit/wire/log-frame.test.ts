@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { LogSource, TaskLogMessage } from '../../../src/model/logs.js'
+import type { LogSource, TaskLogMessage } from '../../../src/model/logs/logs.js'
 import { decodeLogFrame, encodeLogFrame } from '../../../src/wire/index.js'
 
 const place = { nodeId: 'n', serviceId: 's' }

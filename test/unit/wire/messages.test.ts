@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { epoch } from '../../../src/model/data-format.js'
-import { TaskState } from '../../../src/model/task-state.js'
+import { epoch } from '../../../src/model/cluster/data-format.js'
+import { TaskState } from '../../../src/model/tasks/task-state.js'
 import {
   closeReason,
   decodeAgentMessage,

@@ -7,7 +7,7 @@ import { Type } from 'typebox'
 import { connectionPair } from '../../../src/env/connection-pair.js'
 import { sleep } from '../../../src/env/env.js'
 import { SwarmError } from '../../../src/model/errors.js'
-import type { NodeRole } from '../../../src/model/node-identity.js'
+import type { NodeRole } from '../../../src/model/nodes/node-identity.js'
 import { FrameType } from '../../../src/wire/rpc/channel.js'
 import {
   CallClient,

@@ -1,8 +1,8 @@
 import { posix } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Project, ReadFile } from '../../../compose/project.js'
-import { findCycle } from '../../../model/dependencies.js'
-import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
+import { findCycle } from '../../../model/stacks/dependencies.js'
+import { isSameTag, parseImageReference } from '../../../model/images/image-reference.js'
 import type { BuildModel, ComposeModel, ServiceModel } from '../../../compose/model.js'
 import {
   buildxKeys,

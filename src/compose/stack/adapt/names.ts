@@ -1,5 +1,5 @@
 import { mapValues } from '../../../env/own.js'
-import { containerNameLabel } from '../../../model/network-labels.js'
+import { containerNameLabel } from '../../../model/networks/network-labels.js'
 import type { ComposeModel, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 

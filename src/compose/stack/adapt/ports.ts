@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
 import { groupBy } from '../../../env/group-by.js'
-import { publishAddrLabel } from '../../../model/network-labels.js'
+import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { ComposeModel, PortModel, ServiceModel } from '../../model.js'
 import { bridgeOptionPrefix, isBridge } from './networks.js'
 import { serviceNameOf } from './swarm-names.js'

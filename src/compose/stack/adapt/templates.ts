@@ -5,7 +5,7 @@ import {
   expandContainerSpec,
   secretAction,
   TemplateError,
-} from '../../../model/template.js'
+} from '../../../model/services/template.js'
 import { mapServices, type Adaptation } from '../report.js'
 
 /**

@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import { call } from '../../../routes/call.js'
 import { ensureKeyFile, readKeyFile } from '../../../cli/key-file.js'
 import { DaemonError, type DaemonClient } from '../../../client/daemon-client.js'
-import { defaultResticImage } from '../../../model/backups.js'
+import { defaultResticImage } from '../../../model/backups/backups.js'
 import { pinImage } from '../../../cli/deploy/pin-image.js'
 
 export const credentialsOption = () =>

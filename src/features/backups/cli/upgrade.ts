@@ -1,6 +1,6 @@
 import { call } from '../../../routes/call.js'
 import type { PlanImage } from '../../../cli/host/images.js'
-import { programs } from '../../../model/programs.js'
+import { programs } from '../../../model/images/programs.js'
 
 export const planResticImage: PlanImage = async (api, nextImage) => {
   const { image: current } = await call(api, 'GET /skep/v1/backups')

@@ -6,11 +6,11 @@ import { tasksUsing } from '../../../manager/data/copies.js'
 import { activeMoveOf } from '../../../manager/data/moves.js'
 import { imagesToSave } from '../../../manager/policy/local-images.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
-import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups.js'
-import { existingCluster } from '../../../model/cluster-of.js'
-import { faultOf } from '../../../model/data-check.js'
-import { formatDuration, nanosPerMs } from '../../../model/duration.js'
-import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/local-volumes.js'
+import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
+import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { faultOf } from '../../../model/volumes/data-check.js'
+import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
+import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/volumes/local-volumes.js'
 import {
   createdClusterMs,
   type BackupRun,
@@ -19,8 +19,8 @@ import {
   type SavedSnapshot,
   type Task,
 } from '../../../model/objects.js'
-import { hasFailed, isActiveTask, isRunning } from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
+import { hasFailed, isActiveTask, isRunning } from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Store, Tx, View } from '../../../store/store.js'
 import { volumeCalls } from '../../../wire/calls/volume-calls.js'

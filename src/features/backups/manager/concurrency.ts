@@ -1,5 +1,5 @@
 import { mayStartCopy } from '../../../manager/transfer/fair-queue.js'
-import { overlaps, serviceNameIn } from '../../../model/local-volumes.js'
+import { overlaps, serviceNameIn } from '../../../model/volumes/local-volumes.js'
 import type { BackupPlan } from './plans.js'
 
 /** Decides which backups run side by side. */

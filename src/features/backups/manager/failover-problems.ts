@@ -11,10 +11,10 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
-import { secondOf } from '../../../model/data-check.js'
-import { parseVolumeName, serviceNameIn } from '../../../model/local-volumes.js'
+import { secondOf } from '../../../model/volumes/data-check.js'
+import { parseVolumeName, serviceNameIn } from '../../../model/volumes/local-volumes.js'
 import type { NodeRef, VolumeMove } from '../../../model/objects.js'
-import { argv, commandLine } from '../../../model/shell.js'
+import { argv, commandLine } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 import {
   delayText,

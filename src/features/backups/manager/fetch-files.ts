@@ -1,5 +1,5 @@
 import type { FetchFiles } from '../../../manager/transfer/volumes/move-step.js'
-import { repositoryAccess } from '../../../model/backups.js'
+import { repositoryAccess } from '../../../model/backups/backups.js'
 import { backupCalls } from '../calls.js'
 import { requiredTarget } from './plans.js'
 import { withProgress } from './progress.js'

@@ -1,7 +1,7 @@
 import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerPart } from '../../../manager/part.js'
 import { obstaclesOn } from '../../../manager/scheduler/explain-task.js'
-import { checkBackupLabels } from '../../../model/backup-labels.js'
+import { checkBackupLabels } from '../../../model/backups/backup-labels.js'
 import { nodeOf } from '../../../node/manager/manager-calls.js'
 import { renewLeasesCall } from '../calls.js'
 import { backupLoop } from './backup-loop.js'

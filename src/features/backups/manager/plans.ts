@@ -17,10 +17,10 @@ import {
   swarmJobId,
   swarmRepository,
   type BackupRules,
-} from '../../../model/backups.js'
-import { clusterOf } from '../../../model/cluster-of.js'
+} from '../../../model/backups/backups.js'
+import { clusterOf } from '../../../model/cluster/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
-import { hasReached } from '../../../model/key-rotation.js'
+import { hasReached } from '../../../model/cluster/key-rotation.js'
 import {
   isBelow,
   localMountsOf,
@@ -32,16 +32,16 @@ import {
   slotIn,
   volumeKey,
   type VolumeName,
-} from '../../../model/local-volumes.js'
-import { isDeclaredScratch } from '../../../model/mount-kinds.js'
+} from '../../../model/volumes/local-volumes.js'
+import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import type { BackupJob, BackupTarget, LocalVolume, Service, Task } from '../../../model/objects.js'
 import type { Mount } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stack.js'
-import { isActiveTask, mayRun } from '../../../model/task-predicates.js'
-import { timetableOf } from '../../../model/timetable.js'
+import { stackOf } from '../../../model/stacks/stack.js'
+import { isActiveTask, mayRun } from '../../../model/tasks/task-predicates.js'
+import { timetableOf } from '../../../model/services/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
-import { advising, option } from '../../../model/remedies.js'
+import { advising, option } from '../../../model/problems/remedies.js'
 
 export const swarmPlan = {
   kind: 'swarm',

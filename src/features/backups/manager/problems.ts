@@ -4,15 +4,27 @@ import { whyUnconfirmed } from '../../../manager/data/choose.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { dataWaitAdvice } from '../../../manager/problems/data.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
-import { backupLabel } from '../../../model/backups.js'
-import { clusterOf } from '../../../model/cluster-of.js'
-import { secondOf } from '../../../model/data-check.js'
+import { backupLabel } from '../../../model/backups/backups.js'
+import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { secondOf } from '../../../model/volumes/data-check.js'
 import { readLabel } from '../../../model/labels/index.js'
-import { localMountsOf, replicaOf, serviceNameIn, slotIn, volumeKey } from '../../../model/local-volumes.js'
+import {
+  localMountsOf,
+  replicaOf,
+  serviceNameIn,
+  slotIn,
+  volumeKey,
+} from '../../../model/volumes/local-volumes.js'
 import type { Service } from '../../../model/objects.js'
-import { followedImage, isFollowed, isUnsafe, programs, versionInTag } from '../../../model/programs.js'
-import { argv } from '../../../model/shell.js'
-import { isRunning } from '../../../model/task-predicates.js'
+import {
+  followedImage,
+  isFollowed,
+  isUnsafe,
+  programs,
+  versionInTag,
+} from '../../../model/images/programs.js'
+import { argv } from '../../../model/text/shell.js'
+import { isRunning } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import {
   awaitedRestores,

@@ -4,7 +4,7 @@ import { activeMoveOf } from '../../../manager/data/moves.js'
 import { serviceState } from '../../../manager/orchestrator/index.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { mustComplete } from '../../../manager/policy/completion.js'
-import { replicaName } from '../../../model/local-volumes.js'
+import { replicaName } from '../../../model/volumes/local-volumes.js'
 import type { RestoreRecovery, Service, Task, VolumeRestore } from '../../../model/objects.js'
 import {
   hasCompleted,
@@ -13,8 +13,8 @@ import {
   isDead,
   isDesired,
   isServing,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/store.js'
 import { endedAfter, hasRunSince, jobsUndoneBy, lastTasks, stackAround, standInFor } from './reruns.js'
 

@@ -7,10 +7,15 @@ import { isTaskDirty, serviceState, slotsOf } from '../../../manager/orchestrato
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { isAwaited } from '../../../manager/policy/completion.js'
 import { createdClusterMs, type Service, type Task, type VolumeRestore } from '../../../model/objects.js'
-import { oneOffLabel, oneOffSpec } from '../../../model/one-off.js'
-import { fallbackOf } from '../../../model/releases.js'
-import { stackOf } from '../../../model/stack.js'
-import { hasCompleted, isActiveTask, isMarkedForRemoval, newestTask } from '../../../model/task-predicates.js'
+import { oneOffLabel, oneOffSpec } from '../../../model/services/one-off.js'
+import { fallbackOf } from '../../../model/services/releases.js'
+import { stackOf } from '../../../model/stacks/stack.js'
+import {
+  hasCompleted,
+  isActiveTask,
+  isMarkedForRemoval,
+  newestTask,
+} from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 
 type Snapshot = VolumeRestore['snapshot']

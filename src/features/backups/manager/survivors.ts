@@ -2,12 +2,12 @@ import { copyOn, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
 import { askNodes, type Answer } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
-import { secondOf } from '../../../model/data-check.js'
-import { parseVolumeName, volumeKey } from '../../../model/local-volumes.js'
+import { secondOf } from '../../../model/volumes/data-check.js'
+import { parseVolumeName, volumeKey } from '../../../model/volumes/local-volumes.js'
 import { hostnameOf, type LocalVolume } from '../../../model/objects.js'
 import type { View } from '../../../store/schema.js'
 import type { InspectData } from '../../../wire/calls/inspect-data.js'
-import { advising, option, otherStep } from '../../../model/remedies.js'
+import { advising, option, otherStep } from '../../../model/problems/remedies.js'
 
 /**
  * Asks the disks before a backup replaces data that counts as lost. Its host may have joined again as a new node.

@@ -16,9 +16,9 @@ import {
 import { hasReturned, outageOf } from '../../../manager/data/leases.js'
 import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
-import { isLeftOut, snapshotPath } from '../../../model/backups.js'
-import { existingCluster } from '../../../model/cluster-of.js'
-import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
+import { isLeftOut, snapshotPath } from '../../../model/backups/backups.js'
+import { existingCluster } from '../../../model/cluster/cluster-of.js'
+import { constraintsIn, nodeMatches } from '../../../model/placement/constraint.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import {
   isBelow,
@@ -28,11 +28,11 @@ import {
   parseVolumeName,
   serviceNameIn,
   volumeKey,
-} from '../../../model/local-volumes.js'
-import { acceptsTasks } from '../../../model/node-absence.js'
+} from '../../../model/volumes/local-volumes.js'
+import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import { hostnameOf, type LocalVolume, type Node, type VolumeMove } from '../../../model/objects.js'
-import { stackOf } from '../../../model/stack.js'
-import { restoredNamePattern } from '../../../model/volume-move.js'
+import { stackOf } from '../../../model/stacks/stack.js'
+import { restoredNamePattern } from '../../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
   backupPlans,
@@ -47,7 +47,7 @@ import {
   swarmPlan,
 } from './plans.js'
 import { jobsUndoneBy } from './reruns.js'
-import { advising, option } from '../../../model/remedies.js'
+import { advising, option } from '../../../model/problems/remedies.js'
 
 type RestoreArgs = WriteArgs<'restoreVolume'>
 type TargetArgs = WriteArgs<'setBackupTarget'>

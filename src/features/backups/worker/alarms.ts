@@ -1,6 +1,6 @@
 import Type from 'typebox'
 import type { Env } from '../../../env/env.js'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 import type { Spec } from '../../../model/spec/index.js'
 
 const AlarmSchema = Type.Object({

@@ -1,5 +1,5 @@
-import type { AssignedTask } from '../../../model/assigned-task.js'
-import { localMountsOf, readsPath, volumeKey } from '../../../model/local-volumes.js'
+import type { AssignedTask } from '../../../model/tasks/assigned-task.js'
+import { localMountsOf, readsPath, volumeKey } from '../../../model/volumes/local-volumes.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 
 /** Whether a task mounts one of these volumes, or writes to one of these paths. @param keys from `volumeKey`. */

@@ -1,4 +1,4 @@
-import { repositoryAccess, swarmRepository } from '../../../model/backups.js'
+import { repositoryAccess, swarmRepository } from '../../../model/backups/backups.js'
 import type { BackupTarget } from '../../../model/objects.js'
 import type { BackupManifest } from '../../../node/backup/format.js'
 import type { Node } from '../../../node/node.js'

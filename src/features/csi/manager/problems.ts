@@ -2,7 +2,7 @@ import { uncertaintyOf } from '../../../manager/policy/cluster-volumes.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Advice, type Problem } from '../../../manager/problems/problem.js'
 import type { NodeRef } from '../../../model/objects.js'
-import { argv } from '../../../model/shell.js'
+import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 
 /** Finds the cluster volumes that their plugin cannot create or delete. The user's command has succeeded before. */

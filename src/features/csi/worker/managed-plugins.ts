@@ -1,7 +1,7 @@
 import { join, relative } from 'node:path'
 import { Type } from 'typebox'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 import type { Spec } from '../../../model/spec/schema.js'
 import { bodyOf } from '../../../client/client.js'
 import type { HostEngine } from '../../../worker/engine/interface.js'

@@ -1,4 +1,4 @@
-import type { AttachedVolume, CsiVolume } from '../../../model/cluster-volumes.js'
+import type { AttachedVolume, CsiVolume } from '../../../model/volumes/cluster-volumes.js'
 import { errorText, hasCode, SwarmError } from '../../../model/errors.js'
 import type { VolumeInfo } from '../../../model/objects.js'
 import type { CsiMethods, CsiPlugin, VolumeCapability } from './plugin.js'

@@ -1,8 +1,8 @@
 import type { ManagerContext } from '../../../manager/part.js'
-import { apiLabel, usesDiscovery } from '../../../model/discovery.js'
+import { apiLabel, usesDiscovery } from '../../../model/services/discovery.js'
 import { clusterError } from '../../../model/errors.js'
 import type { Task } from '../../../model/objects.js'
-import { isDesired, mayRun } from '../../../model/task-predicates.js'
+import { isDesired, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import {
   discoverableTables,

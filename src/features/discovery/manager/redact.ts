@@ -1,6 +1,6 @@
 import type { Endpoint, Meta } from '../../../model/objects.js'
 import type { EndpointSpec, PortConfig, ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import type { Discoverable } from '../calls.js'
 
 /**

@@ -1,6 +1,6 @@
-import { formatDuration, second } from '../../../model/duration.js'
-import { followedImage, programs, versionInTag } from '../../../model/programs.js'
-import { defaultProxyMemoryBytes, proxyFolder, proxyName } from '../../../model/sites.js'
+import { formatDuration, second } from '../../../model/text/duration.js'
+import { followedImage, programs, versionInTag } from '../../../model/images/programs.js'
+import { defaultProxyMemoryBytes, proxyFolder, proxyName } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { aliasFlag, isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
 

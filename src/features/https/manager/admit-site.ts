@@ -3,11 +3,11 @@ import { normaliseNetworkSpec } from '../../../manager/control/network-spec.js'
 import { hasUnfinishedUpdate } from '../../../manager/orchestrator/dirty.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { usersInSecret } from '../../../manager/policy/password-secret.js'
-import { hidden } from '../../../model/audience.js'
-import { defaultSubnetSize } from '../../../model/cluster-defaults.js'
-import { clusterOf } from '../../../model/cluster-of.js'
+import { hidden } from '../../../model/access/audience.js'
+import { defaultSubnetSize } from '../../../model/cluster/cluster-defaults.js'
+import { clusterOf } from '../../../model/cluster/cluster-of.js'
 import { badRequest } from '../../../model/errors.js'
-import { joinedNetworks } from '../../../model/joined-networks.js'
+import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { predefinedNetworkLabel, type Service } from '../../../model/objects.js'
 import {
   authSecretOf,
@@ -21,9 +21,9 @@ import {
   proxyNetwork,
   tlsSecretOf,
   type UrlPrefix,
-} from '../../../model/sites.js'
+} from '../../../model/services/sites.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stack.js'
+import { stackOf } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
 import { trustAdvice, trustFaults } from './site-clients.js'
 import { checkProxyMemory } from './site-memory.js'

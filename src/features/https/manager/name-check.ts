@@ -4,7 +4,7 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import type { Web, WebRequest } from '../../../env/web.js'
 import { errorText } from '../../../model/errors.js'
-import { challengePath } from '../../../model/sites.js'
+import { challengePath } from '../../../model/services/sites.js'
 
 const timeoutMs = 3000
 const maxAddresses = 32

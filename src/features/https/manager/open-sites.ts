@@ -2,7 +2,7 @@
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Advice, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { hostnameOf, type Node } from '../../../model/objects.js'
-import { guardsOf } from '../../../model/sites.js'
+import { guardsOf } from '../../../model/services/sites.js'
 import type { View } from '../../../store/schema.js'
 import { protectionsOf } from './proxy-state.js'
 import { trustAdvice, trustFaults } from './site-clients.js'

@@ -1,7 +1,7 @@
 // Decides whether a site is out of order. Pure.
 import { problemId } from '../../../manager/problems/problem.js'
 import type { Service } from '../../../model/objects.js'
-import type { SiteOutage } from '../../../model/sites.js'
+import type { SiteOutage } from '../../../model/services/sites.js'
 import { noVisits, type Visits } from '../calls.js'
 import { isError, mustWork, type RouteAnswer } from './probe.js'
 

@@ -1,6 +1,6 @@
 import { thumbprintOf } from './acme.js'
 import { backoffMs } from '../../../env/backoff.js'
-import { existingCluster } from '../../../model/cluster-of.js'
+import { existingCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type {
   AcmeAccount,
@@ -9,7 +9,7 @@ import type {
   IssuedChain,
   OrderFailure,
 } from '../../../model/objects.js'
-import { printable } from '../../../model/printable.js'
+import { printable } from '../../../model/text/printable.js'
 import type { View } from '../../../store/schema.js'
 
 /** Decides when a host name's certificate needs work. Times are Unix ms, as those in certificates. */

@@ -8,10 +8,16 @@ import {
   type Warning,
 } from '../../../manager/problems/problem.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
-import { grantsOfKind } from '../../../model/access.js'
+import { grantsOfKind } from '../../../model/access/access.js'
 import { hostnameOf, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
-import { followedImage, isFollowed, isUnsafe, programs, versionInTag } from '../../../model/programs.js'
-import { argv, inline } from '../../../model/shell.js'
+import {
+  followedImage,
+  isFollowed,
+  isUnsafe,
+  programs,
+  versionInTag,
+} from '../../../model/images/programs.js'
+import { argv, inline } from '../../../model/text/shell.js'
 import {
   challengePath,
   isSamePrefix,
@@ -26,16 +32,16 @@ import {
   type SiteState,
   isProxy,
   proxyName,
-} from '../../../model/sites.js'
-import { stackOf } from '../../../model/stack.js'
+} from '../../../model/services/sites.js'
+import { stackOf } from '../../../model/stacks/stack.js'
 import {
   isPortless,
   portFaultOf,
   runsAsDesired,
   servesAsDesired,
   isRunning,
-} from '../../../model/task-predicates.js'
-import { formatTime } from '../../../model/time.js'
+} from '../../../model/tasks/task-predicates.js'
+import { formatTime } from '../../../model/text/time.js'
 import type { View } from '../../../store/schema.js'
 import { isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
 import { outageId } from './outage.js'

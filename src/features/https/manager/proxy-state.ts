@@ -2,10 +2,10 @@ import { createHash } from 'node:crypto'
 import { unguarded } from '../../../env/error-boundary.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
-import { clusterOf } from '../../../model/cluster-of.js'
+import { clusterOf } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { liveReleases } from '../../../model/releases.js'
+import { liveReleases } from '../../../model/services/releases.js'
 import {
   closedSite,
   guards,
@@ -19,9 +19,9 @@ import {
   type ServedSite,
   type UrlPrefix,
   type Sites,
-} from '../../../model/sites.js'
-import { isPortless, servesAsDesired } from '../../../model/task-predicates.js'
-import { awaitsVerdict } from '../../../model/update-state.js'
+} from '../../../model/services/sites.js'
+import { isPortless, servesAsDesired } from '../../../model/tasks/task-predicates.js'
+import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
 import { nodeAddresses, trustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'

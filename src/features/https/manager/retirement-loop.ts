@@ -1,7 +1,7 @@
 import { isFinalRefusal, withAcmeSession } from './acme.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
-import { existingCluster } from '../../../model/cluster-of.js'
+import { existingCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { AcmeAccount, RetirementFailure } from '../../../model/objects.js'
 import type { Store } from '../../../store/store.js'

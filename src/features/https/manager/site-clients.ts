@@ -11,7 +11,7 @@ import {
   subnetsWithout,
   type IpAddress,
   type IpSubnet,
-} from '../../../model/ip.js'
+} from '../../../model/networks/ip.js'
 import { subnets } from '../../../model/labels/http.js'
 import { hostnameOf, type Node } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'

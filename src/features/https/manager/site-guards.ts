@@ -1,13 +1,13 @@
 import { memoize } from '../../../env/memoize.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
 import { userName, usersInSecret } from '../../../manager/policy/password-secret.js'
-import { commonSubnets } from '../../../model/ip.js'
+import { commonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
 import { createdClusterMs, hostnameOf, type Node, type Service, type Task } from '../../../model/objects.js'
-import { authSecretOf, guardId, guardsOf, type Guard } from '../../../model/sites.js'
+import { authSecretOf, guardId, guardsOf, type Guard } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { isDesired, isRunning } from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
+import { isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 
 /** The clients that a password or an allow list admits, and the `guardIds` that this satisfies. */

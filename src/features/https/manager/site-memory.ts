@@ -3,9 +3,9 @@ import { groupBy } from '../../../env/group-by.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Service } from '../../../model/objects.js'
-import { advising, otherStep } from '../../../model/remedies.js'
-import { isGlobal } from '../../../model/service-mode.js'
-import { argv } from '../../../model/shell.js'
+import { advising, otherStep } from '../../../model/problems/remedies.js'
+import { isGlobal } from '../../../model/services/service-mode.js'
+import { argv } from '../../../model/text/shell.js'
 import {
   defaultProxyMemoryBytes,
   isSamePrefix,
@@ -13,10 +13,10 @@ import {
   tlsSecretOf,
   wildcardFor,
   type UrlPrefix,
-} from '../../../model/sites.js'
+} from '../../../model/services/sites.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stack.js'
-import { byteText } from '../../../model/units.js'
+import { stackOf } from '../../../model/stacks/stack.js'
+import { byteText } from '../../../model/text/units.js'
 import type { View } from '../../../store/store.js'
 import { nodeAddresses, trustedSubnets, withoutNodes } from './site-clients.js'
 import { newestGuards } from './site-guards.js'

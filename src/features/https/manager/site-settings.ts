@@ -1,7 +1,7 @@
 // Each setting that routes or restricts traffic works on every path to a site, or is refused here. Pure.
 import { updateRules } from '../../../manager/orchestrator/spec.js'
 import { badLabel, readLabel } from '../../../model/labels/index.js'
-import { isJob } from '../../../model/service-mode.js'
+import { isJob } from '../../../model/services/service-mode.js'
 import {
   guardsOf,
   isSite,
@@ -10,7 +10,7 @@ import {
   routesOf,
   shadows,
   tlsOf,
-} from '../../../model/sites.js'
+} from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
 const ofOtherProxy = /^(traefik\.http\.|caddy(_\d+)?(\.|$))/i

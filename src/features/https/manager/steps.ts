@@ -4,7 +4,7 @@ import { generateKey, parsePrivateKey, privateKeyPem } from '../../../ca/index.j
 import { coversHost, parseSiteCertificate } from '../../../ca/site-certificate.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Web } from '../../../env/web.js'
-import { existingCluster } from '../../../model/cluster-of.js'
+import { existingCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import type { AcmeAccount, HostCertificate, IssuedChain } from '../../../model/objects.js'
 import type { Patch } from '../../../store/action.js'

@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:http'
 import { limitRequests } from '../../../env/http-limits.js'
-import { challengePath } from '../../../model/sites.js'
+import { challengePath } from '../../../model/services/sites.js'
 
 export const maxChallengeClients = 256
 const timeoutMs = 5000

@@ -1,6 +1,6 @@
 // Reads Traefik's metrics. A router counts each request once, with the answer that the visitor got. A service counts
 // each attempt to reach it, so each port of each task is a service. Pure.
-import type { DataPathEndpoint } from '../../../model/data-path.js'
+import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
 import { noCounts, noVisits, sumCounts, sumVisits, type Counts, type Visits } from '../calls.js'
 

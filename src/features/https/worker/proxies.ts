@@ -5,7 +5,7 @@ import { Condition } from '../../../env/condition.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../../env/error-boundary.js'
-import type { NetworkTables } from '../../../model/data-path.js'
+import type { NetworkTables } from '../../../model/networks/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import type { Route } from '../../../model/labels/http.js'
 import {
@@ -15,9 +15,9 @@ import {
   type ChainAndKey,
   type UrlPrefix,
   type Sites,
-} from '../../../model/sites.js'
-import { isLive } from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
+} from '../../../model/services/sites.js'
+import { isLive } from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'

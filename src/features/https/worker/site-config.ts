@@ -1,7 +1,7 @@
 // The part of Traefik's configuration that serves one site. Pure.
 import { createHash } from 'node:crypto'
 import { groupBy } from '../../../env/group-by.js'
-import type { DataPathEndpoint } from '../../../model/data-path.js'
+import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
 import {
   challengePath,
@@ -12,7 +12,7 @@ import {
   type ServedSite,
   type UrlPrefix,
   type Sites,
-} from '../../../model/sites.js'
+} from '../../../model/services/sites.js'
 import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
 import { unevenWeights } from '../uneven-weights.js'
 import { holdServiceName, siteRouterName, taskServiceName } from './counters.js'

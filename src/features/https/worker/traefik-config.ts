@@ -6,7 +6,7 @@ import {
   type ChainAndKey,
   type ServedSite,
   type Sites,
-} from '../../../model/sites.js'
+} from '../../../model/services/sites.js'
 import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
 import {
   answeredBy,

@@ -1,5 +1,5 @@
 // The rules and priorities of Traefik's routers. Pure. The labels' parsers allow no character that could end a quote.
-import { isWildcardHost, type UrlPrefix } from '../../../model/sites.js'
+import { isWildcardHost, type UrlPrefix } from '../../../model/services/sites.js'
 
 /** Formats one condition, such as ``Path(`/api`)``. */
 export const matcher = (name: string, ...args: readonly string[]): string =>

@@ -2,7 +2,7 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
 import { inSlices } from '../../../env/turns.js'
-import type { ServedSite } from '../../../model/sites.js'
+import type { ServedSite } from '../../../model/services/sites.js'
 import type { ProxyLink } from '../../../worker/executor/interface.js'
 import {
   noCounts,

@@ -1,9 +1,9 @@
 import { memoize } from '../../../env/memoize.js'
 import type { Control } from '../../../manager/control/interface.js'
 import { holdersOf } from '../../../manager/policy/local-images.js'
-import { confinedLabel } from '../../../model/access.js'
+import { confinedLabel } from '../../../model/access/access.js'
 import { SwarmError } from '../../../model/errors.js'
-import { parseImageReference } from '../../../model/image-reference.js'
+import { parseImageReference } from '../../../model/images/image-reference.js'
 import {
   imageSourceLabel,
   localDigestOf,
@@ -11,7 +11,7 @@ import {
   ownRegistry,
   usesLocalImage,
   type FoundImage,
-} from '../../../model/local-images.js'
+} from '../../../model/images/local-images.js'
 import { hostnameOf, type LocalImage, type Service } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'

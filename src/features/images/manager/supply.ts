@@ -2,10 +2,15 @@ import type { Static } from 'typebox'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import { acceptsImageCalls, holdersOf, recordHolder } from '../../../manager/policy/local-images.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
-import { localDigestOf } from '../../../model/local-images.js'
+import { localDigestOf } from '../../../model/images/local-images.js'
 import { hostnameOf, type LocalImage, type Node } from '../../../model/objects.js'
-import { nameHashOf, pinnedImageOf, provenConfigs, type PinnedImage } from '../../../model/pinned-images.js'
-import { hasPlatform } from '../../../model/platform.js'
+import {
+  nameHashOf,
+  pinnedImageOf,
+  provenConfigs,
+  type PinnedImage,
+} from '../../../model/images/pinned-images.js'
+import { hasPlatform } from '../../../model/placement/platform.js'
 import { awaitState, type View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { copyPollMs, imageCalls, type ImageOffer, type RequestState, type fetchBlobCall } from '../calls.js'

@@ -5,9 +5,9 @@ import { observed } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { requireRoom } from '../../../model/disk.js'
+import { requireRoom } from '../../../model/nodes/disk.js'
 import { SwarmError } from '../../../model/errors.js'
-import { hexOf } from '../../../model/local-images.js'
+import { hexOf } from '../../../model/images/local-images.js'
 import { blobsOf, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
 
 export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { Type, type Static } from 'typebox'
-import { DigestSchema } from '../../../model/local-images.js'
-import { Shape } from '../../../model/shape.js'
+import { DigestSchema } from '../../../model/images/local-images.js'
+import { Shape } from '../../../model/validation/shape.js'
 
 /** Reads and writes OCI image manifests. Behaviour: opencontainers/image-spec, manifest.md and image-index.md. */
 

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { SwarmError } from '../../../model/errors.js'
-import { hexOf } from '../../../model/local-images.js'
+import { hexOf } from '../../../model/images/local-images.js'
 import type { SimWorld } from '../../../worker/engine/index.js'
 import type { ImageDetails } from './engine-images.js'
 import type { EngineLink } from './engine-link.js'

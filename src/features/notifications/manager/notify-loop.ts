@@ -8,7 +8,7 @@ import {
   type Problem,
   type ProblemSource,
 } from '../../../manager/problems/problem.js'
-import { clusterOf } from '../../../model/cluster-of.js'
+import { clusterOf } from '../../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { Cluster, NotifyState } from '../../../model/objects.js'
 import { cutText } from '../../../wire/index.js'

@@ -4,8 +4,8 @@ import type { Web, WebRequest } from '../../../env/web.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { Cluster } from '../../../model/objects.js'
 import type { Advice, Problem } from '../../../manager/problems/problem.js'
-import { printable } from '../../../model/printable.js'
-import { commandLine } from '../../../model/shell.js'
+import { printable } from '../../../model/text/printable.js'
+import { commandLine } from '../../../model/text/shell.js'
 
 /** A problem is announced after it has lasted this long. It must also be gone this long, so that none flaps. */
 export const lastsMs = 60_000

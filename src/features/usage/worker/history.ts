@@ -1,5 +1,5 @@
 import { Type } from 'typebox'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { sumOfSeries, usageSteps, UsageReportSchema, type UsageReport, type UsageSeries } from '../calls.js'
 

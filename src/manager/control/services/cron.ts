@@ -1,13 +1,13 @@
-import { cronLabel, cronRulesOf } from '../../../model/cron.js'
+import { cronLabel, cronRulesOf } from '../../../model/services/cron.js'
 import type { Service } from '../../../model/objects.js'
-import { argv } from '../../../model/shell.js'
+import { argv } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { timetableOf } from '../../../model/timetable.js'
+import { timetableOf } from '../../../model/services/timetable.js'
 import type { Tx } from '../../../store/transaction.js'
 import { startRun } from '../../policy/cron-runs.js'
 import type { WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
-import { advising, option, otherStep } from '../../../model/remedies.js'
+import { advising, option, otherStep } from '../../../model/problems/remedies.js'
 import { clusterError } from '../../../model/errors.js'
 
 /**

@@ -2,7 +2,7 @@ import { removeRevisions } from '../../policy/revisions.js'
 import { rememberService } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { findService } from '../lookup.js'
-import { stackOf } from '../../../model/stack.js'
+import { stackOf } from '../../../model/stacks/stack.js'
 import { forgetRemovedStack } from '../stack-history.js'
 
 export function removeService(tx: Tx, { id: ref }: { readonly id: string }): void {

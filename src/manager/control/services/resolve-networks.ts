@@ -1,6 +1,6 @@
 import { tryOr } from '../../../env/expected-errors.js'
 import { SwarmError, errorText, hasCode } from '../../../model/errors.js'
-import { predefinedNetworks } from '../../../model/names.js'
+import { predefinedNetworks } from '../../../model/validation/names.js'
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'

@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util'
-import { mustAllowOptions } from '../../../model/container-options.js'
+import { mustAllowOptions } from '../../../model/services/container-options.js'
 import { SwarmError, clusterError, wrongState } from '../../../model/errors.js'
-import { randomName } from '../../../model/names.js'
+import { randomName } from '../../../model/validation/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
-import { isSwitchedOff } from '../../../model/releases.js'
-import { isJob, modeOf } from '../../../model/service-mode.js'
+import { isSwitchedOff } from '../../../model/services/releases.js'
+import { isJob, modeOf } from '../../../model/services/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import {
@@ -30,7 +30,7 @@ import { resolveNetworks } from './resolve-networks.js'
 import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } from './validate-cluster.js'
 import { checkReferencesExist } from './validate-references.js'
 import { checkDeclaredData, validateServiceSpec } from './validate-spec.js'
-import { isPaused } from '../../../model/update-state.js'
+import { isPaused } from '../../../model/services/update-state.js'
 import { changeOrPreview, writeOrPreview } from '../dry-run.js'
 
 type Args = WriteArgs<'updateService'>

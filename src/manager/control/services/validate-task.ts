@@ -1,9 +1,9 @@
-import { nanosPerMs } from '../../../model/duration.js'
+import { nanosPerMs } from '../../../model/text/duration.js'
 import { badSpec, clusterError, errorText } from '../../../model/errors.js'
-import { parseImageReference } from '../../../model/image-reference.js'
-import { parseConstraint } from '../../../model/parse-constraint.js'
+import { parseImageReference } from '../../../model/images/image-reference.js'
+import { parseConstraint } from '../../../model/placement/parse-constraint.js'
 import type { ContainerSpec, HealthConfig, Resources, TaskSpec } from '../../../model/spec/index.js'
-import { dummyTemplateContext, expandContainerSpec } from '../../../model/template.js'
+import { dummyTemplateContext, expandContainerSpec } from '../../../model/services/template.js'
 import { validateFileReferences } from './validate-references.js'
 
 const leastNanoCpus = 1e6

@@ -6,7 +6,7 @@ import {
   type LogRequest,
   type LogStart,
   type LogStarts,
-} from '../../../model/logs.js'
+} from '../../../model/logs/logs.js'
 
 /** The log cursors of removed tasks are cleaned up each time this many new tasks have been seen. */
 const forgetEvery = 100

@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
-import { LogQueue, oldestOf } from '../../../model/log-queue.js'
+import { LogQueue, oldestOf } from '../../../model/logs/log-queue.js'
 import {
   incompleteLogs,
   type LogBatch,
@@ -8,7 +8,7 @@ import {
   type LogRequest,
   type TaskLogMessage,
   type TaskLocation,
-} from '../../../model/logs.js'
+} from '../../../model/logs/logs.js'
 import type { Task } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
 import { encodeLogStarts, logMessageBytes, type ManagerMessage } from '../../../wire/index.js'

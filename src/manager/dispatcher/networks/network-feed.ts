@@ -1,7 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
-import { networkLabelsOf } from '../../../model/network-labels.js'
+import { networkLabelsOf } from '../../../model/networks/network-labels.js'
 import type { Task } from '../../../model/objects.js'
 import type { Commit, Store, View } from '../../../store/store.js'
 import { Drains } from './drains.js'

@@ -1,5 +1,5 @@
-import type { DataPathNode } from '../../../model/data-path.js'
-import type { EncryptionPhase } from '../../../model/encryption.js'
+import type { DataPathNode } from '../../../model/networks/data-path.js'
+import type { EncryptionPhase } from '../../../model/networks/encryption.js'
 import type { NetworkChange, NetworkTablesMessage } from '../../../wire/index.js'
 import type { NetworkIndex } from './network-index.js'
 

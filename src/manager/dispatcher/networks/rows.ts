@@ -1,21 +1,21 @@
 import { isDeepStrictEqual } from 'node:util'
 import { tryOr } from '../../../env/expected-errors.js'
-import { keptHostname } from '../../../model/compose-service.js'
+import { keptHostname } from '../../../model/stacks/compose-service.js'
 import {
   hasRetiredKey,
   type DataPathEndpoint,
   type DataPathNetwork,
   type DataPathNode,
   type DataPathService,
-} from '../../../model/data-path.js'
-import { dataPathNetwork } from '../../../model/data-path-network.js'
+} from '../../../model/networks/data-path.js'
+import { dataPathNetwork } from '../../../model/networks/data-path-network.js'
 import { fieldGroup } from '../../../model/field-group.js'
-import { publishedText } from '../../../model/host-ports.js'
-import { withoutPrefix } from '../../../model/ip.js'
-import { joinedNetworks } from '../../../model/joined-networks.js'
+import { publishedText } from '../../../model/networks/host-ports.js'
+import { withoutPrefix } from '../../../model/networks/ip.js'
+import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
-import { networkLabelsOf } from '../../../model/network-labels.js'
-import { awaySinceMs, isOutOfService } from '../../../model/node-absence.js'
+import { networkLabelsOf } from '../../../model/networks/network-labels.js'
+import { awaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
 import {
   createdClusterMs,
   predefinedNetworkLabel,
@@ -26,12 +26,12 @@ import {
   type Task,
   type TaskNetwork,
 } from '../../../model/objects.js'
-import { statusAddress } from '../../../model/node-address.js'
-import { hostAddress } from '../../../model/peer-checks.js'
-import { liveReleases } from '../../../model/releases.js'
-import { guardIds, isProxy, proxyNetwork, routesOf } from '../../../model/sites.js'
+import { statusAddress } from '../../../model/nodes/node-address.js'
+import { hostAddress } from '../../../model/networks/peer-checks.js'
+import { liveReleases } from '../../../model/services/releases.js'
+import { guardIds, isProxy, proxyNetwork, routesOf } from '../../../model/services/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stack.js'
+import { stackOf } from '../../../model/stacks/stack.js'
 import {
   isDesired,
   isOpeningPorts,
@@ -39,9 +39,9 @@ import {
   mayRun,
   mustListen,
   portFaultOf,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
-import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
 import { releaseWithPort } from '../../policy/good-release.js'
 import { ownPublishOptions, servicePublishOptions } from '../../policy/publish-options.js'
 import { sameEndpoint } from '../../policy/same-spec.js'

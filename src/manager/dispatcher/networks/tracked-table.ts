@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { addTo } from '../../../env/maps.js'
-import type { DataPathEndpoint, DataPathNetwork, DataPathService } from '../../../model/data-path.js'
+import type { DataPathEndpoint, DataPathNetwork, DataPathService } from '../../../model/networks/data-path.js'
 import type { NetworkChange } from '../../../wire/index.js'
 import { ChangeLog } from './change-log.js'
 

@@ -1,6 +1,6 @@
-import { released } from '../../../model/cluster-volumes.js'
+import { released } from '../../../model/volumes/cluster-volumes.js'
 import type { Task, Volume, VolumePublishStatus } from '../../../model/objects.js'
-import { isActiveTask, isDead } from '../../../model/task-predicates.js'
+import { isActiveTask, isDead } from '../../../model/tasks/task-predicates.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
 import { stopTask } from '../../policy/stop-task.js'

@@ -1,9 +1,9 @@
-import { constraintsIn, nodeMatches } from '../../../model/constraint.js'
-import { acceptsTasks } from '../../../model/node-absence.js'
+import { constraintsIn, nodeMatches } from '../../../model/placement/constraint.js'
+import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { isOneOff } from '../../../model/one-off.js'
-import { releaseOf } from '../../../model/releases.js'
-import { modeOf } from '../../../model/service-mode.js'
+import { isOneOff } from '../../../model/services/one-off.js'
+import { releaseOf } from '../../../model/services/releases.js'
+import { modeOf } from '../../../model/services/service-mode.js'
 import {
   endedByItself,
   hasCompleted,
@@ -14,8 +14,8 @@ import {
   isDesired,
   isMarkedForRemoval,
   newestTask,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
 import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../plan-slot.js'

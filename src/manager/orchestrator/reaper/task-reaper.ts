@@ -1,6 +1,6 @@
 import type { Task } from '../../../model/objects.js'
-import { isJob } from '../../../model/service-mode.js'
-import { isDead, isLive, isRunning } from '../../../model/task-predicates.js'
+import { isJob } from '../../../model/services/service-mode.js'
+import { isDead, isLive, isRunning } from '../../../model/tasks/task-predicates.js'
 import { ownsLeftVolume } from '../../data/kept-volumes.js'
 import { wholeCluster, type LoopFactory } from '../../loop/loop.js'
 import { slotKey } from '../../../store/index-keys.js'

@@ -1,11 +1,11 @@
 import { memoize } from '../../../env/memoize.js'
-import type { CronStatus } from '../../../model/cron.js'
-import { localDigestOf } from '../../../model/local-images.js'
+import type { CronStatus } from '../../../model/services/cron.js'
+import { localDigestOf } from '../../../model/images/local-images.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { isGlobal, isJob, modeOf } from '../../../model/service-mode.js'
-import { outageText } from '../../../model/sites.js'
-import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/task-predicates.js'
-import { counted } from '../../../model/units.js'
+import { isGlobal, isJob, modeOf } from '../../../model/services/service-mode.js'
+import { outageText } from '../../../model/services/sites.js'
+import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/tasks/task-predicates.js'
+import { counted } from '../../../model/text/units.js'
 import {
   awaitsVerdict,
   isPaused,
@@ -13,7 +13,7 @@ import {
   isRolledBack,
   isRollingBack,
   isUpdating,
-} from '../../../model/update-state.js'
+} from '../../../model/services/update-state.js'
 import { isAwaited } from '../../policy/completion.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { lastUndoneRevision } from '../../policy/revisions.js'

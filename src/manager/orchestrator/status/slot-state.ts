@@ -1,8 +1,8 @@
-import { monitorPeriodMs } from '../../../model/monitor-period.js'
-import { isOutOfService } from '../../../model/node-absence.js'
+import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
+import { isOutOfService } from '../../../model/nodes/node-absence.js'
 import { hostnameOf, createdClusterMs, type Service, type Task } from '../../../model/objects.js'
-import { fallbackOf } from '../../../model/releases.js'
-import { modeOf } from '../../../model/service-mode.js'
+import { fallbackOf } from '../../../model/services/releases.js'
+import { modeOf } from '../../../model/services/service-mode.js'
 import {
   endedByItself,
   hasCompleted,
@@ -14,9 +14,9 @@ import {
   isRunning,
   newestTask,
   portFaultOf,
-} from '../../../model/task-predicates.js'
-import { howItEnded } from '../../../model/task-end.js'
-import { TaskState, taskStateName } from '../../../model/task-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { howItEnded } from '../../../model/tasks/task-end.js'
+import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'

@@ -1,8 +1,8 @@
 // Counts the verdicts of a service's tasks.
-import { replicaStages, type ReplicaStage, type Stage } from '../../../model/deployment.js'
-import { monitorPeriodMs } from '../../../model/monitor-period.js'
+import { replicaStages, type ReplicaStage, type Stage } from '../../../model/stacks/deployment.js'
+import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { Service, Task } from '../../../model/objects.js'
-import { runsNoTasks } from '../../../model/releases.js'
+import { runsNoTasks } from '../../../model/services/releases.js'
 import {
   endedByItself,
   hasDialledPorts,
@@ -13,9 +13,9 @@ import {
   mustListen,
   newestTask,
   servesAsDesired,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
-import { awaitsVerdict, isMidUpdate, isRollback, isUpdating } from '../../../model/update-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import { awaitsVerdict, isMidUpdate, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { countFailures, followsRound, maxFailures } from '../restart-policy.js'

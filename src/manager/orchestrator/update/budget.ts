@@ -8,9 +8,9 @@ import {
   isLive,
   isServing,
   isStopping,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
-import { isPaused } from '../../../model/update-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import { isPaused } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { statusTimeMs, updateRules } from '../spec.js'

@@ -1,7 +1,7 @@
 // With `skep.update.errors`, an update stops after its first new task until the proxies' counts give a verdict.
 import type { Service, Task } from '../../../model/objects.js'
-import { servesAsDesired } from '../../../model/task-predicates.js'
-import { awaitsVerdict } from '../../../model/update-state.js'
+import { servesAsDesired } from '../../../model/tasks/task-predicates.js'
+import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 import { isTaskDirty } from '../dirty.js'

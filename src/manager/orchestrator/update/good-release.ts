@@ -1,10 +1,16 @@
 import { groupBy } from '../../../env/group-by.js'
-import { monitorPeriodMs } from '../../../model/monitor-period.js'
+import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { GoodRelease, Release, Service, Task } from '../../../model/objects.js'
-import { fallbackOf, isUnproven, liveReleases, releaseOf, runsNoTasks } from '../../../model/releases.js'
-import { isJob } from '../../../model/service-mode.js'
-import { dataTargets } from '../../../model/service-data.js'
-import { neverStarted } from '../../../model/task-failure.js'
+import {
+  fallbackOf,
+  isUnproven,
+  liveReleases,
+  releaseOf,
+  runsNoTasks,
+} from '../../../model/services/releases.js'
+import { isJob } from '../../../model/services/service-mode.js'
+import { dataTargets } from '../../../model/volumes/service-data.js'
+import { neverStarted } from '../../../model/tasks/task-failure.js'
 import {
   isActiveTask,
   isAssigned,
@@ -12,9 +18,9 @@ import {
   isLive,
   isRunning,
   isServing,
-} from '../../../model/task-predicates.js'
-import { TaskState, taskStateName } from '../../../model/task-state.js'
-import { isPaused, isUpdating, lacksVerdict } from '../../../model/update-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
+import { isPaused, isUpdating, lacksVerdict } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Tx, View } from '../../../store/store.js'
 import { holderOf, mayHaveStarted, releaseOfSlot } from '../../policy/holder.js'

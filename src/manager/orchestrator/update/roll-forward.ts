@@ -1,9 +1,9 @@
 // Gives up a deployment's automatic rollback, and brings the new release back. See DESIGN.md.
 import { fieldGroup } from '../../../model/field-group.js'
 import type { Release, Service } from '../../../model/objects.js'
-import { stackOf } from '../../../model/stack.js'
-import { isLive, isServing } from '../../../model/task-predicates.js'
-import { isRollingBack } from '../../../model/update-state.js'
+import { stackOf } from '../../../model/stacks/stack.js'
+import { isLive, isServing } from '../../../model/tasks/task-predicates.js'
+import { isRollingBack } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { openDeployment } from '../../policy/deployments.js'

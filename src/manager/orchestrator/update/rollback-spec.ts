@@ -1,9 +1,9 @@
 // A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
-import { confinedLabel } from '../../../model/access.js'
-import { foreignService } from '../../../model/audience.js'
+import { confinedLabel } from '../../../model/access/access.js'
+import { foreignService } from '../../../model/access/audience.js'
 import { wrongState } from '../../../model/errors.js'
-import { commonSubnets } from '../../../model/ip.js'
-import { joinedNetworks } from '../../../model/joined-networks.js'
+import { commonSubnets } from '../../../model/networks/ip.js'
+import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { secretName, subnets } from '../../../model/labels/http.js'
 import type { Service } from '../../../model/objects.js'
 import {
@@ -13,9 +13,9 @@ import {
   publishedRoute,
   routesOf,
   type Guard,
-} from '../../../model/sites.js'
+} from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stack.js'
+import { stackOf } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'

@@ -1,5 +1,5 @@
 import { createdClusterMs, type Predecessor, type Task } from '../../../model/objects.js'
-import { isHeldBack, isUnproven } from '../../../model/releases.js'
+import { isHeldBack, isUnproven } from '../../../model/services/releases.js'
 import {
   endedByItself,
   hasDialledPorts,
@@ -12,9 +12,9 @@ import {
   isUndecided,
   mustListen,
   runsAsDesired,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
-import { isRollback, isRollingBack } from '../../../model/update-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import { isRollback, isRollingBack } from '../../../model/services/update-state.js'
 import { candidateOf, holderOf } from '../../policy/holder.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsRound, movedRestart } from '../restart-policy.js'
@@ -32,7 +32,7 @@ import {
 } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
-import { isSite } from '../../../model/sites.js'
+import { isSite } from '../../../model/services/sites.js'
 import { isBetweenRounds, isUnplaceable } from './budget.js'
 
 /** A slot and all its tasks. */

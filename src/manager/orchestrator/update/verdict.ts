@@ -1,7 +1,7 @@
 // Gives each task its verdict, once. Everything else only counts verdicts. See DESIGN.md.
 import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
-import { isOneOff } from '../../../model/one-off.js'
-import { stackOf } from '../../../model/stack.js'
+import { isOneOff } from '../../../model/services/one-off.js'
+import { stackOf } from '../../../model/stacks/stack.js'
 import {
   hasHealthCheck,
   isActiveTask,
@@ -12,9 +12,9 @@ import {
   mustListen,
   runsOnlyOnce,
   standsBy,
-} from '../../../model/task-predicates.js'
-import { TaskState } from '../../../model/task-state.js'
-import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/update-state.js'
+} from '../../../model/tasks/task-predicates.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'

@@ -1,4 +1,4 @@
-import { byteText, cpuText } from '../../../model/units.js'
+import { byteText, cpuText } from '../../../model/text/units.js'
 import { genericCount } from '../../policy/generic-resources.js'
 import { genericUse, type NodeInfo } from '../node-info.js'
 import type { AffinityTarget, Requirements } from '../requirements.js'

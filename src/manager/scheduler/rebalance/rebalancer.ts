@@ -2,8 +2,8 @@ import type { Env } from '../../../env/env.js'
 import { unguarded } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
-import { clusterOf } from '../../../model/cluster-of.js'
-import { acceptsTasks } from '../../../model/node-absence.js'
+import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import {
   createdClusterMs,
   type Node,
@@ -12,7 +12,7 @@ import {
   type Task,
 } from '../../../model/objects.js'
 import { placementOf } from '../../policy/placement.js'
-import { isDead, isLive, runsAsDesired } from '../../../model/task-predicates.js'
+import { isDead, isLive, runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
 import type { Work } from '../../loop/work.js'
 import { slotKey } from '../../../store/index-keys.js'

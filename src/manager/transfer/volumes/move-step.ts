@@ -2,7 +2,7 @@ import type { TSchema } from 'typebox'
 import { observed } from '../../../env/chunks.js'
 import { inTime } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { isDockerSocket } from '../../../model/docker-socket.js'
+import { isDockerSocket } from '../../../model/services/docker-socket.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
 import {
   isBelow,
@@ -11,12 +11,12 @@ import {
   parseVolumeName,
   replicaName,
   volumeKey,
-} from '../../../model/local-volumes.js'
+} from '../../../model/volumes/local-volumes.js'
 import type { CopyProgress, NodeRef, VolumeMove, VolumeRestore } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
-import { hasEnded } from '../../../model/volume-move.js'
+import { TaskState } from '../../../model/tasks/task-state.js'
+import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
-import { isCandidate } from '../../../model/task-predicates.js'
+import { isCandidate } from '../../../model/tasks/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import { copyOn, isMissing, specOfReplica, tasksUsing, serviceOfReplica } from '../../data/copies.js'
 import { hasReturned, isDownOrRemoved, isLeased, outageOf, sourceCopies } from '../../data/leases.js'

@@ -1,4 +1,4 @@
-import { defaultResticImage } from '../../../model/backups.js'
+import { defaultResticImage } from '../../../model/backups/backups.js'
 import { at, type Examples } from './example.js'
 import { aManifest, aMove } from './skep.js'
 

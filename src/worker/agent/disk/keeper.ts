@@ -10,7 +10,7 @@ import {
   usedPercent,
   type DiskPressure,
   type MeasuredDisk,
-} from '../../../model/disk.js'
+} from '../../../model/nodes/disk.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import { pruneCall, type PruneReport } from '../../../wire/calls/prune-call.js'
 import type { EngineDisk } from '../../executor/engine-disk.js'

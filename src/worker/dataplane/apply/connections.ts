@@ -1,4 +1,4 @@
-import { formatIp, parseIp } from '../../../model/ip.js'
+import { formatIp, parseIp } from '../../../model/networks/ip.js'
 import { namespaceOf } from '../interface.js'
 import { gatewayNetworkId } from '../local-endpoint.js'
 import type { ConntrackEntry } from '../netlink/conntrack.js'

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { formatIpSubnet, parseIpOrSubnet, type IpSubnet } from '../../../model/ip.js'
+import { formatIpSubnet, parseIpOrSubnet, type IpSubnet } from '../../../model/networks/ip.js'
 import type { Underlay } from '../plan/underlay.js'
 import type { Programs } from './programs.js'
 

@@ -1,4 +1,4 @@
-import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/ip.js'
+import { isInSubnet, parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 import type { AddressUse } from '../plan/desired.js'
 import { isOneOf, resetConnections, type AddressTest } from './connections.js'
 import type { Kernel } from './kernel.js'

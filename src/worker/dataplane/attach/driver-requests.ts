@@ -1,6 +1,6 @@
 import Type, { type Static } from 'typebox'
 import { badRequest } from '../../../model/errors.js'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 
 /**
  * Schemas of Docker's requests to a network driver, with only the fields that Skep reads.

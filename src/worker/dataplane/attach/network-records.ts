@@ -4,8 +4,8 @@ import type { Env } from '../../../env/env.js'
 import { replaceFile } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemFiles } from '../../../env/system-files.js'
-import type { DataPathNetwork } from '../../../model/data-path.js'
-import { Shape } from '../../../model/shape.js'
+import type { DataPathNetwork } from '../../../model/networks/data-path.js'
+import { Shape } from '../../../model/validation/shape.js'
 
 export const DataPathNetworkSchema = Type.Object({
   id: Type.String({ minLength: 1 }),

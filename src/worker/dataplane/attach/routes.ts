@@ -1,4 +1,4 @@
-import type { DataPathNetwork } from '../../../model/data-path.js'
+import type { DataPathNetwork } from '../../../model/networks/data-path.js'
 import { halvesOf } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { DataPathEndpoint, DataPathService } from '../../../model/data-path.js'
+import type { DataPathEndpoint, DataPathService } from '../../../model/networks/data-path.js'
 import type { DnsConfig, DnsSandbox, Zone } from './config.js'
 
 /** The difference between two DNS configurations. It holds only the entries that changed. */

@@ -6,7 +6,7 @@ import type {
   DataPathService,
   NetworkTable,
   NetworkTables,
-} from '../../../model/data-path.js'
+} from '../../../model/networks/data-path.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 import { memoize } from '../../../env/memoize.js'
 

@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net'
-import { tunnelPort, type DataPathNode, type NetworkTables } from '../../../model/data-path.js'
-import { hasTunnels } from '../../../model/encryption.js'
-import { peerAddress } from '../../../model/peer-checks.js'
+import { tunnelPort, type DataPathNode, type NetworkTables } from '../../../model/networks/data-path.js'
+import { hasTunnels } from '../../../model/networks/encryption.js'
+import { peerAddress } from '../../../model/networks/peer-checks.js'
 import { tunnelAddress } from '../addresses.js'
 
 /** Another node as a peer of this node's WireGuard device. */

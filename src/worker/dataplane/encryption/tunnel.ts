@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
-import { tunnelPort, type DataPathNetwork, type NetworkTables } from '../../../model/data-path.js'
-import { hasTunnels, wireGuardRemedy } from '../../../model/encryption.js'
+import { tunnelPort, type DataPathNetwork, type NetworkTables } from '../../../model/networks/data-path.js'
+import { hasTunnels, wireGuardRemedy } from '../../../model/networks/encryption.js'
 import { errorText } from '../../../model/errors.js'
 import { tunnelDevice } from '../addresses.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'

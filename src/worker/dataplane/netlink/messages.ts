@@ -1,4 +1,4 @@
-import { formatIp, parseIp } from '../../../model/ip.js'
+import { formatIp, parseIp } from '../../../model/networks/ip.js'
 import { AF_INET, AF_INET6 } from './constants.js'
 
 /** Encodes and decodes netlink messages (`man 7 netlink`). Assumes little-endian, as on all supported processors. */

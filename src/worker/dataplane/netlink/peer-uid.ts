@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net'
-import { parseIp } from '../../../model/ip.js'
+import { parseIp } from '../../../model/networks/ip.js'
 import { AF_INET, AF_INET6, SOCK_DIAG_BY_FAMILY } from './constants.js'
 import { SystemCallError } from '../../../env/libc.js'
 import { ipBytes } from './messages.js'

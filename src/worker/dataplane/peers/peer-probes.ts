@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import type { NetworkTables } from '../../../model/data-path.js'
+import type { NetworkTables } from '../../../model/networks/data-path.js'
 
 export type ProbeState = 'pending' | 'responded' | 'failed'
 

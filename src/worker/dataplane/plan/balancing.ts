@@ -1,6 +1,10 @@
 import { groupBy } from '../../../env/group-by.js'
 import { isIpv6 } from '../addresses.js'
-import type { DataPathEndpoint, DataPathNode, ServiceNetworkOptions } from '../../../model/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathNode,
+  ServiceNetworkOptions,
+} from '../../../model/networks/data-path.js'
 
 export interface Peers {
   readonly nodes: ReadonlyMap<string, DataPathNode>

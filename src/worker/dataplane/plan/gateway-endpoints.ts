@@ -1,7 +1,7 @@
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import { isIpv6 } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
-import type { DataPathNetwork } from '../../../model/data-path.js'
+import type { DataPathNetwork } from '../../../model/networks/data-path.js'
 import { groupBy } from '../../../env/group-by.js'
 import { memoize } from '../../../env/memoize.js'
 

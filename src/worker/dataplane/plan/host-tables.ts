@@ -1,4 +1,4 @@
-import type { NetworkTable, NetworkTables } from '../../../model/data-path.js'
+import type { NetworkTable, NetworkTables } from '../../../model/networks/data-path.js'
 
 /**
  * Whether a network update from the managers can affect the host's network namespace or the WireGuard tunnel. Any

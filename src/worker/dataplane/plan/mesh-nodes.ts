@@ -13,7 +13,7 @@ import type {
   DataPathNode,
   NetworkTable,
   NetworkTables,
-} from '../../../model/data-path.js'
+} from '../../../model/networks/data-path.js'
 import { nodesOf } from './host-tables.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { meshAddresses } from './published.js'

@@ -8,7 +8,7 @@ import type {
   DataPathService,
   NetworkTable,
   NetworkTables,
-} from '../../../model/data-path.js'
+} from '../../../model/networks/data-path.js'
 import { isGone } from './balancing.js'
 import { gatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'

@@ -3,7 +3,7 @@ import type {
   DataPathNetwork,
   DataPathNode,
   DataPathService,
-} from '../../../model/data-path.js'
+} from '../../../model/networks/data-path.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 import type { Underlay } from './underlay.js'
 

@@ -1,4 +1,4 @@
-import type { DataPathService } from '../../../model/data-path.js'
+import type { DataPathService } from '../../../model/networks/data-path.js'
 import { balance, byId, targetsOf } from './balancing.js'
 import { families } from './families.js'
 import { groupBy } from '../../../env/group-by.js'

@@ -1,6 +1,6 @@
 import { groupBy } from '../../../env/group-by.js'
-import type { DataPathEndpoint } from '../../../model/data-path.js'
-import { challengePort } from '../../../model/sites.js'
+import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
+import { challengePort } from '../../../model/services/sites.js'
 import { targetsOf, type Peers } from './balancing.js'
 import { nftChain, nftSet } from './nft.js'
 import { streamMarkRules } from './stream-marks.js'

@@ -7,9 +7,9 @@ import type {
   NetworkTable,
   PublishOptions,
   ServiceNetworkOptions,
-} from '../../../model/data-path.js'
-import { portText } from '../../../model/host-ports.js'
-import { parseIp, parseIpSubnet } from '../../../model/ip.js'
+} from '../../../model/networks/data-path.js'
+import { portText } from '../../../model/networks/host-ports.js'
+import { parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'

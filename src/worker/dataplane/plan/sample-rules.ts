@@ -1,5 +1,5 @@
-import type { DataPathNetwork, DataPathService, NetworkTable } from '../../../model/data-path.js'
-import { firstVxlanId } from '../../../model/reserved-ranges.js'
+import type { DataPathNetwork, DataPathService, NetworkTable } from '../../../model/networks/data-path.js'
+import { firstVxlanId } from '../../../model/networks/reserved-ranges.js'
 import { nodeMac } from '../addresses.js'
 import { gatewayOf } from '../gateway.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'

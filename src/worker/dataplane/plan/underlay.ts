@@ -1,6 +1,6 @@
 import { isIpv6, minIpv6Mtu, tunnelAddress } from '../addresses.js'
-import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
-import { hasTunnels, sendsEncrypted, type EncryptionPhase } from '../../../model/encryption.js'
+import type { DataPathNetwork, DataPathNode } from '../../../model/networks/data-path.js'
+import { hasTunnels, sendsEncrypted, type EncryptionPhase } from '../../../model/networks/encryption.js'
 
 /** The host's network path over which this node's VXLAN packets reach other nodes. */
 export interface Underlay {

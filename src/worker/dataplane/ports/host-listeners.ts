@@ -1,6 +1,6 @@
 import { systemFiles } from '../../../env/system-files.js'
 import { groupBy } from '../../../env/group-by.js'
-import { portText, type TakenPort, type WantedPort } from '../../../model/host-ports.js'
+import { portText, type TakenPort, type WantedPort } from '../../../model/networks/host-ports.js'
 import { addressesOverlap } from '../addresses.js'
 import type { Programs } from '../apply/programs.js'
 import { localAddresses, type Interfaces } from './local-addresses.js'

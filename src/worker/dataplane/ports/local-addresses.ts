@@ -1,7 +1,13 @@
 import { isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { isSubnetWithin, parseIp, parseIpOrSubnet, parseIpSubnet, type IpSubnet } from '../../../model/ip.js'
-import { reservedSubnetIn } from '../../../model/reserved-ranges.js'
+import {
+  isSubnetWithin,
+  parseIp,
+  parseIpOrSubnet,
+  parseIpSubnet,
+  type IpSubnet,
+} from '../../../model/networks/ip.js'
+import { reservedSubnetIn } from '../../../model/networks/reserved-ranges.js'
 import { hostPrefix } from '../addresses.js'
 
 export type Interfaces = ReturnType<typeof networkInterfaces>

@@ -1,4 +1,4 @@
-import { pressureOn } from '../../../model/disk.js'
+import { pressureOn } from '../../../model/nodes/disk.js'
 import { fail, ok, warn } from '../finding.js'
 import { check } from './check.js'
 

@@ -1,4 +1,4 @@
-import { formatTime } from '../../../model/time.js'
+import { formatTime } from '../../../model/text/time.js'
 import type { ManagerLink } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'

@@ -1,5 +1,5 @@
-import { portKeptMinutes } from '../../../model/host-ports.js'
-import { argv, inline } from '../../../model/shell.js'
+import { portKeptMinutes } from '../../../model/networks/host-ports.js'
+import { argv, inline } from '../../../model/text/shell.js'
 import { gatewayNetworkName } from '../../dataplane/gateway.js'
 import type { PortState } from '../facts.js'
 import { fail, harming, ok, warn, type Verdict } from '../finding.js'

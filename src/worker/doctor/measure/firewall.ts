@@ -1,4 +1,4 @@
-import { portText } from '../../../model/host-ports.js'
+import { portText } from '../../../model/networks/host-ports.js'
 import { ProgramError, type Programs } from '../../dataplane/apply/programs.js'
 import type { MappedPort } from '../../dataplane/interface.js'
 import { isOnLoopback } from '../../dataplane/ports/listening-sockets.js'

@@ -3,7 +3,7 @@ import { request } from 'node:https'
 import { connect, type Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Env } from '../../../env/env.js'
-import { parseHttpDate } from '../../../model/time.js'
+import { parseHttpDate } from '../../../model/text/time.js'
 import type { ManagerLink } from '../facts.js'
 
 export interface Address {

@@ -2,7 +2,7 @@ import { hostRoutes } from '../../dataplane/apply/host-addresses.js'
 import type { Programs } from '../../dataplane/apply/programs.js'
 import { addressesOverlap } from '../../dataplane/addresses.js'
 import { hostListeners } from '../../dataplane/ports/host-listeners.js'
-import { doSubnetsOverlap, formatIpSubnet, parseIpSubnet } from '../../../model/ip.js'
+import { doSubnetsOverlap, formatIpSubnet, parseIpSubnet } from '../../../model/networks/ip.js'
 import type { Clash, PortState } from '../facts.js'
 import type { Address } from './managers.js'
 

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
-import { faultSearchMs, type DataPathFault } from '../../../model/data-path.js'
+import { faultSearchMs, type DataPathFault } from '../../../model/networks/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import { isIpv6 } from '../../dataplane/addresses.js'
 import { HostPrograms } from '../../dataplane/apply/programs.js'

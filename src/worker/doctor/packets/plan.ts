@@ -6,9 +6,9 @@ import {
   type DataPathService,
   type NetworkTable,
   type NetworkTables,
-} from '../../../model/data-path.js'
-import { hasTunnels, sendsEncrypted } from '../../../model/encryption.js'
-import { proxyNetwork } from '../../../model/sites.js'
+} from '../../../model/networks/data-path.js'
+import { hasTunnels, sendsEncrypted } from '../../../model/networks/encryption.js'
+import { proxyNetwork } from '../../../model/services/sites.js'
 import { isIpv6, nodeAddress, probePort, tunnelAddress } from '../../dataplane/addresses.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { ingressTable } from '../../dataplane/plan/mesh.js'

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
 import { mapLimit } from '../../../env/map-limit.js'
-import { tunnelPort } from '../../../model/data-path.js'
+import { tunnelPort } from '../../../model/networks/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import type { Programs } from '../../dataplane/apply/programs.js'
 import { libc } from '../../../env/libc.js'

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { sleep, type Env } from '../../../env/env.js'
 import { memoize } from '../../../env/memoize.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
-import { parseImageReference } from '../../../model/image-reference.js'
+import { parseImageReference } from '../../../model/images/image-reference.js'
 import type { SimBehaviour } from '../sim-labels.js'
 import type { SimEvents } from './events.js'
 

@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import type { LogMessage, LogOptions } from '../../../model/logs.js'
+import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
 import type { SimContainer } from './container.js'
 
 const linesAtOnce = 1000

@@ -1,8 +1,8 @@
 // An engine runs a container's first health check only after a whole interval. Until then, the task would not serve.
 import type { ContainerInspect } from '../../../client/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
-import { nanosPerMs } from '../../../model/duration.js'
-import { maxPassedEarlyMs } from '../../../model/monitor-period.js'
+import { nanosPerMs } from '../../../model/text/duration.js'
+import { maxPassedEarlyMs } from '../../../model/services/monitor-period.js'
 import { planCheck } from './health-runner.js'
 
 /** The pause between two checks grows with the container's age, so it delays a start by at most `fractionOfAge`. */

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { parsePairs } from '../../../model/key-value.js'
+import { parsePairs } from '../../../model/text/key-value.js'
 import { tolerating } from '../../../client/client.js'
 import { engineFolders, removeSwarmFolder } from '../../engine/folders.js'
 import type { EngineInfo } from '../../../client/responses.js'

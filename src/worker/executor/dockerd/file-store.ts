@@ -2,7 +2,7 @@ import { chmod, lchown, mkdir, readdir, rename, rm, symlink, writeFile } from 'n
 import { join } from 'node:path'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { unpackFiles, withMountPoints, type ShippedEntry } from '../../../model/shipped-files.js'
+import { unpackFiles, withMountPoints, type ShippedEntry } from '../../../model/stacks/shipped-files.js'
 import type { HostIds } from '../../engine/interface.js'
 import { TaskError, type FileMount } from '../interface.js'
 import type { PlannedFile } from '../secret-files.js'

@@ -1,5 +1,5 @@
 import { networkInterfaces } from 'node:os'
-import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
+import { doSubnetsOverlap, parseIpSubnet } from '../../../model/networks/ip.js'
 
 /** A subnet that is already in use, and a description of the network or interface that uses it. */
 export interface SubnetHolder {

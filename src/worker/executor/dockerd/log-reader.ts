@@ -1,7 +1,7 @@
-import { splitPair } from '../../../model/key-value.js'
+import { splitPair } from '../../../model/text/key-value.js'
 import { readFrames } from '../../../client/multiplexed.js'
 import { SwarmError } from '../../../model/errors.js'
-import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs.js'
+import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs/logs.js'
 
 /** Builds the query for `GET /containers/{id}/logs`. It always requests timestamps. */
 export function logQuery(options: LogOptions, withDetails: boolean): URLSearchParams {

@@ -4,7 +4,7 @@ import type { ContainerInspect, NetworkSummary } from '../../../client/responses
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, hasCode } from '../../../model/errors.js'
-import { proxyNetwork } from '../../../model/sites.js'
+import { proxyNetwork } from '../../../model/services/sites.js'
 import { hostKernel } from '../../dataplane/apply/host-kernel.js'
 import { setAddress } from '../../dataplane/attach/index.js'
 import type { DataPath } from '../../dataplane/interface.js'

@@ -1,12 +1,12 @@
 import { sleep, type Env } from '../../../env/env.js'
-import { isInSubnet, parseIp, parseIpSubnet, withoutPrefix } from '../../../model/ip.js'
-import { proxyNetwork, routesOf } from '../../../model/sites.js'
+import { isInSubnet, parseIp, parseIpSubnet, withoutPrefix } from '../../../model/networks/ip.js'
+import { proxyNetwork, routesOf } from '../../../model/services/sites.js'
 import { markedClients } from '../../dataplane/apply/connections.js'
 import { hostKernel } from '../../dataplane/apply/host-kernel.js'
 import { namespaceOf } from '../../dataplane/interface.js'
 import { streamMark } from '../../dataplane/plan/stream-marks.js'
 import { connections, destroySockets, type TcpConnection } from '../../dataplane/ports/listening-sockets.js'
-import { stopTimeoutSeconds } from '../../../model/task-predicates.js'
+import { stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import type { AssignedTask } from '../interface.js'
 
 const pollMs = 100

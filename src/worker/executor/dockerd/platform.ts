@@ -1,5 +1,5 @@
 import type { Files } from '../../../env/io.js'
-import { normalArchitecture } from '../../../model/platform.js'
+import { normalArchitecture } from '../../../model/placement/platform.js'
 import type { ImageInspect } from '../../../client/responses.js'
 import { TaskError, type Dependencies } from '../interface.js'
 

@@ -1,7 +1,7 @@
 // Compares the sockets of a container with the ports that Skep sends connections to. Pure.
 import type { PortFault } from '../../../model/objects.js'
-import { proxyNetwork, routesOf } from '../../../model/sites.js'
-import { withoutPrefix } from '../../../model/ip.js'
+import { proxyNetwork, routesOf } from '../../../model/services/sites.js'
+import { withoutPrefix } from '../../../model/networks/ip.js'
 import { isIpv6, isWildcard, resolverAddress } from '../../dataplane/addresses.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { isOnLoopback, type ListeningSocket } from '../../dataplane/ports/listening-sockets.js'

@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { tryOr } from '../../../env/expected-errors.js'
 import { replaceFile, type Files } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 
 const RecordSchema = Type.Object({
   id: Type.String(),

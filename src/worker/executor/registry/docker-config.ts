@@ -6,7 +6,7 @@ import Type, { type Static } from 'typebox'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 import type { RegistryCredentials, RegistryLogin } from './credentials.js'
 
 /** The timeout is long, because the credential helpers of cloud providers make network requests. */

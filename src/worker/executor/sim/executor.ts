@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import type { DiskSpace } from '../../../env/io.js'
-import { parsePairs } from '../../../model/key-value.js'
+import { parsePairs } from '../../../model/text/key-value.js'
 import { simEngineVersion, type SimWorld } from '../../engine/sim/world.js'
 import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'

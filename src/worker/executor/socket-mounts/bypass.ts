@@ -1,6 +1,6 @@
 import { realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { controlFolders, hasDotDot } from '../../../model/discovery.js'
+import { controlFolders, hasDotDot } from '../../../model/services/discovery.js'
 
 /** Like `realpath`, but also works if the trailing components of the path do not exist. */
 export function resolveLinks(path: string): Promise<string> {

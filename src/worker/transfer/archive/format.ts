@@ -1,7 +1,7 @@
 import { readSync, writeSync } from 'node:fs'
 import { Type, type Static } from 'typebox'
 import { SwarmError } from '../../../model/errors.js'
-import { Shape } from '../../../model/shape.js'
+import { Shape } from '../../../model/validation/shape.js'
 
 /**
  * The format of volume archives. An archive is a sequence of records, each a four-byte length followed by JSON. Entries

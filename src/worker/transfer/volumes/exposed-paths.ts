@@ -2,7 +2,7 @@ import { realpath } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import { fileSystemOf, readMountInfo } from '../../../env/mount-table.js'
 import { wrongState } from '../../../model/errors.js'
-import { isBelow, keepsLocalData } from '../../../model/local-volumes.js'
+import { isBelow, keepsLocalData } from '../../../model/volumes/local-volumes.js'
 import { followPath } from '../../engine/host-paths.js'
 import type { VolumeUser } from './engine-volumes.js'
 

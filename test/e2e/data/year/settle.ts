@@ -1,6 +1,6 @@
 // What must hold after each event, and the administrator who follows the advice of `skep status` until it does.
 import assert from 'node:assert/strict'
-import { commandLine } from '../../../../src/model/shell.js'
+import { commandLine } from '../../../../src/model/text/shell.js'
 import { skep } from '../../../lib/clients/skep-cli.js'
 import type { Lab, Status } from './lab.js'
 import type { Server } from '../../../lib/hosts/server.js'

@@ -21,9 +21,13 @@ import type { BindFacts } from '../../../../src/compose/files/facts.js'
 import { placeBinds, type PlacedBinds } from '../../../../src/compose/files/place.js'
 import { withLocalDataLabels } from '../../../../src/compose/stack/local-data.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
-import { shippedFilesLabel, unpackFiles, type ShippedEntry } from '../../../../src/model/shipped-files.js'
+import {
+  shippedFilesLabel,
+  unpackFiles,
+  type ShippedEntry,
+} from '../../../../src/model/stacks/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
-import { stackImageLabel, stackLabel } from '../../../../src/model/stack.js'
+import { stackImageLabel, stackLabel } from '../../../../src/model/stacks/stack.js'
 import { projectOfText } from './stack-of.js'
 import { noteText } from '../../../../src/compose/service-note.js'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkLabels } from '../../../../src/model/labels/index.js'
-import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/template.js'
+import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/services/template.js'
 import { stackOfText } from './stack-of.js'
 
 /** Returns the stack for a file whose service `a`, on line 2, has these keys. `rest` is appended to the file. */

@@ -1,7 +1,7 @@
 import type { Collector } from '../../../../src/daemon/metrics/collector.js'
 import { Metrics } from '../../../../src/daemon/metrics/index.js'
 import type { ManagerPart } from '../../../../src/manager/part.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aNetwork, aNode, aService, aTask } from '../../../lib/fakes/builders.js'
 import { activeManager, testApp } from '../../routes/fake-backend.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { variablesOf } from '../../../../src/model/backups.js'
+import { variablesOf } from '../../../../src/model/backups/backups.js'
 
 const read = (credentials: string) => variablesOf({ url: 's3:https://s3/backups', credentials })
 const profile = '[default]\naws_access_key_id = id\naws_secret_access_key = secret\n'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { replicaData } from '../../../../src/features/backups/manager/plans.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { openStack, service } from '../../manager/deployments/stack.js'
 
 const db = (tag: string, Source: string) =>

@@ -19,11 +19,11 @@ import {
   repositoryOf,
   variablesOf,
   withNewKey,
-} from '../../../../src/model/backups.js'
-import type { DataFacts } from '../../../../src/model/data-check.js'
-import { parseVolumeName } from '../../../../src/model/local-volumes.js'
+} from '../../../../src/model/backups/backups.js'
+import type { DataFacts } from '../../../../src/model/volumes/data-check.js'
+import { parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { stackLabel } from '../../../../src/model/stack.js'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { aCluster, aNode, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'

@@ -3,12 +3,12 @@ import { test } from 'node:test'
 import { newMove } from '../../../../src/manager/control/volume-moves.js'
 import { noteRemoval } from '../../../../src/manager/data/choices.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
-import { defaultResticImage } from '../../../../src/model/backups.js'
+import { defaultResticImage } from '../../../../src/model/backups/backups.js'
 import type { Tx } from '../../../../src/store/transaction.js'
 import { aCluster, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { statusAfter as statusOf } from '../../manager/problem-fixture.js'
 import { backupsOnManager } from '../../../../src/features/backups/manager/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 
 const statusAfter = (write: (tx: Tx) => unknown) => statusOf(write, { parts: [backupsOnManager] })
 

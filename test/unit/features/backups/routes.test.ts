@@ -4,7 +4,7 @@ import { backupsOnManager } from '../../../../src/features/backups/manager/index
 import { backupRoutes } from '../../../../src/features/backups/routes.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import type { BackupList } from '../../../../src/routes/schema/backups.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aCluster, aNode, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { testApp } from '../../routes/fake-backend.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { CsiVolume } from '../../../../src/model/cluster-volumes.js'
+import type { CsiVolume } from '../../../../src/model/volumes/cluster-volumes.js'
 import { VolumeCalls } from '../../../../src/features/csi/worker/volume-calls.js'
 import { csiVolume, FakeCsiPlugin } from '../../../lib/fakes/fake-csi-plugin.js'
 

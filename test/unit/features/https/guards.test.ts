@@ -9,10 +9,10 @@ import { proxyWarnings } from '../../../../src/features/https/manager/problems.j
 import { traefikConfig } from '../../../../src/features/https/worker/traefik-config.js'
 import { footprintsIn, totalBytes } from '../../../../src/features/https/manager/site-memory.js'
 import type { Node, TaskStatus } from '../../../../src/model/objects.js'
-import { routesOf } from '../../../../src/model/sites.js'
+import { routesOf } from '../../../../src/model/services/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { stackLabel } from '../../../../src/model/stack.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { aSpec, Fixture } from '../../manager/control/fixture.js'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PortFault } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Tx } from '../../../../src/store/transaction.js'
 import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { statusAfter as statusOf } from '../../manager/problem-fixture.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { aService, newObject } from '../../../lib/fakes/builders.js'
 import { Fixture } from '../../manager/dispatcher/fixture.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gapsSince } from '../../../../src/features/https/manager/traffic.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { endTask, openStack, service } from '../../manager/deployments/stack.js'
 
 test('the counts of visitors have a gap after a restart of skepd or of the proxy', async (t) => {

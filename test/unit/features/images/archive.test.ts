@@ -10,7 +10,7 @@ import { silentLog } from '../../../../src/env/log.js'
 import { systemFiles } from '../../../../src/env/system-files.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { writeTar } from '../../../../src/env/tar.js'
-import { hexOf } from '../../../../src/model/local-images.js'
+import { hexOf } from '../../../../src/model/images/local-images.js'
 import { BlobStore } from '../../../../src/features/images/worker/blob-store.js'
 import {
   archiveOf,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EngineRequest } from '../../../../src/client/transport.js'
-import { localImageTag } from '../../../../src/model/local-images.js'
+import { localImageTag } from '../../../../src/model/images/local-images.js'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import { EngineCache } from '../../../../src/features/images/worker/engine-cache.js'
 import { EngineImages } from '../../../../src/features/images/worker/engine-images.js'

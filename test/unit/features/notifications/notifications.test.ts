@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Web } from '../../../../src/env/web.js'
-import { withHiddenUrl } from '../../../../src/model/notify-url.js'
+import { withHiddenUrl } from '../../../../src/model/cluster/notify-url.js'
 import { postNotification } from '../../../../src/features/notifications/manager/post.js'
 import { noLeaderProblem } from '../../../../src/manager/problems/nodes.js'
 import { aCluster } from '../../../lib/fakes/builders.js'

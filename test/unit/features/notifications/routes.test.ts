@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { notifyRoute } from '../../../../src/features/notifications/routes.js'
-import { existingCluster } from '../../../../src/model/cluster-of.js'
+import { existingCluster } from '../../../../src/model/cluster/cluster-of.js'
 import { aCluster, newObject } from '../../../lib/fakes/builders.js'
 import { newImportedRoot } from '../../../lib/fakes/certificates.js'
 import { ci, root, userApp } from '../../routes/user-app.js'

@@ -6,7 +6,7 @@ import {
   mustOwnService,
   userOf,
 } from '../../../../src/manager/deployer-rules/admission.js'
-import { confined } from '../../../../src/model/access.js'
+import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { aTask } from '../../../lib/fakes/builders.js'
 import { shopService } from '../../../lib/attacks/ways-out.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkChanges } from '../../../../src/manager/access/changes.js'
-import { confinedLabel } from '../../../../src/model/access.js'
+import { confinedLabel } from '../../../../src/model/access/access.js'
 import type { ServiceMode } from '../../../../src/model/spec/index.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { labelTable } from '../../../../src/model/labels/table.js'
-import { stackImageLabel } from '../../../../src/model/stack.js'
+import { stackImageLabel } from '../../../../src/model/stacks/stack.js'
 import { shopService } from '../../../lib/attacks/ways-out.js'
 import { foreign, own, serviceVerdicts, Shop, verdicts } from './shop.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mtuOption } from '../../../../src/model/data-path-network.js'
+import { mtuOption } from '../../../../src/model/networks/data-path-network.js'
 import type {
   ContainerSpec,
   NetworkAttachmentConfig,

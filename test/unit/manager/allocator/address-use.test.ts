@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { addressUseOf, networksShortOfAddresses } from '../../../../src/manager/allocator/address-use.js'
 import type { Network } from '../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aNetwork, aService, aTask } from '../../../lib/fakes/builders.js'
 

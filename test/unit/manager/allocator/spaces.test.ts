@@ -7,7 +7,13 @@ import { NumberSpace } from '../../../../src/manager/allocator/number-space.js'
 import { PortSpace, type PortsOutcome } from '../../../../src/manager/allocator/port-space.js'
 import { SubnetSpace } from '../../../../src/manager/allocator/subnet-space.js'
 import { WaitingList } from '../../../../src/manager/allocator/waiting-list.js'
-import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, type IpAddress } from '../../../../src/model/ip.js'
+import {
+  formatIp,
+  formatIpSubnet,
+  parseIp,
+  parseIpSubnet,
+  type IpAddress,
+} from '../../../../src/model/networks/ip.js'
 import { vxlanIdsOption, type Network } from '../../../../src/model/objects.js'
 import type { IPAMConfig, NetworkSpec, PortConfig } from '../../../../src/model/spec/index.js'
 import { aNetwork } from '../../../lib/fakes/builders.js'

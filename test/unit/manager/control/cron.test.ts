@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
 import { aSpec, Fixture } from './fixture.js'
 

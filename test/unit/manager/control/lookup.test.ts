@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findNode, findSecret, findService, findTask } from '../../../../src/manager/control/index.js'
 import { SwarmError } from '../../../../src/model/errors.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Fixture, aSpec } from './fixture.js'
 
 const failure = (run: () => unknown): string => {

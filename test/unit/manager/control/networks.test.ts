@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { ErrorCode } from '../../../../src/model/errors.js'
 import { predefinedNetworkLabel, vxlanIdsOption } from '../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Fixture, aSpec, assertFails, assertRpcFails } from './fixture.js'
 
 const ipam = (config: object): NetworkSpec => ({ Name: 'x', IPAM: { Config: [config] } })

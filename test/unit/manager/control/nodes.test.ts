@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { membersInStore } from '../../../../src/manager/control/context.js'
 import { Fixture, assertFails, assertRpcFails } from './fixture.js'
 

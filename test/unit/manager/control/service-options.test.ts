@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
+import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import { Fixture, aSpec, assertFails } from './fixture.js'
 
 const privileged = { 'skep.privileged': 'true' }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
+import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import type { SwarmSpec } from '../../../../src/model/spec/index.js'
 import { createRootCa } from '../../../../src/ca/index.js'
 import { normaliseSwarmSpec } from '../../../../src/manager/control/swarm.js'

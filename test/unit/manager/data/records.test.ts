@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseVolumeName } from '../../../../src/model/local-volumes.js'
+import { parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import type { LocalVolume, Service, Task, VolumeMove } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   copiesOf,
   copyOn,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
 import { openStack, service } from './stack.js'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { pickNextStep } from '../../../../src/model/problem-kinds.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { pickNextStep } from '../../../../src/model/problems/problem-kinds.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { endTask, openStack, service } from './stack.js'
 
 const crashes = { endsAfterMs: 100, endState: TaskState.Failed } as const

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DeploymentCheck } from '../../../../src/manager/deployments/check.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { ms } from '../../../sim/orchestrator/harness.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
 import { endTask, openStack, service } from './stack.js'

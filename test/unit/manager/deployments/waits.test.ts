@@ -5,8 +5,8 @@ import { judgeReplicas } from '../../../../src/manager/deployments/service-verdi
 import { judgeDeployment } from '../../../../src/manager/deployments/verdict.js'
 import { statusTimeMs } from '../../../../src/manager/orchestrator/spec.js'
 import { openDeployment } from '../../../../src/manager/policy/deployments.js'
-import type { Dependency } from '../../../../src/model/dependencies.js'
-import type { Stage } from '../../../../src/model/deployment.js'
+import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
+import type { Stage } from '../../../../src/model/stacks/deployment.js'
 import type { Task } from '../../../../src/model/objects.js'
 import {
   hasCompleted,
@@ -14,7 +14,7 @@ import {
   isDead,
   isRunning,
   newestTask,
-} from '../../../../src/model/task-predicates.js'
+} from '../../../../src/model/tasks/task-predicates.js'
 import type { Behaviour } from '../../../sim/orchestrator/harness.js'
 import { fails, once, succeeds } from '../orchestrator/shop.js'
 import { openStack, service } from './stack.js'

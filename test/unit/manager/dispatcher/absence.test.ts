@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { awaySinceMs, type StopScope } from '../../../../src/model/node-absence.js'
+import { awaySinceMs, type StopScope } from '../../../../src/model/nodes/node-absence.js'
 import { CloseCode } from '../../../../src/wire/index.js'
 import { Fixture } from './fixture.js'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogCursors } from '../../../../src/manager/dispatcher/index.js'
-import type { TaskLogMessage } from '../../../../src/model/logs.js'
+import type { TaskLogMessage } from '../../../../src/model/logs/logs.js'
 
 const second = 1_000_000_000n
 const options = { follow: true, stdout: true, stderr: true }

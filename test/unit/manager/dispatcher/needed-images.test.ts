@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { neededImages } from '../../../../src/manager/dispatcher/needed-images.js'
-import { imageKey } from '../../../../src/model/image-reference.js'
+import { imageKey } from '../../../../src/model/images/image-reference.js'
 import { keepRevision } from '../../../../src/manager/policy/revisions.js'
 import { aService, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'

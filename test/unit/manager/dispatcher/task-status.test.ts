@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { reportedStatus } from '../../../../src/manager/dispatcher/task-status.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { decodeAgentMessage } from '../../../../src/wire/codec.js'
 import { aTask } from '../../../lib/fakes/builders.js'
 

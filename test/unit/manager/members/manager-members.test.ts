@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManagerMembers } from '../../../../src/manager/members/manager-members.js'
-import { latestClusterVersion } from '../../../../src/model/cluster-version.js'
+import { latestClusterVersion } from '../../../../src/model/cluster/cluster-version.js'
 import type { Role } from '../../../../src/model/objects.js'
 import { decodeMemberContext } from '../../../../src/raft/index.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'

@@ -8,7 +8,7 @@ import {
   type NodeRole,
 } from '../../../../src/ca/index.js'
 import { nodesWithOtherRoles, presentRole } from '../../../../src/manager/members/present-role.js'
-import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
+import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import type { Node } from '../../../../src/model/objects.js'
 import { aNode, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'

@@ -1,6 +1,6 @@
 import type { Node, Service, Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 
 /** Compares values by their string form, to sort lists whose order does not matter. */
 export function inOrder(a: unknown, b: unknown): number {

@@ -6,8 +6,8 @@ import { overlapLoop, type AskNode } from '../../../../src/manager/orchestrator/
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { isRunning, newestTask } from '../../../../src/model/task-predicates.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { isRunning, newestTask } from '../../../../src/model/tasks/task-predicates.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 
 const taskBytes = 300

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { stackLabel } from '../../../../src/model/stack.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { stackLabel } from '../../../../src/model/stacks/stack.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { fails, once, Shop, succeeds } from './shop.js'
 
 const three: ServiceSpec = { Mode: { Replicated: { Replicas: 3 } } }

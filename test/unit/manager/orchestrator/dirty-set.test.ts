@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Service, UpdateStatus } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { DirtySet } from '../../../../src/manager/orchestrator/dirty-set.js'
 import type { Patch } from '../../../../src/store/action.js'
 import type { Tx } from '../../../../src/store/store.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { EndpointSpec, ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { isTaskDirty } from '../../../../src/manager/orchestrator/index.js'
 import { aNode, aService, aTask } from './builders.js'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planEnforcement } from '../../../../src/manager/orchestrator/enforcer/constraint-enforcer.js'
 import type { NodeDescription, TaskSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Harness, replicated } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask } from './builders.js'
 

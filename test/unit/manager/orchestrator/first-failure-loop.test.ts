@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { firstFailureLoop } from '../../../../src/manager/orchestrator/first-failure-loop.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { replicated } from '../../../sim/orchestrator/harness.js'
 import { releaseHarness } from '../../../sim/orchestrator/releases.js'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Harness, ms, withImage } from '../../../sim/orchestrator/harness.js'
 import { inOrder } from './builders.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isLostNode } from '../../../../src/model/node-absence.js'
+import { isLostNode } from '../../../../src/model/nodes/node-absence.js'
 import type { Node } from '../../../../src/model/objects.js'
 import { canConnect, mayChangeEligibility } from '../../../../src/manager/orchestrator/node.js'
 import { aNode } from './builders.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RestartPolicy } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { planSlot } from '../../../../src/manager/orchestrator/plan-slot.js'
 import { nextRestart, shouldRestart } from '../../../../src/manager/orchestrator/restart-policy.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'

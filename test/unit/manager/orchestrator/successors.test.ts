@@ -5,8 +5,8 @@ import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
-import { mayRun } from '../../../../src/model/task-predicates.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { mayRun } from '../../../../src/model/tasks/task-predicates.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 
 /** Runs one task on the only node, with the real allocator and scheduler. */

@@ -5,7 +5,7 @@ import type { TaskResponse } from '../../../../src/routes/schema/types.js'
 import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import type { PortFault } from '../../../../src/model/objects.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { revisionsOf } from '../../../../src/manager/policy/revisions.js'
 import { Harness, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 

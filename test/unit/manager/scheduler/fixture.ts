@@ -1,5 +1,5 @@
 import type { Node, Service, Task } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { LoopRunner, type LoopFactory } from '../../../../src/manager/loop/loop.js'
 import type { Store } from '../../../../src/store/store.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Service } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { rebalancerLoop } from '../../../../src/manager/scheduler/index.js'
 import type { Store } from '../../../../src/store/store.js'
 import { aNode, aService, newObject } from '../../../lib/fakes/builders.js'

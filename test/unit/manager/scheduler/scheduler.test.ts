@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Node, Task } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/scheduler.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { startLoop } from './fixture.js'

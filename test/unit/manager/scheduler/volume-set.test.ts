@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Task, Volume } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
 import { Planner } from '../../../../src/manager/scheduler/planner.js'
 import { VolumeSet } from '../../../../src/manager/scheduler/volume-set.js'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DataPathDescription } from '../../../../src/model/data-path.js'
+import type { DataPathDescription } from '../../../../src/model/networks/data-path.js'
 import { addressedDataPath } from '../../../../src/node/host/data-path.js'
 
 const dataPath = (description: DataPathDescription) => ({ description, setTables: () => Promise.resolve() })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { defaultSwarmSpec, mergedSwarmSpec } from '../../../../src/model/cluster-defaults.js'
+import { defaultSwarmSpec, mergedSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import { restoredAddresses } from '../../../../src/node/setup/recovery.js'
 
 const interfaces = [{ name: 'eth0', addresses: ['10.0.0.5'], isLoopback: false, isDevice: true }]

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DependencyStore } from '../../../../src/worker/agent/dependency-store.js'
-import type { AssignedTask } from '../../../../src/model/assigned-task.js'
+import type { AssignedTask } from '../../../../src/model/tasks/assigned-task.js'
 import { aTask } from '../../../lib/fakes/builders.js'
 
 const node = { id: 'n1', hostname: 'h', platform: { Architecture: 'x86_64', OS: 'linux' } }

@@ -1,7 +1,7 @@
 import { Agent, type AgentOptions } from '../../../../src/worker/agent/index.js'
-import type { AssignedTask } from '../../../../src/model/assigned-task.js'
+import type { AssignedTask } from '../../../../src/model/tasks/assigned-task.js'
 import type { Task } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   encodeMessage,
   type AgentMessage,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readFrom, readTail, type ReadLog } from '../../../../src/worker/agent/log-position.js'
-import type { LogOptions } from '../../../../src/model/logs.js'
+import type { LogOptions } from '../../../../src/model/logs/logs.js'
 import { FakeLog } from '../../../lib/fakes/fake-log.js'
 
 const { signal } = new AbortController()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { LogOptions, LogStarts } from '../../../../src/model/logs.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import type { LogOptions, LogStarts } from '../../../../src/model/logs/logs.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   decodeLogFrame,
   encodeLogStarts,

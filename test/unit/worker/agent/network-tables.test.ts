@@ -3,7 +3,11 @@ import { test } from 'node:test'
 import { simulatedNetwork, type NetworkConsumer } from '../../../../src/worker/agent/index.js'
 import { boundedDescription, changedTables } from '../../../../src/worker/agent/network-tables.js'
 import { sleep } from '../../../../src/env/env.js'
-import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../../../src/model/data-path.js'
+import type {
+  DataPathDescription,
+  DataPathNetwork,
+  NetworkTables,
+} from '../../../../src/model/networks/data-path.js'
 import {
   maxDataPathTextLength,
   maxDataPathWarnings,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { failedState, nextStep, type Step } from '../../../../src/worker/agent/next-step.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 
 function said(step: Step): string {
   return step.kind === 'act' ? step.action : step.kind === 'enter' ? `enter ${step.message}` : 'idle'

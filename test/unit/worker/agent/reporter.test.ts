@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Reporter } from '../../../../src/worker/agent/reporter.js'
-import { TaskState, taskStateName } from '../../../../src/model/task-state.js'
+import { TaskState, taskStateName } from '../../../../src/model/tasks/task-state.js'
 import { encodeMessage, type AgentMessage } from '../../../../src/wire/index.js'
 import { runFor } from '../../../lib/fakes/run-for.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'

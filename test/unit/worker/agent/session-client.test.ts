@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SessionClient } from '../../../../src/worker/agent/session-client.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Connection } from '../../../../src/wire/index.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { assignment, FakeManager, Fixture } from './fixture.js'

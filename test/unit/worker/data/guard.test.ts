@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import type { TaskStatus } from '../../../../src/model/objects.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { DataGuard, type Inspector } from '../../../../src/worker/data/guard.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../../src/worker/executor/interface.js'

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { fileSystemOf, isMountPoint } from '../../../../src/env/mount-table.js'
-import { keepsLocalData, parseVolumeName } from '../../../../src/model/local-volumes.js'
+import { keepsLocalData, parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import { DataInspector, inspectPath } from '../../../../src/worker/data/inspector.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'

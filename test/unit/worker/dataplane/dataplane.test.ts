@@ -5,7 +5,11 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { systemFiles } from '../../../../src/env/system-files.js'
 import { silentLog } from '../../../../src/env/log.js'
-import type { DataPathEndpoint, DataPathNode, NetworkTable } from '../../../../src/model/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathNode,
+  NetworkTable,
+} from '../../../../src/model/networks/data-path.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.js'
 import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'

@@ -13,7 +13,7 @@ import type {
   DataPathNetwork,
   DataPathNode,
   DataPathService,
-} from '../../../../src/model/data-path.js'
+} from '../../../../src/model/networks/data-path.js'
 import { dualStackGateway } from '../../../lib/network/gateway.js'
 import { aDevice, ScriptedKernel } from './scripted-kernel.js'
 

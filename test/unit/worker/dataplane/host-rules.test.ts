@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DataPathEndpoint, DataPathNode, DataPathService } from '../../../../src/model/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathNode,
+  DataPathService,
+} from '../../../../src/model/networks/data-path.js'
 import { nodeMac } from '../../../../src/worker/dataplane/addresses.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { allEntries, type DesiredNamespace } from '../../../../src/worker/dataplane/plan/desired.js'

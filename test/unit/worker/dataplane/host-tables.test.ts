@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { concernsHost } from '../../../../src/worker/dataplane/plan/host-tables.js'
-import type { DataPathNetwork, NetworkTable, NetworkTables } from '../../../../src/model/data-path.js'
+import type {
+  DataPathNetwork,
+  NetworkTable,
+  NetworkTables,
+} from '../../../../src/model/networks/data-path.js'
 import { dualStackNetwork as overlay } from '../../../lib/fakes/network-tables.js'
 
 const ingress = { ...overlay, id: 'ingress', ingress: true }

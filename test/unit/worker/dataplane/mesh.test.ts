@@ -11,7 +11,7 @@ import type {
   DataPathNetwork,
   DataPathNode,
   DataPathService,
-} from '../../../../src/model/data-path.js'
+} from '../../../../src/model/networks/data-path.js'
 import { dualStackGateway, ipv4Gateway } from '../../../lib/network/gateway.js'
 
 const ingress: DataPathNetwork = {

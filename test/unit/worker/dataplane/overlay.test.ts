@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planOverlay } from '../../../../src/worker/dataplane/plan/overlay.js'
 import type { OverlayInput } from '../../../../src/worker/dataplane/plan/overlay-input.js'
-import type { DataPathEndpoint, DataPathNode } from '../../../../src/model/data-path.js'
+import type { DataPathEndpoint, DataPathNode } from '../../../../src/model/networks/data-path.js'
 import { dualStackNetwork, service } from '../../../lib/fakes/network-tables.js'
 
 const byId = <T extends { readonly id: string }>(...items: readonly T[]) =>

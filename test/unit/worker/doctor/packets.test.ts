@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DataPathFault, DataPathNode } from '../../../../src/model/data-path.js'
+import type { DataPathFault, DataPathNode } from '../../../../src/model/networks/data-path.js'
 import { FaultWatch } from '../../../../src/worker/doctor/packets/network-examiner.js'
 import { nodeProbes } from '../../../../src/worker/doctor/packets/plan.js'
 import type { ProbeGoal, PathProbeResult } from '../../../../src/worker/doctor/packets/probe.js'

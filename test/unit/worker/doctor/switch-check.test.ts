@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { EncryptionPhase } from '../../../../src/model/encryption.js'
+import type { EncryptionPhase } from '../../../../src/model/networks/encryption.js'
 import { SwitchCheck } from '../../../../src/worker/doctor/packets/switch-check.js'
 import { endpoint, networkTable, networkTables } from '../../../lib/fakes/network-tables.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'

@@ -4,7 +4,7 @@ import { SimWorld } from '../../../../src/worker/engine/index.js'
 import { simLogs } from '../../../../src/worker/engine/sim/logs.js'
 import type { SimContainer } from '../../../../src/worker/engine/sim/container.js'
 import type { ContainerCreateBody } from '../../../../src/worker/engine/types.js'
-import type { LogOptions } from '../../../../src/model/logs.js'
+import type { LogOptions } from '../../../../src/model/logs/logs.js'
 import { settle, SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const never = new AbortController().signal

@@ -1,6 +1,6 @@
 import type { AssignedTask, Dependencies } from '../../../../src/worker/executor/index.js'
 import type { ContainerSpec, TaskSpec } from '../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../src/model/task-state.js'
+import { TaskState } from '../../../../src/model/tasks/task-state.js'
 
 /** Builds a task as the dispatcher assigns it to a node. */
 export const task = (

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ContainerInspect } from '../../../../src/client/responses.js'
 import { HealthRunner, planCheck } from '../../../../src/worker/executor/dockerd/health-runner.js'
-import { formatTime } from '../../../../src/model/time.js'
+import { formatTime } from '../../../../src/model/text/time.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const s = 1e9

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
-import { second } from '../../../../src/model/duration.js'
+import { second } from '../../../../src/model/text/duration.js'
 import {
   stopAfterRequests,
   type ProxyConnections,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/template.js'
+import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/services/template.js'
 import { containerConfig } from '../../../../src/worker/executor/container-config.js'
 import { dependencies, task } from './builders.js'
 

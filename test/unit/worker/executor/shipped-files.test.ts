@@ -23,7 +23,7 @@ import {
   unpackFiles,
   withMountPoints,
   type ShippedEntry,
-} from '../../../../src/model/shipped-files.js'
+} from '../../../../src/model/stacks/shipped-files.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 function temporaryFolder(t: TestContext): string {

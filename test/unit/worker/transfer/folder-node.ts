@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { basename, join } from 'node:path'
 import type { EngineRequest } from '../../../../src/client/transport.js'
 import type { Env } from '../../../../src/env/env.js'
-import type { AssignedTask } from '../../../../src/model/assigned-task.js'
+import type { AssignedTask } from '../../../../src/model/tasks/assigned-task.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { handle, type Callee, type Handler } from '../../../../src/wire/rpc/index.js'
 import { rehearseCall } from '../../../../src/wire/calls/rehearse-call.js'

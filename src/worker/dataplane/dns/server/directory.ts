@@ -1,6 +1,6 @@
 import { getOrInsert } from '../../../../env/maps.js'
 import { memoize } from '../../../../env/memoize.js'
-import type { DataPathEndpoint, DataPathService } from '../../../../model/data-path.js'
+import type { DataPathEndpoint, DataPathService } from '../../../../model/networks/data-path.js'
 import type { Zone } from '../config.js'
 import { reverseName } from './messages.js'
 

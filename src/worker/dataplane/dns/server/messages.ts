@@ -1,4 +1,4 @@
-import { parseIp } from '../../../../model/ip.js'
+import { parseIp } from '../../../../model/networks/ip.js'
 
 /**
  * Encodes and decodes the subset of DNS messages (RFC 1035) that the server needs. The parser reads only the question

@@ -1,4 +1,4 @@
-import { formatTime } from '../../../../model/time.js'
+import { formatTime } from '../../../../model/text/time.js'
 import { defaultRetries, type ContainerCreateBody } from '../../types.js'
 import type { SimulatedPort, SimContainer } from '../container.js'
 import type { SimWorld } from '../world.js'

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { ownValue } from '../../../../env/own.js'
-import { parseIpSubnet } from '../../../../model/ip.js'
+import { parseIpSubnet } from '../../../../model/networks/ip.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../types.js'
 import type { SimContainer } from '../container.js'
 import type { SimNetwork } from '../networks.js'

@@ -1,5 +1,5 @@
 import { SwarmError } from '../../../../model/errors.js'
-import { formatTime } from '../../../../model/time.js'
+import { formatTime } from '../../../../model/text/time.js'
 import { familiarReference, simDigest, simImageSizeBytes, type SimImage } from '../images.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, jsonLine, type SimResponse, type SimRequest } from './response.js'

@@ -1,5 +1,5 @@
 import { badRequest, SwarmError } from '../../../../model/errors.js'
-import { formatTime } from '../../../../model/time.js'
+import { formatTime } from '../../../../model/text/time.js'
 import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
 import { json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'

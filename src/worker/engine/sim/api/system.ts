@@ -1,6 +1,6 @@
 import { Condition } from '../../../../env/condition.js'
 import type { Filters } from '../../../../model/filters.js'
-import { formatTime } from '../../../../model/time.js'
+import { formatTime } from '../../../../model/text/time.js'
 import type { EngineEvent } from '../../types.js'
 import { simImageSizeBytes } from '../images.js'
 import { simEngineVersion, type SimWorld } from '../world.js'

@@ -1,5 +1,5 @@
 import { SwarmError } from '../../../../model/errors.js'
-import { formatTime } from '../../../../model/time.js'
+import { formatTime } from '../../../../model/text/time.js'
 import type { SimVolume } from '../volumes.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'

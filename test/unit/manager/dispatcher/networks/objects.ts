@@ -1,7 +1,7 @@
 import type { Network, Node, Service, Task } from '../../../../../src/model/objects.js'
 import { vxlanIdsOption } from '../../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../../src/model/spec/index.js'
-import { TaskState } from '../../../../../src/model/task-state.js'
+import { TaskState } from '../../../../../src/model/tasks/task-state.js'
 import { aNetwork, aNode, aService, aTask } from '../../../../lib/fakes/builders.js'
 
 /** Builds an allocated overlay network. `number` makes its addresses unique. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkSet } from '../../../../../src/manager/dispatcher/networks/network-set.js'
-import { TaskState } from '../../../../../src/model/task-state.js'
+import { TaskState } from '../../../../../src/model/tasks/task-state.js'
 import type { Tx } from '../../../../../src/store/store.js'
 import { newObject } from '../../../../lib/fakes/builders.js'
 import { instantStore } from '../../../../lib/fakes/instant-store.js'

@@ -7,8 +7,8 @@ import {
   serviceRow,
 } from '../../../../../src/manager/dispatcher/networks/rows.js'
 import { predefinedNetworkLabel, type Node, type Task } from '../../../../../src/model/objects.js'
-import { proxyNetwork } from '../../../../../src/model/sites.js'
-import { TaskState } from '../../../../../src/model/task-state.js'
+import { proxyNetwork } from '../../../../../src/model/services/sites.js'
+import { TaskState } from '../../../../../src/model/tasks/task-state.js'
 import { proxyNetworkRules } from '../../../../../src/worker/dataplane/plan/proxy-network.js'
 import { aNetwork, aNode } from '../../../../lib/fakes/builders.js'
 import { balanced, carrier, overlay, runs } from './objects.js'

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { zoneOf } from '../../../../../src/worker/dataplane/dns/config.js'
 import type { DnsQuery } from '../../../../../src/worker/dataplane/dns/server/messages.js'
 import { resolve, type DnsClient } from '../../../../../src/worker/dataplane/dns/server/resolve.js'
-import type { NetworkTable } from '../../../../../src/model/data-path.js'
+import type { NetworkTable } from '../../../../../src/model/networks/data-path.js'
 import { endpoint, networkTable, service } from '../../../../lib/fakes/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listPeers } from '../../../../../src/worker/dataplane/encryption/peers.js'
-import type { DataPathNode } from '../../../../../src/model/data-path.js'
+import type { DataPathNode } from '../../../../../src/model/networks/data-path.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 
 const node = (index: number, rest: Partial<DataPathNode> = {}): DataPathNode => ({

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encryptionPhases, type EncryptionPhase } from '../../../../../src/model/encryption.js'
+import { encryptionPhases, type EncryptionPhase } from '../../../../../src/model/networks/encryption.js'
 import { changesBetween } from '../../../../../src/worker/dataplane/apply/compare.js'
 import { desiredEntries } from '../../../../../src/worker/dataplane/apply/entries.js'
 import { planOverlay } from '../../../../../src/worker/dataplane/plan/overlay.js'

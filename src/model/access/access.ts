@@ -1,0 +1,104 @@
+import { SwarmError } from '../errors.js'
+import type { ServiceSpec } from '../spec/index.js'
+
+/** The roles of users, weakest first. Each may do everything that those before it may. */
+export const userRoles = ['view', 'deploy', 'admin'] as const
+export type UserRole = (typeof userRoles)[number]
+
+/** The sender of an API request. It travels with a forwarded write. */
+export interface ApiCaller {
+  /** A user's name, `CN=NAME` for a client of `--tlsverify`, a `loginCallerName`, or `localCallerName`. */
+  readonly name: string
+  /** An IP address, or the kind of socket. */
+  readonly from: string
+  /** The SHA-256 of the public key that a user has shown. Callers without it are administrators of the host. */
+  readonly fingerprint?: string
+}
+
+/** The name of callers that have neither a certificate nor a login, such as containers. */
+export const localCallerName = 'local'
+
+/** Names a login of the host. No user's name has `=`, so a login never shares the records of a user. */
+export const loginCallerName = (login: string): string => `login=${login}`
+
+/** Whether the caller with this name has shown no certificate. */
+export const isHostCaller = (name: string): boolean =>
+  name === localCallerName || name.startsWith(loginCallerName(''))
+
+/** The service label with which nodes know that a deployer has written a spec. */
+export const confinedLabel = 'skep.confined'
+
+export function confined<S extends ServiceSpec>(spec: S): S {
+  return { ...spec, Labels: { ...spec.Labels, [confinedLabel]: 'true' } }
+}
+
+/** The kinds of grants, each with the form of its value. */
+export const grantForms = {
+  network: /^[\w-]+$/,
+  secret: /^[\w.-]+$/,
+  config: /^[\w.-]+$/,
+  volume: /^[\w.-]+$/,
+  port: /^\d{1,5}(-\d{1,5})?(\/(tcp|udp|sctp))?$/,
+  host: /^(\*\.)?[a-z\d-]+(\.[a-z\d-]+)*$/,
+  label: /^[\w.-]+$/,
+  /** `SERVICE:PATH:ro`. The path is normalised, and is neither `/` nor a socket. */
+  mount: /^[\w-]+:(\/(?!\.\.?([/:]|$))[^/,:"'\\{\p{C}]+)+(?<!\.sock):ro$/u,
+  tasks: /^\d{1,6}$/,
+} as const
+export type GrantKind = keyof typeof grantForms
+
+export function isValidGrant(grant: string): boolean {
+  return Object.entries(grantForms).some(
+    ([kind, form]) => grant.startsWith(`${kind}=`) && form.test(grant.slice(kind.length + 1)),
+  )
+}
+
+/** Whether a valid grant would lead to the host, or to the containers of other stacks. */
+export function isForbiddenGrant(grant: string): boolean {
+  const paths = grantsOfKind([grant], 'mount').map((mount) => parseMountGrant(mount).path)
+  return ['network=host', 'network=bridge'].includes(grant) || paths.some(isSystemPath)
+}
+
+/**
+ * Whether a normalised path is, holds or lies in a folder with the engine's sockets, the kernel's files or other stacks' data.
+ * A read-only mount protects none of them.
+ */
+function isSystemPath(path: string): boolean {
+  return systemFolders.some((folder) => `${path}/`.startsWith(`${folder}/`) || folder.startsWith(`${path}/`))
+}
+
+const systemFolders = ['/dev', '/proc', '/run', '/sys', '/var/run'].concat(
+  ['containerd', 'containers', 'docker', 'skep'].map((name) => `/var/lib/${name}`),
+)
+
+/** Parses the value of a valid grant `mount`. */
+export function parseMountGrant(value: string) {
+  const [service = '', path = ''] = value.split(':')
+  return { service, path }
+}
+
+/** Returns the values of one kind among grants such as `port=443`. */
+export function grantsOfKind(grants: readonly string[] = [], kind: GrantKind): readonly string[] {
+  return grants.flatMap((grant) => (grant.startsWith(`${kind}=`) ? grant.slice(kind.length + 1) : []))
+}
+
+/** Whether a name starts as Compose starts the names of a stack's objects. */
+export function isNamedAfter(stack: string, name: string): boolean {
+  return name.startsWith(`${stack}_`)
+}
+
+/** Describes a deployer's write that was refused because it would give access to something outside its stack. */
+export interface Refusal {
+  readonly kind: string
+  readonly name: string
+  /** The path of the field in the object's spec, such as `EndpointSpec.Ports[0]`. */
+  readonly field: string
+  /** The reason and the way out. */
+  readonly text: string
+}
+
+export function refusalError(user: string, { kind, name, field, text }: Refusal): SwarmError {
+  return new SwarmError('PermissionDenied', `${user} may not change ${kind} ${name}: ${field}: ${text}`, {
+    details: { kind, name, field },
+  })
+}

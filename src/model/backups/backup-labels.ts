@@ -1,0 +1,55 @@
+import { backupLabel, backupRulesOf, savesMount, type BackupRules } from './backups.js'
+import { isBelow, readsPath } from '../volumes/local-volumes.js'
+import { dataMountsIn } from '../volumes/mount-kinds.js'
+import { isGlobal } from '../services/service-mode.js'
+import { badLabel, readLabel } from '../labels/index.js'
+import type { ServiceSpec } from '../spec/index.js'
+import { checkTimetable } from '../services/timetable.js'
+
+/** @throws {SwarmError} InvalidArgument if a service cannot have the backups or the failover that its labels ask for. */
+export function checkBackupLabels(spec: ServiceSpec): void {
+  const rules = backupRulesOf(spec.Labels)
+  if (rules === undefined) return
+  checkTimetable({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
+  if (isGlobal(spec) || (spec.Labels?.['skep.scratch'] === 'all' && dataMountsIn(spec).length === 0))
+    throw badLabel(
+      backupLabel,
+      `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.scratch=all`,
+    )
+  const { Condition, MaxAttempts = 0 } = spec.TaskTemplate?.RestartPolicy ?? {}
+  if (rules.failoverMs !== undefined && (Condition === 'none' || MaxAttempts > 0))
+    throw badLabel(
+      'skep.failover',
+      'label skep.failover needs a service that restarts: set its restart condition to any or on-failure, without a limit of attempts',
+    )
+  checkPaths(spec, rules)
+}
+
+function checkPaths(spec: ServiceSpec, { before, failoverMs }: BackupRules): void {
+  const label = 'skep.backup.paths'
+  if (before !== undefined && spec.Labels?.[label] === undefined)
+    throw badLabel(
+      'skep.backup.before',
+      `label skep.backup.before needs ${label}: name the mount that gets the dump, such as ${label}=/dumps, or set it to all if the service can start on the copy of all its files`,
+    )
+  const mounts = dataMountsIn(spec).filter((mount) => !readsPath(mount))
+  const unknown = readLabel(spec.Labels, label).find(
+    (path) => path !== 'all' && !mounts.some(({ target }) => target === path),
+  )
+  if (unknown !== undefined)
+    throw badLabel(
+      label,
+      `label ${label} names ${unknown}, but the service mounts no data there: write the path of a named volume or a writable bind mount in the container`,
+    )
+  const saved = mounts.filter((mount) => savesMount(spec, mount))
+  for (const { source, target } of mounts.filter((mount) => !saved.includes(mount))) {
+    const outer = saved.find((mount) => source === mount.source || isBelow(source, mount.source))
+    if (outer !== undefined)
+      throw badLabel(
+        label,
+        `label ${label} leaves out ${target}, but a backup of ${outer.target} has its files: mount separate volumes or folders`,
+      )
+    if (failoverMs !== undefined)
+      throw badLabel(label, `label skep.failover needs a backup of all data: add ${target} to ${label}`)
+  }
+}

@@ -1,0 +1,223 @@
+import { createHash, createHmac } from 'node:crypto'
+import { posix } from 'node:path'
+import { badRequest } from '../errors.js'
+import { badLabel, readLabel, readValidLabel } from '../labels/index.js'
+import {
+  localMountsOf,
+  replicaOf,
+  slotIn,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from '../volumes/local-volumes.js'
+import type { BackupTarget, Service } from '../objects.js'
+import { followedImage, programs } from '../images/programs.js'
+import type { ServiceSpec } from '../spec/index.js'
+import { formatTime } from '../text/time.js'
+import { advising, option } from '../problems/remedies.js'
+
+/** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
+
+export const backupLabel = 'skep.backup'
+export const defaultResticImage = followedImage(programs.restic)
+/** The repository with the swarm's state and built images. Only managers get its password. */
+export const swarmRepository = 'swarm'
+/** The ID of the backup job that writes to `swarmRepository`. No service can have this name. */
+export const swarmJobId = '(swarm)'
+
+/** A time this far in the future comes from a wrong clock. */
+export const maxClockStepMs = 3600_000
+
+/** The backup settings of a service, from its labels. */
+export interface BackupRules {
+  readonly schedule: string
+  readonly mode: 'live' | 'pause' | 'stop'
+  /** A shell command for the task's container. */
+  readonly before: string | undefined
+  readonly maxStopMs: number
+  readonly failoverMs: number | undefined
+}
+
+/** Clients wait during a pause, so it must end before they give up. */
+const defaultMaxStopMs = { live: 0, pause: 10_000, stop: 600_000 } as const
+
+/**
+ * Parses the backup labels of a service. `checkTimetable` checks the schedule.
+ * @returns undefined if the service has no schedule.
+ * @throws {SwarmError} InvalidArgument for a malformed label, a missing mode, or a setting without a schedule.
+ */
+export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): BackupRules | undefined {
+  const schedule = labels[backupLabel]
+  if (schedule === undefined) {
+    const stray = Object.keys(labels).find(
+      (name) => name.startsWith(`${backupLabel}.`) || name === 'skep.failover',
+    )
+    if (stray === undefined) return undefined
+    throw badLabel(stray, `label ${stray} needs a schedule, such as ${backupLabel}=@daily`)
+  }
+  const mode = readLabel(labels, 'skep.backup.mode')
+  if (mode === undefined) {
+    throw badLabel(
+      backupLabel,
+      `label ${backupLabel} needs a mode: set skep.backup.mode=pause or stop to halt the service while its last changes are copied, as databases need, or skep.backup.mode=live to copy files while they change`,
+    )
+  }
+  const before = labels['skep.backup.before']
+  const maxStopMs = readLabel(labels, 'skep.backup.max-stop') ?? defaultMaxStopMs[mode]
+  return { schedule, mode, before, maxStopMs, failoverMs: readLabel(labels, 'skep.failover') }
+}
+
+/** Whether `skep.backup.paths` lets a backup save the mount at this container path. */
+export function savesMount({ Labels }: ServiceSpec, { target }: Pick<LocalMount, 'target'>): boolean {
+  return (readValidLabel(Labels, 'skep.backup.paths') ?? ['all']).some(
+    (path) => path === 'all' || path === target,
+  )
+}
+
+/** Whether a replica mounts a volume or path, and `skep.backup.paths` leaves it out. */
+export function isLeftOut(service: Service | undefined, replica: string, volume: VolumeName): boolean {
+  if (service === undefined) return false
+  const mounts = localMountsOf(replicaOf(service, slotIn(replica) ?? 0)).filter(
+    (mount) => volumeKey(mount) === volumeKey(volume),
+  )
+  return mounts.length > 0 && !mounts.some((mount) => savesMount(service.spec, mount))
+}
+
+/** Returns the repository of a service's data. The result is a safe path, whatever the stack's name is. */
+export function repositoryOf(service: string, stack: string | undefined): string {
+  const safe = (name: string) => name.replace(/[^\w-]/gu, (char) => `=${Buffer.from(char).toString('hex')}`)
+  return stack ? `stacks/${safe(stack)}` : `services/${safe(service)}`
+}
+
+/**
+ * Returns the settings that open one repository. Its password reveals neither the key nor other passwords.
+ * @param generation selects one of the target's keys, counted from 0 for the oldest. Default: the current key.
+ */
+export function repositoryAccess(target: BackupTarget, path: string, generation = Infinity) {
+  const { credentials, image } = target
+  const former = target.former?.[generation]
+  return {
+    url: former === undefined ? target.url : posix.dirname(target.url),
+    path: posix.join(former?.folder ?? '', path),
+    password: createHmac('sha256', (former ?? target).key)
+      .update(path)
+      .digest('hex'),
+    credentials,
+    image,
+  }
+}
+
+/**
+ * Returns restic's name for a repository. A REST server allows two levels of folders, and may need one for the user. So
+ * dots join Skep's own folders there, as in `key-3fa2b1c4.stacks.shop`.
+ */
+export function locationOf({ url, path }: { readonly url: string; readonly path: string }): string {
+  if (!url.startsWith('rest:')) return `${url}/${path}`
+  return `${url}${/\/key-[0-9a-f]{8}$/.test(url) ? '.' : '/'}${path.replaceAll('/', '.')}`
+}
+
+/**
+ * Gives a target another key, and a subfolder for new repositories. A new password for the old ones would not protect
+ * later backups, because restic keeps a repository's master key.
+ */
+export function withNewKey({ former = [], ...target }: BackupTarget, key: string): BackupTarget {
+  const [parent, folder] =
+    former.length === 0 ? [target.url, ''] : [posix.dirname(target.url), posix.basename(target.url)]
+  const url = `${parent}/key-${createHash('sha256').update(key).digest('hex').slice(0, 8)}`
+  return { ...target, url, key, former: [...former, { key: target.key, folder }] }
+}
+
+/** Returns the folder of a volume or host path inside a snapshot. */
+export function snapshotPath({ type, source }: VolumeName): string {
+  return type === 'volume' ? `/volumes/${source}` : `/paths${posix.normalize(source)}`
+}
+
+/**
+ * Chooses the snapshot to restore: the newest until `untilMs`, which is Infinity if the user has named no time.
+ * @param snapshots oldest first.
+ * @throws {SwarmError} FailedPrecondition if no time is named and the newest is dated in the future. Either clock may
+ *   be the wrong one, so only the user can tell which snapshot is the latest.
+ */
+export function chooseSnapshot<T extends { readonly timeMs: number }>(
+  snapshots: readonly T[],
+  untilMs: number,
+  nowMs: number,
+): T | undefined {
+  const found = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
+  if (found === undefined || untilMs < Infinity || found.timeMs <= nowMs + maxClockStepMs) return found
+  throw advising(
+    'FailedPrecondition',
+  )`the newest backup is dated in the future (${formatTime(found.timeMs)}): check this host's clock, or choose a backup with ${option('at')}`
+}
+
+/** These tags select the snapshots of one job. */
+export const swarmTag = (swarmId: string): string => `swarm=${swarmId}`
+export const replicaTag = (jobId: string): string => `replica=${jobId}`
+/** Returns the restic tag of the snapshots that a replica's failover may restore. @param subject see `subjectOf`. */
+export const subjectTag = (subject: string): string =>
+  `subject=${createHash('sha256').update(subject).digest('hex').slice(0, 12)}`
+
+/** Go's HTTP client reads these. */
+const proxyNames = /^(HTTPS?|NO)_PROXY$/
+
+/** Settings of an AWS profile that Skep ignores: they only tune AWS's own tools, or repeat the target's URL. */
+const awsToolNames =
+  /^(output|endpoint_url|retry_mode|signature_version|addressing_style|(cli|max|multipart|(request|response)_checksum)_\w+)$/
+
+/**
+ * Parses an env file or an AWS profile into `NAME=VALUE` strings.
+ * @param login the variables that hold the target's user and password. Only the error message uses them.
+ * @throws {SwarmError} InvalidArgument for names that are not allowed. restic would run without those settings.
+ */
+function settingsIn(text: string, allowed: readonly RegExp[] = [], login: readonly string[] = []): string[] {
+  const lines = text.matchAll(
+    /^[ \t]*(?:export +)?(\w+) *= *(?:"(.*?)"|'(.*?)'|([^=\s].*?))(?: +#.*|[ \t]*)$/gm,
+  )
+  const settings = Array.from(lines, ([, written = '', ...values]) => ({
+    written,
+    name: written === 'region' ? 'AWS_DEFAULT_REGION' : written.toUpperCase(),
+    value: values.join(''),
+  })).filter(({ written }) => !awsToolNames.test(written))
+  const refused = settings.flatMap(({ name, written }) =>
+    allowed.some((names) => names.test(name)) ? [] : written,
+  )
+  if (refused.length === 0) return settings.map(({ name, value }) => `${name}=${value}`)
+  const lacksLogin = login.some((wanted) => !settings.some(({ name }) => name === wanted))
+  const remedy = lacksLogin
+    ? `write the login as ${login.join(' and ')}, and remove the rest`
+    : 'remove each such line'
+  throw badRequest(
+    `the credentials set ${refused.join(', ')}, which Skep cannot use with this target: ${remedy}`,
+  )
+}
+
+/** Reads the settings of a target over HTTP. A cloud instance with a role, or an open server, needs no login. */
+function httpSettingsIn(text: string, allowed: RegExp, login: readonly string[]): string[] {
+  const variables = settingsIn(text, [allowed, proxyNames], login)
+  const counts = login.map((name) => variables.filter((one) => one.startsWith(`${name}=`)).length)
+  const isUnderstood = text === '' || variables.length > 0
+  if (isUnderstood && [0, 1].some((wanted) => counts.every((count) => count === wanted))) return variables
+  throw badRequest(`the credentials must set ${login.join(' and ')}, each once`)
+}
+
+/**
+ * Converts a target's credentials to environment variables: `AWS_…` for S3, `RESTIC_REST_…` for a REST server, proxies
+ * for both, and `SSH_KEY` and `SSH_HOSTS` for SFTP.
+ * @throws {SwarmError} InvalidArgument if the URL is not supported, or the credentials do not fit it.
+ */
+export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'credentials'>): string[] {
+  if (/^\/[^\0]*[^/]$/.test(url)) return settingsIn(credentials)
+  if (/^s3:[^@\s]+[^/]$/.test(url))
+    return httpSettingsIn(credentials, /^AWS_/, ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'])
+  if (/^rest:https?:\/\/[^@\s?#]*[^@\s?#/]$/.test(url))
+    return httpSettingsIn(credentials, /^RESTIC_REST_/, ['RESTIC_REST_USERNAME', 'RESTIC_REST_PASSWORD'])
+  if (/^sftp:\w\S*[^/]$|^sftp:\/\/\w\S*[^/]$/.test(url)) {
+    const [key = ''] = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]+-----/s.exec(credentials) ?? []
+    const hosts = credentials.replace(key, '').trim()
+    if (key !== '' && hosts !== '') return [`SSH_KEY=${key}`, `SSH_HOSTS=${hosts}`, ...settingsIn(hosts)]
+    throw badRequest("the credentials must hold a private SSH key, and the output of 'ssh-keyscan HOST'")
+  }
+  throw badRequest(
+    'invalid backup target: want s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/FOLDER or /FOLDER, without a password and without a final slash',
+  )
+}

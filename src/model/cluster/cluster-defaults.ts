@@ -1,0 +1,58 @@
+import type { SwarmSpec } from '../spec/index.js'
+
+/** Defaults for the spec of a new cluster. Source: moby/swarmkit manager/manager.go. */
+export const defaultSwarmSpec = {
+  Name: 'default',
+  Labels: {},
+  Orchestration: { TaskHistoryRetentionLimit: 5 },
+  Raft: {
+    SnapshotInterval: 10000,
+    KeepOldSnapshots: 0,
+    LogEntriesForSlowFollowers: 500,
+    ElectionTick: 10,
+    HeartbeatTick: 1,
+  },
+  Dispatcher: { HeartbeatPeriod: 5_000_000_000 },
+  CAConfig: { NodeCertExpiry: 7_776_000_000_000_000 },
+  TaskDefaults: {},
+  EncryptionConfig: { AutoLockManagers: false },
+} as const satisfies SwarmSpec
+
+export const defaultAddressPools: readonly string[] = ['10.0.0.0/8']
+export const defaultSubnetSize = 24
+export const defaultDataPathPort = 4789
+
+/** Builds the spec of a new cluster. Values in `requested` override the defaults. */
+export function initialSwarmSpec(requested: SwarmSpec | undefined, autoLock: boolean): SwarmSpec {
+  return mergedSwarmSpec(defaultSwarmSpec, requested, autoLock)
+}
+
+/**
+ * Merges `requested` into `spec`, ignoring fields that have Go's zero value. This can turn autolock on, but not off.
+ * Behaviour: moby daemon/cluster/convert/swarm.go, MergeSwarmSpecToGRPC.
+ */
+export function mergedSwarmSpec(
+  spec: SwarmSpec,
+  requested: SwarmSpec | undefined,
+  autoLock: boolean,
+): SwarmSpec {
+  const section = <T extends object>(present: T | undefined, given: T | undefined): T =>
+    ({ ...present, ...nonZero(given) }) as T
+  const isEmpty = (labels: object | undefined) => Object.keys(labels ?? {}).length === 0
+  const isLocked = (of: SwarmSpec | undefined) => of?.EncryptionConfig?.AutoLockManagers ?? false
+  return {
+    ...spec,
+    Labels: { ...(isEmpty(requested?.Labels) ? spec.Labels : requested?.Labels) },
+    Orchestration: section(spec.Orchestration, requested?.Orchestration),
+    Raft: section(spec.Raft, requested?.Raft),
+    Dispatcher: section(spec.Dispatcher, requested?.Dispatcher),
+    CAConfig: section(spec.CAConfig, requested?.CAConfig),
+    TaskDefaults: section(spec.TaskDefaults, requested?.TaskDefaults),
+    EncryptionConfig: { AutoLockManagers: autoLock || isLocked(requested) || isLocked(spec) },
+  }
+}
+
+function nonZero(given: object | undefined): object {
+  const isZero = (value: unknown) => value === undefined || value === 0 || value === '' || value === false
+  return Object.fromEntries(Object.entries(given ?? {}).filter(([, value]) => !isZero(value)))
+}

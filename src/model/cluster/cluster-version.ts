@@ -1,0 +1,104 @@
+import { clusterOf, type ClusterView } from './cluster-of.js'
+import { clusterError } from '../errors.js'
+import { labelDefinitions } from '../labels/index.js'
+import type { Node, TableName } from '../objects.js'
+
+/**
+ * The cluster version defines what the Raft log and the messages between nodes may contain. The leader raises it once
+ * all managers support a higher one, and never lowers it. An upgraded node does not use its new features until the
+ * cluster version allows them. See "Versions" in ARCHITECTURE.md.
+ * Behaviour: etcd's cluster version; Nomad's ServersMeetMinimumVersion.
+ */
+
+/** The highest cluster version that this build supports. */
+export const latestClusterVersion: number = 1
+
+/** The additions of a cluster version. The swarm refuses each part until it has that version. */
+export interface FeatureGate {
+  readonly since: number
+  /** Names the feature in the error "… needs cluster version 2". */
+  readonly title: string
+  /** New tables of the store. */
+  readonly tables?: readonly TableName[]
+  /** New methods of `Control`. */
+  readonly writes?: readonly string[]
+  /** New labels. Do not list them by hand: they follow from `since` in the table of labels. */
+  readonly labels?: readonly string[]
+  /** True if an older node would run a task with one of these labels wrongly. */
+  readonly needsWorker?: boolean
+}
+
+/** The tables and writes added after the first release. */
+export const features: readonly FeatureGate[] = []
+
+const labelFeatures = [...labelDefinitions].flatMap(([name, { since = 1, actsOn }]): FeatureGate[] =>
+  since === 1 ? [] : [{ since, title: `label ${name}`, labels: [name], needsWorker: actsOn !== 'managers' }],
+)
+
+/** Returns the features that one of the labels belongs to. */
+export function featuresOfLabels(labels: Readonly<Record<string, string>>): readonly FeatureGate[] {
+  return [...features, ...labelFeatures].filter((feature) =>
+    feature.labels?.some((label) => Object.hasOwn(labels, label)),
+  )
+}
+
+/** The part of a store's view that feature checks need. */
+export interface VersionView extends ClusterView {
+  readonly nodes: { list(): readonly Node[] }
+}
+
+/** Returns the current cluster version. A swarm that does not exist yet will start with the latest one. */
+export function clusterVersion(view: ClusterView): number {
+  const cluster = clusterOf(view)
+  return cluster === undefined ? latestClusterVersion : (cluster.clusterVersion ?? 1)
+}
+
+/** The highest cluster version that the node supported when it last opened a session. 1 if it never did. */
+export function nodeVersion({ build }: Pick<Node, 'build'>): number {
+  return build?.clusterVersion ?? 1
+}
+
+export function nodeHasFeature(node: Pick<Node, 'build'>, feature: FeatureGate): boolean {
+  return nodeVersion(node) >= feature.since
+}
+
+/**
+ * Whether the node applies the Raft log, or will once its promotion completes. False for a witness, which only votes
+ * and so does not limit the cluster version.
+ */
+export function appliesLog({ role, spec, witness }: Node): boolean {
+  return (role === 'manager' || spec.Role === 'manager') && witness !== true
+}
+
+/**
+ * Checks that the cluster version is high enough for the feature.
+ * @throws {SwarmError} FailedPrecondition if it is not. The message lists the managers to upgrade.
+ */
+export function requireFeature(view: VersionView, feature: FeatureGate): void {
+  const { since, title } = feature
+  if (clusterVersion(view) >= since) return
+  const outdated = view.nodes.list().filter((node) => appliesLog(node) && !nodeHasFeature(node, feature))
+  const names = outdated.map(
+    ({ id, description, status }) =>
+      `${description?.Hostname ?? id}${status.state === 'down' ? ' (down)' : ''}`,
+  )
+  const wayOut =
+    names.length === 0
+      ? 'the swarm is switching to it, try again'
+      : `upgrade skepd on ${names.sort().join(', ')}`
+  throw clusterError('FailedPrecondition', `${title} needs cluster version ${since}: ${wayOut}`)
+}
+
+/**
+ * Rejects a new manager that is too old to apply the log.
+ * @param name how the error refers to the node, such as `this node`.
+ * @throws {SwarmError} FailedPrecondition.
+ */
+export function requireManagerVersion(view: ClusterView, name: string, supported = 1): void {
+  const needed = clusterVersion(view)
+  if (supported >= needed) return
+  throw clusterError(
+    'FailedPrecondition',
+    `${name} cannot become a manager: the swarm has cluster version ${needed}, but the node supports only ${supported}. Upgrade its skepd first`,
+  )
+}

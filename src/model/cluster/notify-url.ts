@@ -1,0 +1,42 @@
+import { badRequest } from '../errors.js'
+import { webUrl } from '../labels/parsers.js'
+import type { Cluster } from '../objects.js'
+import type { SwarmSpec } from '../spec/index.js'
+
+const hiddenPath = '/(hidden)'
+
+/**
+ * Moves the URLs of `skep.notify` and its heartbeat out of a swarm's spec, because anyone who knows them can post to
+ * the chat or fake a heartbeat. A label keeps only the host. A client that sends it back keeps the URL. A new URL is
+ * notified of all current problems.
+ * @throws {SwarmError} InvalidArgument. The message does not repeat the URL, because it goes into the audit log.
+ */
+export function withHiddenUrl(
+  spec: SwarmSpec,
+  before?: Cluster,
+): Pick<Cluster, 'spec' | 'notify' | 'heartbeat'> {
+  const Labels = { ...spec.Labels }
+  function hide<State extends { readonly url: string }>(
+    label: string,
+    known: State | undefined,
+    begin: (url: string) => State,
+  ) {
+    const text = Labels[label]
+    if (text === undefined) return undefined
+    if (known !== undefined && text === before?.spec.Labels?.[label]) return known
+    const url = webUrl.parse(text)
+    if (url === undefined || text.endsWith(hiddenPath))
+      throw badRequest(
+        `invalid label ${label}: want the whole URL, such as https://chat.example.org/hooks/KEY`,
+      )
+    Labels[label] = url.origin + hiddenPath
+    return url.href === known?.url ? known : begin(url.href)
+  }
+  const notify = hide('skep.notify', before?.notify, (url) => ({ url, count: 0, announced: [] }))
+  const heartbeat = hide('skep.notify.heartbeat', before?.heartbeat, (url) => ({ url }))
+  return {
+    spec: { ...spec, ...(spec.Labels && { Labels }) },
+    ...(notify && { notify }),
+    ...(heartbeat && { heartbeat }),
+  }
+}

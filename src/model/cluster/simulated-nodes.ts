@@ -1,0 +1,18 @@
+import { clusterOf, type ClusterView } from './cluster-of.js'
+import type { Node } from '../objects.js'
+import { argv } from '../text/shell.js'
+
+/**
+ * The swarm label that lets simulated and real nodes share a swarm. The default is `refuse`, because a simulated node
+ * reports tasks as running that do not exist.
+ */
+const simulatedNodesLabel = 'skep.simulated-nodes'
+export const allowSimulatedCommand = argv('skep label', `${simulatedNodesLabel}=allow`)
+
+export const allowsSimulatedNodes = (view: ClusterView): boolean =>
+  clusterOf(view)?.spec.Labels?.[simulatedNodesLabel] === 'allow'
+
+export const isSimulatedNode = ({ dataPath }: Node): boolean => dataPath?.simulated === true
+
+/** A witness, or a node that has not described itself yet, is neither real nor simulated. */
+export const isRealNode = (node: Node): boolean => node.dataPath !== undefined && !isSimulatedNode(node)

@@ -1,0 +1,81 @@
+import { memoize } from '../../env/memoize.js'
+import { ownValue } from '../../env/own.js'
+import type { ServiceSpec } from '../spec/index.js'
+
+/** A parsed image reference, with the default registry and namespace filled in. */
+export interface ImageReference {
+  /** The registry. Defaults to `docker.io`. */
+  readonly domain: string
+  /** The repository, such as `library/busybox`. */
+  readonly path: string
+  readonly tag?: string
+  /** The digest with its algorithm: `sha256:…`. */
+  readonly digest?: string
+}
+
+const domainPattern =
+  /^(?:(?:[a-zA-Z0-9]|[a-zA-Z0-9][a-zA-Z0-9-]*[a-zA-Z0-9])(?:\.(?:[a-zA-Z0-9]|[a-zA-Z0-9][a-zA-Z0-9-]*[a-zA-Z0-9]))*|\[[a-fA-F0-9:]+\])(?::[0-9]+)?$/
+const pathPattern = /^[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*(?:\/[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*)*$/
+const tagPattern = /^\w[\w.-]{0,127}$/
+const digestPattern = /^[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,}$/
+const digestLengths: Readonly<Record<string, number>> = { sha256: 64, sha384: 96, sha512: 128 }
+
+/**
+ * Parses an image reference such as `busybox` or `localhost:5000/a/b:1.2@sha256:…`.
+ * @returns undefined if it is invalid. Callers need no details, because Docker's error message gives none either.
+ * Behaviour: distribution/reference ParseNormalizedNamed.
+ */
+export const parseImageReference = memoize((text: string): ImageReference | undefined => {
+  // A string that looks like an image ID cannot be a name.
+  if (/^[a-f0-9]{64}$/.test(text)) return undefined
+  const [beforeDigest = '', digest, ...more] = text.split('@')
+  if (more.length > 0 || (digest !== undefined && !isDigest(digest))) return undefined
+  const slash = beforeDigest.indexOf('/')
+  const first = slash < 0 ? '' : beforeDigest.slice(0, slash)
+  const isDomain = /[.:]/.test(first) || first === 'localhost' || first.toLowerCase() !== first
+  const domain = isDomain ? first : 'docker.io'
+  const rest = isDomain ? beforeDigest.slice(slash + 1) : beforeDigest
+  const colon = rest.lastIndexOf(':')
+  const name = colon < 0 ? rest : rest.slice(0, colon)
+  const tag = colon < 0 ? undefined : rest.slice(colon + 1)
+  const isOfficial = (domain === 'docker.io' || domain === 'index.docker.io') && !name.includes('/')
+  const path = isOfficial ? `library/${name}` : name
+  if (!domainPattern.test(domain) || !pathPattern.test(path)) return undefined
+  if (tag !== undefined && !tagPattern.test(tag)) return undefined
+  if (domain.length + 1 + path.length > 255) return undefined
+  return {
+    domain: domain === 'index.docker.io' ? 'docker.io' : domain,
+    path,
+    ...(tag !== undefined && { tag }),
+    ...(digest !== undefined && { digest }),
+  }
+})
+
+/** Returns one spelling for all references to an image: `DOMAIN/PATH@DIGEST`, or without a digest `DOMAIN/PATH:TAG`. */
+export function imageKey(text: string): string {
+  const { domain, path, digest, tag = 'latest' } = parseImageReference(text) ?? {}
+  if (path === undefined) return text
+  return `${domain}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`
+}
+
+/** Whether two references name the same repository and tag, whatever their digests. */
+export function isSameTag(a: string, b: string): boolean {
+  const [left, right] = [a, b].map((text) => {
+    const { domain, path, digest, tag = digest ?? 'latest' } = parseImageReference(text) ?? {}
+    return path === undefined ? text : `${domain}/${path}:${tag}`
+  })
+  return left === right
+}
+
+function isDigest(text: string): boolean {
+  if (!digestPattern.test(text)) return false
+  const [algorithm = '', hex = ''] = text.split(':')
+  const length = ownValue(digestLengths, algorithm)
+  return length === undefined || (hex.length === length && hex === hex.toLowerCase())
+}
+
+/** Returns the registry and the path of a service's image, without its tag and digest. */
+export function repositoryOfImage(spec?: ServiceSpec): string {
+  const { domain, path } = parseImageReference(spec?.TaskTemplate?.ContainerSpec?.Image ?? '') ?? {}
+  return `${domain}/${path}`
+}

@@ -1,0 +1,66 @@
+import { createHash } from 'node:crypto'
+import { Type } from 'typebox'
+import { confinedLabel } from '../access/access.js'
+import { imageKey, parseImageReference } from './image-reference.js'
+import { DigestSchema, usesLocalImage } from './local-images.js'
+import type { Task } from '../objects.js'
+import { Shape } from '../validation/shape.js'
+import type { ServiceSpec } from '../spec/index.js'
+import { stackLabel } from '../stacks/stack.js'
+
+/** A registry's image that a spec names by digest. If its pull fails, another node can supply it. */
+export interface PinnedImage {
+  /**
+   * Identifies the image together with those who may share it: all services of administrators, or those of one
+   * deployer's stack. It is a hash, in the form `sha256:…`.
+   */
+  readonly pin: string
+  /** The digest of the registry's manifest or index. */
+  readonly digest: string
+  readonly name: string
+  readonly isConfined: boolean
+}
+
+const listingShape = new Shape(
+  Type.Object({
+    config: Type.Optional(Type.Object({ digest: DigestSchema })),
+    manifests: Type.Optional(Type.Array(Type.Object({ digest: DigestSchema }))),
+  }),
+)
+
+const hashOf = (content: string | Buffer) => `sha256:${createHash('sha256').update(content).digest('hex')}`
+
+export function pinnedImageOf({ Labels = {}, TaskTemplate }: ServiceSpec): PinnedImage | undefined {
+  const name = TaskTemplate?.ContainerSpec?.Image ?? ''
+  const digest = parseImageReference(name)?.digest
+  if (digest?.startsWith('sha256:') !== true || usesLocalImage(Labels)) return undefined
+  const isConfined = Labels[confinedLabel] !== undefined
+  const owner = isConfined ? `stack ${Labels[stackLabel] ?? ''}` : 'administrators'
+  return { pin: hashOf(`${imageKey(name)} ${owner}`), digest, name, isConfined }
+}
+
+export function pinnedImageOfTask(task: Pick<Task, 'spec' | 'serviceAnnotations'>): PinnedImage | undefined {
+  return pinnedImageOf({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
+}
+
+/** Hashes an image's name, so that a node learns the name only if it has the image. */
+export function nameHashOf(name: string): string {
+  return hashOf(imageKey(name))
+}
+
+/** Returns the digests of the manifests in an index. Empty for other content. */
+export function manifestsIn(index: Buffer): readonly string[] {
+  return listingShape.parse(index)?.manifests?.map(({ digest }) => digest) ?? []
+}
+
+/**
+ * Returns the digests of the configs that belong to a registry's digest. A config names the content of each layer.
+ * @param files untrusted manifests and indexes. Only those count that the digest covers.
+ */
+export function provenConfigs(digest: string, files: readonly Buffer[]): readonly string[] {
+  const byDigest = new Map(files.map((file) => [hashOf(file), file]))
+  const top = byDigest.get(digest)
+  if (top === undefined) return []
+  const manifests = [top, ...manifestsIn(top).flatMap((one) => byDigest.get(one) ?? [])]
+  return manifests.flatMap((manifest) => listingShape.parse(manifest)?.config?.digest ?? [])
+}

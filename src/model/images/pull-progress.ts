@@ -1,0 +1,34 @@
+import { byteText } from '../text/units.js'
+
+/** A line of an engine's response to a pull. */
+export interface PullEvent {
+  readonly id?: string | undefined
+  readonly status?: string | undefined
+  readonly progressDetail?:
+    | { readonly current?: number | undefined; readonly total?: number | undefined }
+    | undefined
+}
+
+/** Adds up the downloads of a pull. The total grows, because an engine names a layer's size when it starts on it. */
+export class PullProgress {
+  readonly #layers = new Map<string, { readonly current: number; readonly total: number }>()
+
+  note({ id = '', status, progressDetail }: PullEvent): void {
+    const { current = 0, total = 0 } = progressDetail ?? {}
+    const known = this.#layers.get(id)
+    if (status === 'Downloading') this.#layers.set(id, { current, total: Math.max(current, total) })
+    else if (known !== undefined) this.#layers.set(id, { ...known, current: known.total })
+  }
+
+  /** Such as `12 MiB of 300 MiB`. */
+  get text(): string {
+    const sum = (key: 'current' | 'total') =>
+      [...this.#layers.values()].reduce((all, layer) => all + layer[key], 0)
+    return sum('total') === 0 ? 'no bytes yet' : progressText(sum('current'), sum('total'))
+  }
+}
+
+/** Formats the progress of an image on its way into an engine. */
+export function progressText(doneBytes: number, totalBytes: number): string {
+  return doneBytes < totalBytes ? `${byteText(doneBytes)} of ${byteText(totalBytes)}` : 'unpacking'
+}

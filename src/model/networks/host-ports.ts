@@ -1,0 +1,28 @@
+import type { PortConfig } from '../spec/index.js'
+
+/** A port that a service wants to publish. */
+export interface WantedPort {
+  readonly protocol: string
+  readonly port: number
+  /** The host's addresses, subnets and interfaces on which to publish the port. Empty means all. */
+  readonly at: readonly string[]
+}
+
+/** A port on which something listens in a host's own network. */
+export interface TakenPort extends Omit<WantedPort, 'at'> {
+  /** `0.0.0.0` and `::` stand for all addresses of one family, and `*` for both. */
+  readonly address: string
+  /** Empty for a socket of the kernel. */
+  readonly program: string
+  /** True if the program runs in a container, or holds the port for one. */
+  readonly isContainer: boolean
+}
+
+/** Formats a port as `80/tcp`. */
+export const portText = ({ port, protocol }: Omit<WantedPort, 'at'>): string => `${port}/${protocol}`
+
+export const publishedText = ({ PublishedPort: port = 0, Protocol }: PortConfig): string =>
+  portText({ port, protocol: Protocol || 'tcp' })
+
+/** How long a published port stays free for a program of the host that had it first, and may be restarting. */
+export const portKeptMinutes = 5

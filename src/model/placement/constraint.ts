@@ -1,0 +1,74 @@
+import { BlockList, isIP } from 'node:net'
+import { tryOr } from '../../env/expected-errors.js'
+import { ownValue } from '../../env/own.js'
+import type { Node } from '../objects.js'
+import { hasKey, labelInKey, parseConstraint, valueSatisfies, type Constraint } from './parse-constraint.js'
+import type { TaskSpec, ServiceSpec } from '../spec/index.js'
+
+/** The parts of a node that constraints can use. */
+export type ConstrainedNode = Pick<Node, 'id' | 'spec' | 'role' | 'description' | 'status'>
+
+/** Parses stored constraints. An old store may hold an invalid one, and then none counts, as in Docker. */
+export function constraintsIn(placement: TaskSpec['Placement']): readonly Constraint[] {
+  return tryOr([], () => (placement?.Constraints ?? []).map(parseConstraint))
+}
+
+/** Returns the IDs or host names, in lower case, with which a service's constraints require one node. */
+export function requiredNodes(
+  { TaskTemplate: task }: ServiceSpec,
+  keys: readonly string[] = ['node.id', 'node.hostname'],
+): readonly string[] {
+  return constraintsIn(task?.Placement)
+    .filter((one) => one.operator === '==' && keys.some((key) => hasKey(one, key)))
+    .map(({ value }) => value.toLowerCase())
+}
+
+/** Whether the node satisfies all constraints. The comparison ignores case, and does not support patterns. */
+export function nodeMatches(constraints: readonly Constraint[], node: ConstrainedNode): boolean {
+  return constraints.every((constraint) => constraintHolds(constraint, node))
+}
+
+/** Whether the node satisfies one constraint. An unknown key never matches, not even with `!=`. */
+export function constraintHolds(constraint: Constraint, node: ConstrainedNode): boolean {
+  const actual = constrainedValue(constraint.key, node)
+  if (actual === undefined) return false
+  if (hasKey(constraint, 'node.ip')) return addressCompares(constraint, actual)
+  return valueSatisfies(constraint, actual)
+}
+
+/** Returns the node's value for a constraint key: '' if it has none (so `!=` matches), undefined for an unknown key. */
+export function constrainedValue(key: string, node: ConstrainedNode): string | undefined {
+  const nodeLabel = labelInKey(key, 'node')
+  if (nodeLabel !== undefined) return ownValue(node.spec.Labels, nodeLabel) ?? ''
+  const engineLabel = labelInKey(key, 'engine')
+  if (engineLabel !== undefined) return ownValue(node.description?.Engine?.Labels, engineLabel) ?? ''
+  switch (key.toLowerCase()) {
+    case 'node.id':
+      return node.id
+    case 'node.hostname':
+      return node.description?.Hostname ?? ''
+    case 'node.ip':
+      return node.status.addr
+    case 'node.role':
+      return node.role
+    case 'node.platform.os':
+      return node.description?.Platform?.OS ?? ''
+    case 'node.platform.arch':
+      return node.description?.Platform?.Architecture ?? ''
+    default:
+      return undefined
+  }
+}
+
+function addressCompares({ operator, value }: Constraint, address: string): boolean {
+  const [network = '', prefix, ...rest] = value.split('/')
+  const family = isIP(network)
+  if (family === 0 || rest.length > 0) return false
+  const bits = prefix === undefined ? (family === 4 ? 32 : 128) : Number(prefix)
+  if (prefix === '' || !Number.isInteger(bits) || bits < 0 || bits > (family === 4 ? 32 : 128)) return false
+  const list = new BlockList()
+  list.addSubnet(network, bits, family === 4 ? 'ipv4' : 'ipv6')
+  const actual = isIP(address)
+  const inside = actual !== 0 && list.check(address, actual === 4 ? 'ipv4' : 'ipv6')
+  return inside === (operator === '==')
+}

@@ -1,0 +1,23 @@
+import type { Node } from '../objects.js'
+import type { Platform } from '../spec/index.js'
+
+/** Whether the node's OS and architecture match one of `platforms`. An empty OS or architecture is a wildcard. */
+export function hasPlatform(node: Node, platforms: readonly Platform[]): boolean {
+  const own = node.description?.Platform
+  if (own === undefined) return false
+  const architecture = normalArchitecture(own.Architecture ?? '')
+  return platforms.some(
+    ({ Architecture = '', OS = '' }) =>
+      (Architecture === '' ||
+        normalArchitecture(Architecture) === architecture ||
+        // Nodes report the kernel's name for 32-bit ARM, such as `armv7l`.
+        (Architecture === 'arm' && architecture.startsWith('armv'))) &&
+      (OS === '' || OS === own.OS),
+  )
+}
+
+/** Returns the name that images use for an architecture, such as `amd64` for `x86_64`. */
+export function normalArchitecture(name: string): string {
+  if (name === 'x86_64') return 'amd64'
+  return name === 'aarch64' ? 'arm64' : name
+}

@@ -1,0 +1,89 @@
+import type { FailureSink, KeyFailure } from '../../env/error-boundary.js'
+import type { Logger } from '../../env/log.js'
+import { errorText } from '../errors.js'
+import { printable } from '../text/printable.js'
+
+/** An object whose work keeps throwing in one loop. That is a bug in Skep. */
+export interface LoopError {
+  /** Such as `scheduler`. */
+  readonly loop: string
+  /** The object's ID. A service stands for its slots, tasks and data. */
+  readonly key: string
+  readonly error: string
+}
+
+/** Limits what the leader and each node report. */
+export const loopErrorLimits = { count: 50, textLength: 200 } as const
+
+interface Group extends LoopError {
+  readonly failures: Set<KeyFailure>
+  /** False after a single error, which a race may explain. */
+  isLasting: boolean
+}
+
+/** Logs and lists the failures of the leader's loops, or of a node's: once for each loop and object. */
+export class LoopErrors {
+  readonly #log: Logger
+  readonly #ownerOf: (key: string) => string
+  readonly #onChange: () => void
+  readonly #groups = new Map<string, Group>()
+  readonly #groupOf = new Map<KeyFailure, Group>()
+
+  /**
+   * @param ownerOf returns the `LoopError.key` for a loop's own key.
+   * @param onChange called when `list` may have changed.
+   */
+  constructor(log: Logger, ownerOf: (key: string) => string, onChange: () => void) {
+    this.#log = log
+    this.#ownerOf = ownerOf
+    this.#onChange = onChange
+  }
+
+  /** The oldest errors that have persisted after a retry. Undefined if there are none. */
+  get list(): readonly LoopError[] | undefined {
+    const cut = (text: string) => printable(text.slice(0, loopErrorLimits.textLength), ' ')
+    const lasting = [...this.#groups.values()].filter(({ isLasting }) => isLasting)
+    if (lasting.length === 0) return undefined
+    return lasting
+      .slice(0, loopErrorLimits.count)
+      .map(({ loop, key, error }) => ({ loop, key: cut(key), error: cut(error) }))
+  }
+
+  sinkOf(loop: string): FailureSink {
+    return { add: (failure) => this.#add(loop, failure), delete: (failure) => this.#delete(failure) }
+  }
+
+  /** Ends the backoff of an object in all loops. */
+  reset(key: string): void {
+    const own = [...this.#groups.values()].filter((group) => group.key === key)
+    for (const failure of own.flatMap(({ failures }) => [...failures])) failure.reset?.()
+  }
+
+  #add(loop: string, failure: KeyFailure): void {
+    const group = this.#groupOf.get(failure) ?? this.#groupFor(loop, failure)
+    group.failures.add(failure)
+    this.#groupOf.set(failure, group)
+    if (group.isLasting || failure.count === 1) return
+    group.isLasting = true
+    this.#onChange()
+  }
+
+  #groupFor(loop: string, { key: own, error: err }: KeyFailure): Group {
+    const key = this.#ownerOf(own)
+    const known = this.#groups.get(`${loop}/${key}`)
+    if (known !== undefined) return known
+    this.#log.error({ loop, key, err }, 'a loop failed for one object; retrying it later')
+    const group: Group = { loop, key, error: errorText(err), failures: new Set(), isLasting: false }
+    this.#groups.set(`${loop}/${key}`, group)
+    return group
+  }
+
+  #delete(failure: KeyFailure): void {
+    const group = this.#groupOf.get(failure)
+    this.#groupOf.delete(failure)
+    group?.failures.delete(failure)
+    if (group?.failures.size !== 0) return
+    this.#groups.delete(`${group.loop}/${group.key}`)
+    if (group.isLasting) this.#onChange()
+  }
+}

@@ -1,0 +1,54 @@
+import { SwarmError, type ErrorCode, type Remedy } from '../errors.js'
+import { commandLine, inline, type Argv } from '../text/shell.js'
+
+// A refusal reaches terminals, logs and stored statuses, so its message names flags and commands. Skep's own routes
+// serve programs that have neither. They show each remedy in the API's words, and `skep` changes them back.
+
+/** A parameter or member of the request. Its flag has the same name: `--leave-data` for `leaveData`. */
+export function option(name: string, values?: readonly string[]): Remedy {
+  return {
+    text: `\`${name}\`${values ? ` with ${values.join(' and ')}` : ''}`,
+    option: name,
+    ...(values && { values }),
+  }
+}
+
+/** Another operation. @param text says what to do, in place of "run COMMAND". */
+export function otherStep(text: string, command: Argv): Remedy {
+  return { text, command }
+}
+
+/**
+ * Returns a template tag that creates an error with remedies.
+ * @example advising('AlreadyExists')`user ${name} already exists: add ${option('replace')}`
+ */
+export function advising(code: ErrorCode) {
+  return (
+    parts: TemplateStringsArray,
+    ...values: readonly (string | number | undefined | Remedy)[]
+  ): SwarmError => {
+    const words = values.map((value) => (typeof value === 'object' ? cliWords(value) : value))
+    const remedies = values.filter((value) => typeof value === 'object')
+    return new SwarmError(code, String.raw({ raw: parts }, ...words), { details: { remedies } })
+  }
+}
+
+export function inApiWords(text: string, remedies: readonly Remedy[] = []): string {
+  return remedies.reduce((all, remedy) => replaceLast(all, cliWords(remedy), remedy.text), text)
+}
+
+export function inCliWords(text: string, remedies: readonly Remedy[] = []): string {
+  return remedies.reduce((all, remedy) => replaceLast(all, remedy.text, cliWords(remedy)), text)
+}
+
+function cliWords({ option: name, values, command = [] }: Remedy): string {
+  if (name === undefined) return `run ${inline(command)}`
+  const flag = `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
+  return commandLine(values?.flatMap((value) => [flag, value]) ?? [flag])
+}
+
+/** Replaces only the last match: the remedy ends the message, and an earlier match may be part of a user's name. */
+function replaceLast(text: string, old: string, replacement: string): string {
+  const at = text.lastIndexOf(old)
+  return at === -1 ? text : text.slice(0, at) + replacement + text.slice(at + old.length)
+}

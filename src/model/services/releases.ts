@@ -1,0 +1,66 @@
+import type { GoodRelease, Release, Service, Task } from '../objects.js'
+import { isPaused } from './update-state.js'
+
+type Releases = Pick<Service, keyof Release | 'good' | 'held'>
+
+/** Returns the last good release if the service has a newer spec that has not succeeded yet. */
+export function fallbackOf({ good, specVersion }: Releases): GoodRelease | undefined {
+  return good?.specVersion === specVersion ? undefined : good
+}
+
+/** Returns the releases besides the spec that may get new tasks. A return to the good release gives up all others. */
+export function earlierReleases({ good, held = [], specVersion }: Releases): readonly Release[] {
+  if (good === undefined) return held
+  return good.specVersion === specVersion ? [] : [...held, good]
+}
+
+/** Returns the releases from which the service may get new tasks, the newest first. */
+export function liveReleases(service: Releases): readonly Release[] {
+  return [service, ...earlierReleases(service)]
+}
+
+/** Returns the specs that the service may run without another change: after healing, or after a rollback. */
+export function storedSpecs(service: Service): readonly Release['spec'][] {
+  return [liveReleases(service).map(({ spec }) => spec), service.previousSpec ?? []].flat()
+}
+
+/**
+ * Returns the live release that a task names. Any other version means the last good release, or else the spec, because
+ * scaling a settled service changes its version and keeps its tasks.
+ */
+export function releaseOf(
+  service: Service,
+  { specVersion }: { readonly specVersion?: number | undefined },
+): Release {
+  return (
+    liveReleases(service).find((one) => one.specVersion === specVersion) ?? fallbackOf(service) ?? service
+  )
+}
+
+/** Whether the task belongs to a release that has followed the last good one. */
+export function isUnproven(service: Service, task: Task): boolean {
+  const good = fallbackOf(service)
+  return good !== undefined && releaseOf(service, task) !== good
+}
+
+/** Whether the service must have no tasks, whatever its spec says. */
+export const runsNoTasks = ({ isStopped, isComplete }: Service): boolean => isStopped ?? isComplete ?? false
+
+/** Whether a user has stopped the service, or scaled it to zero. */
+export function isSwitchedOff({ isStopped, spec }: Pick<Service, 'isStopped' | 'spec'>): boolean {
+  return isStopped === true || spec.Mode?.Replicated?.Replicas === 0
+}
+
+/** Whether the rollout must not update more slots, because it is paused or waits for a dependency. */
+export function isHeldBack(service: Service): boolean {
+  return isPaused(service) || service.waitsFor !== undefined
+}
+
+/** Returns the unmet `depends_on` condition that blocks a task. Tasks of earlier releases are never blocked. */
+export function dependencyWaitOf(
+  service: Service | undefined,
+  task: Omit<Task, 'version'>,
+): string | undefined {
+  if (service?.waitsFor === undefined || releaseOf(service, task) !== service) return undefined
+  return task.specVersion === service.good?.specVersion ? undefined : service.waitsFor
+}

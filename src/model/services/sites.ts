@@ -1,0 +1,197 @@
+import { createHash } from 'node:crypto'
+import type { Route, Tls } from '../labels/http.js'
+import { readValidLabel, type Labels } from '../labels/index.js'
+import type { ServiceSpec } from '../spec/index.js'
+
+/** A site is a service with the label `skep.http`. A proxy is a Traefik with the label `skep.http.proxy`. */
+
+/** The network that sites and proxies join without naming it. It carries only connections from a proxy to a site. */
+export const proxyNetwork = { id: 'skephttp00000000000000000', name: 'skep-http' } as const
+
+/** The service of `skep http on`. */
+export const proxyName = 'skep-http'
+export const defaultProxyMemoryBytes = 512 * 2 ** 20
+/** Where a proxy finds its routes. */
+export const proxyFolder = '/etc/skep-http'
+/** The port at a proxy's address in the proxy network on which skepd answers ACME challenges. */
+export const challengePort = 61080
+/** Precedes the token in the URL of a challenge. Source: RFC 8555, section 8.3. */
+export const challengePath = '/.well-known/acme-challenge/'
+
+export const routesOf = (labels: Labels): readonly Route[] => readValidLabel(labels, 'skep.http') ?? []
+export const tlsOf = (labels: Labels): Tls => readValidLabel(labels, 'skep.http.tls')
+export function tlsSecretOf(labels: Labels): string | undefined {
+  const tls = tlsOf(labels)
+  return tls.mode === 'secret' ? tls.secret : undefined
+}
+export const authSecretOf = (labels: Labels): string | undefined => readValidLabel(labels, 'skep.http.auth')
+
+/** Lists the secrets that the proxies get for a site, each with the label that names it. */
+export function siteSecrets(labels: Labels): readonly { readonly label: string; readonly name: string }[] {
+  const names = { 'skep.http.tls': tlsSecretOf(labels), 'skep.http.auth': authSecretOf(labels) }
+  return Object.entries(names).flatMap(([label, name]) => (name === undefined ? [] : { label, name }))
+}
+
+/** A host name and path at which the proxies answer for a site. */
+export interface UrlPrefix extends Pick<Route, 'host' | 'path'> {
+  /** The host name to which they redirect. Absent for a route. */
+  readonly redirectTo?: string
+}
+
+/** Lists a site's routes and redirected names. Each needs a claim and a certificate. */
+export function sitePrefixes(labels: Labels): readonly UrlPrefix[] {
+  const prefixes = routesOf(labels).map(({ host, path }) => ({ host, path }))
+  const redirectTo = prefixes.find(({ host }) => !isWildcardHost(host))?.host
+  if (redirectTo === undefined) return prefixes
+  const names = readValidLabel(labels, 'skep.http.redirect') ?? []
+  return [...prefixes, ...names.map((host) => ({ host, path: '', redirectTo }))]
+}
+
+export const isWildcardHost = (host: string): boolean => host.startsWith('*.')
+export const wildcardFor = (host: string): string => host.replace(/^[^.]+/, '*')
+/** Whether `pattern` is this host name, or a wildcard for it. */
+export const matchesHost = (pattern: string, host: string): boolean =>
+  pattern === host || (isWildcardHost(pattern) && pattern === wildcardFor(host))
+
+/** The labels `skep.http.*` that keep clients out. */
+export const guards = ['allow', 'auth'] as const
+export type Guard = (typeof guards)[number]
+export const guardsOf = (labels: Labels): readonly Guard[] =>
+  guards.filter((guard) => labels?.[`skep.http.${guard}`] !== undefined)
+
+/** Identifies the value of a guard's label, such as one allow list. */
+export function guardId(guard: Guard, labels: Labels): string {
+  const hash = createHash('sha256').update(labels?.[`skep.http.${guard}`] ?? '')
+  return `${guard}:${hash.digest('base64').slice(0, 16)}`
+}
+export const guardIds = (labels: Labels): readonly string[] =>
+  guardsOf(labels).map((guard) => guardId(guard, labels))
+
+/** Returns the address of a route of the service with these labels. */
+export const urlOf = ({ host, path }: UrlPrefix, labels: Labels): string =>
+  `${tlsOf(labels).mode === 'off' ? 'http' : 'https'}://${host}${path}`
+export const isSite = (labels: Labels): boolean => labels?.['skep.http'] !== undefined
+export const isProxy = (labels: Labels): boolean => labels?.['skep.http.proxy'] === 'true'
+export const joinsProxyNetwork = (labels: Labels): boolean => isSite(labels) || isProxy(labels)
+
+export const isSamePrefix = (a: UrlPrefix, b: UrlPrefix): boolean => a.host === b.host && a.path === b.path
+export const hasRoute = (routes: readonly Route[], prefix: UrlPrefix): boolean =>
+  routes.some((route) => isSamePrefix(route, prefix))
+
+/** Whether a plain name's route takes a wildcard's longer path, as `www.example.org` takes `*.example.org/admin`. */
+export const shadows = ({ host, path, redirectTo }: UrlPrefix, wildcard: UrlPrefix): boolean =>
+  redirectTo === undefined &&
+  host !== wildcard.host &&
+  wildcard.path.startsWith(`${path}/`) &&
+  matchesHost(wildcard.host, host)
+
+/** Returns a route whose port clients can also reach without the proxy. */
+export function publishedRoute({ Labels, EndpointSpec: endpoint }: ServiceSpec): Route | undefined {
+  return routesOf(Labels).find(({ port }) =>
+    endpoint?.Ports?.some(({ TargetPort, Protocol }) => TargetPort === port && (Protocol || 'tcp') === 'tcp'),
+  )
+}
+
+/** A certificate with its intermediates, and its private key. */
+export interface ChainAndKey {
+  readonly chainPem: string
+  readonly keyPem: string
+}
+
+/** A site, as the proxies serve it. */
+export interface ServedSite {
+  readonly serviceId: string
+  readonly name: string
+  readonly prefixes: readonly UrlPrefix[]
+  readonly tls: Tls['mode']
+  /** The addresses and subnets that may enter, possibly none. Absent if all may. */
+  readonly allow?: readonly string[]
+  /** Lines of the form `USER:HASH`. Empty if the secret is unusable, and absent if the site needs no password. */
+  readonly auth?: readonly string[]
+  /** The `guardIds` that `allow` and `auth` satisfy. A task with any other gets no requests. Absent if there are none. */
+  readonly guards?: readonly string[]
+  /** `uneven` gives the tasks unequal weights while a canary is being evaluated. See `unevenWeights`. */
+  readonly balancing: 'roundrobin' | 'sourcehash' | 'uneven'
+}
+
+/** How many requests of visitors the proxies have answered, and how many of those have failed. */
+export interface Traffic {
+  readonly requests: number
+  readonly errors: number
+}
+
+/** The maximum length of `Sites.protections`. Protections beyond it count as not loaded. */
+export const maxProtections = 10_000
+
+/** The routes and certificates for a node with a proxy. The network table has the tasks' addresses and ports. */
+export interface Sites {
+  readonly services: readonly ServedSite[]
+  /** The addresses and subnets whose `X-Forwarded-For` the proxies believe. */
+  readonly trusted: readonly string[]
+  /**
+   * A hash for each password and allow list of each site. A proxy that has loaded these sites reports them in its
+   * task's status.
+   */
+  readonly protections: readonly string[]
+  readonly certificates: readonly ChainAndKey[]
+  /** Identifies the swarm's ACME account in the answer to a challenge. Empty until the first order. */
+  readonly thumbprint: string
+}
+
+/** `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority. */
+export const orderFailures = ['dns', 'unreachable', 'refused'] as const
+export const siteFailures = ['no-proxy', 'port', 'unavailable', 'secret', 'auth', ...orderFailures] as const
+export const certificateStates = ['off', 'ordering', 'valid', 'missing', 'expired'] as const
+
+export interface CertificateState {
+  readonly certificate: (typeof certificateStates)[number]
+  /** Unix ms. */
+  readonly expiresAtMs?: number
+  /** Why the site has no certificate, or gets no new one. A failure that is not `isUrgent` may end by itself. */
+  readonly failure?: {
+    readonly cause: (typeof siteFailures)[number]
+    readonly text: string
+    readonly isUrgent: boolean
+  }
+}
+
+/** How long a deployment waits for a site or a proxy that runs, but does not serve. It may only be slow. */
+export const slowStartMs = 60_000
+
+/** Whether an HTTP status says that the application is not up, by its own word or by that of a web server before it. */
+export function isUnavailable(status: number | undefined): boolean {
+  return status === 502 || status === 503 || status === 504
+}
+
+/** A site keeps answering with 5xx. */
+export interface SiteOutage {
+  /** When the leader declared it, in cluster time. */
+  readonly sinceMs: number
+  /** The failed response to the leader's probe. Absent if only visitors' requests fail. */
+  readonly answer?: { readonly url: string; readonly status: number }
+  /** Set once it has failed a deployment. It then fails the later ones too, so that none counts as good. */
+  readonly followsDeployment?: true
+}
+
+export const outageText = ({ answer }: SiteOutage): string =>
+  answer === undefined ? 'most requests end with 5xx' : `${answer.url} answers with ${answer.status}`
+
+/** The state of one route. `tasks` counts those that get its requests. */
+export type SiteState = CertificateState & {
+  readonly host: string
+  readonly url: string
+  readonly redirectTo?: string
+  readonly tasks: number
+  /** The status of the leader's last probe, if that was 5xx. */
+  readonly errorStatus?: number
+}
+
+/** Returns a site that refuses every client. Without its routes, another site could answer for its protected paths. */
+export function closedSite({
+  serviceId,
+  name,
+  prefixes,
+  tls,
+}: Pick<ServedSite, 'serviceId' | 'name' | 'prefixes' | 'tls'>): ServedSite {
+  return { serviceId, name, prefixes, tls, balancing: 'roundrobin', auth: [] }
+}

@@ -1,0 +1,39 @@
+import type { DeploymentCause } from '../stacks/deployment.js'
+import { hostnameOf, type Node, type Task } from '../objects.js'
+import { neverStarted, type TaskFailure } from './task-failure.js'
+import { taskStateName } from './task-state.js'
+
+/** The words with which Docker begins a task's error. They only repeat its exit code and its `failure`. */
+const dockersWords =
+  /^(task: non-zero exit \(-?\d+\)(: )?)?(dockerexec: unhealthy container|starting container failed: )?/
+
+/** Says how a task has ended, to follow the name of its service: `exited with code 1 on host-1`. */
+export function howItEnded({ status }: Task, node: Node | undefined): string {
+  const { state, err, message, failure, container } = status
+  const end = { state: taskStateName(state), error: err || message, failure, exitCode: container?.exitCode }
+  return endWords(end, node && ` on ${hostnameOf(node)}`)
+}
+
+/** The text of a cause begins with a verb if a task is to blame. */
+export const causeSentence = ({
+  serviceName,
+  text,
+  taskId,
+}: Pick<DeploymentCause, 'serviceName' | 'text' | 'taskId'>): string =>
+  `${serviceName}${taskId === undefined ? ':' : ''} ${text}`
+
+interface TaskEnd {
+  readonly state: string
+  readonly error: string | undefined
+  readonly failure?: TaskFailure | undefined
+  readonly exitCode: number | undefined
+}
+
+/** Like `howItEnded`, for the API's tasks and events. */
+export function endWords({ state, error = '', failure, exitCode = 0 }: TaskEnd, onNode = ''): string {
+  if (state === 'complete') return `exited with code 0${onNode}`
+  const detail = error.replace(dockersWords, '').replace(/^(?=\S)/, ': ')
+  if (neverStarted(state, failure)) return `could not start${onNode}${detail}`
+  if (failure === 'unhealthy') return `failed its health check${onNode}${detail}`
+  return `${exitCode > 0 ? `exited with code ${exitCode}` : 'failed'}${onNode}${detail}`
+}

@@ -1,0 +1,91 @@
+// Each local mount is data or scratch. `manager/data/DESIGN.md` says what follows from that.
+import { memoize } from '../../env/memoize.js'
+import { readValidLabel } from '../labels/index.js'
+import { isTemplate, localMountsIn, volumeKey, type LocalMount } from './local-volumes.js'
+import { isGlobal } from '../services/service-mode.js'
+import type { ServiceSpec } from '../spec/index.js'
+
+export type MountKind = 'data' | 'scratch'
+
+/**
+ * Returns whether a service's labels declare the mount at `target` as data or as scratch. An explicit path takes
+ * precedence over `all`, and then scratch over data. The default for a global service is scratch.
+ */
+export function declaredKind(spec: ServiceSpec, target: string): MountKind | undefined {
+  const scratch = readValidLabel(spec.Labels, 'skep.scratch')
+  const data = readValidLabel(spec.Labels, 'skep.data')
+  for (const name of [target, 'all']) {
+    if (scratch?.includes(name)) return 'scratch'
+    if (data?.includes(name)) return 'data'
+  }
+  return isGlobal(spec) ? 'scratch' : undefined
+}
+
+export function isDeclaredScratch(spec: ServiceSpec, target: string): boolean {
+  return declaredKind(spec, target) === 'scratch'
+}
+
+/** Whether a mount is data, by its declaration or else by default. */
+export function isData(
+  spec: ServiceSpec,
+  mount: { readonly type: string; readonly target: string },
+): boolean {
+  const kind = declaredKind(spec, mount.target)
+  if (kind !== undefined) return kind === 'data'
+  if (spec.Labels?.['skep.backup'] !== undefined) return true
+  return mount.type !== 'bind' && !isOfAnyReplica(spec, mount.target)
+}
+
+/**
+ * Whether several replicas mount a volume under one name, and nothing says which of them owns a node's copy. In Docker,
+ * any replica takes any copy, so such a volume holds logs or a cache. `skep deploy` always sets `skep.volume-copies`.
+ */
+function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
+  const { Mode, TaskTemplate, Labels } = spec
+  return (
+    (Mode?.Replicated?.Replicas ?? 1) > 1 &&
+    TaskTemplate?.Placement?.MaxReplicas !== 1 &&
+    Labels?.['skep.volume-copies'] === undefined &&
+    commonTargetsOf(spec).has(target)
+  )
+}
+
+/** Cached, because each task asks for each of its mounts. `e2e/attacks/users` has 5,000 of them. */
+const commonTargetsOf = memoize(
+  (spec: ServiceSpec): ReadonlySet<string> =>
+    new Set(localMountsIn(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.target))),
+)
+
+/** Returns the local mounts of a spec that are data. Templates are not expanded. */
+export function dataMountsIn(spec: ServiceSpec): readonly LocalMount[] {
+  return localMountsIn(spec).filter((mount) => isData(spec, mount))
+}
+
+/** Returns the `volumeKey` of the data that all tasks of a service share, because its name is not a template. */
+export function commonVolumeKeys(spec: ServiceSpec): readonly string[] {
+  return dataMountsIn(spec)
+    .filter((mount) => !isTemplate(mount))
+    .map(volumeKey)
+}
+
+/** Adds container paths, or `all`, to one of the two labels. */
+export function withDeclared(spec: ServiceSpec, kind: MountKind, targets: readonly string[]): ServiceSpec {
+  const name = `skep.${kind}` as const
+  const all = new Set([...(readValidLabel(spec.Labels, name) ?? []), ...targets])
+  return targets.length === 0 ? spec : { ...spec, Labels: { ...spec.Labels, [name]: [...all].join() } }
+}
+
+/**
+ * Returns the label that frees a service from these mounts, such as `skep.scratch=/cache`. Undefined if there are none,
+ * or if the label cannot name one of them: `/a,/b` would declare two other mounts scratch.
+ */
+export function scratchLabel(
+  spec: ServiceSpec,
+  mounts: readonly Pick<LocalMount, 'target'>[],
+): string | undefined {
+  const targets = mounts.map(({ target }) => target)
+  const freed = withDeclared(spec, 'scratch', targets)
+  const works =
+    targets.length > 0 && targets.every((target) => !target.includes(',') && isDeclaredScratch(freed, target))
+  return works ? `skep.scratch=${freed.Labels?.['skep.scratch']}` : undefined
+}

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { changeTexts } from '../../../../src/cli/change-text.js'
+import { aimed } from '../../../../src/model/problems/aimed-commands.js'
+
+const flags = { docker: ['--context', 'prod'], skep: ['--context', 'prod'] }
+
+test('each advised command for the swarm gets the flags once', () => {
+  for (const marked of [
+    '      docker@ service rollback web',
+    '  skep@ user grant shop port=80',
+    'skep@ volume forget data --node one',
+    "skep deploy: run 'docker@ service rm web', or see 'skep@ status'",
+    'Remove it: `docker@ node demote a && docker@ node rm --force a`',
+    'you need the unlock key: docker@ swarm unlock-key',
+    "run “docker@ node rm 'a b'” first",
+    '  docker@ node rm $(docker@ node ls -q)',
+  ]) {
+    const expected = marked.replaceAll('@', ' --context prod')
+    assert.equal(aimed(marked.replaceAll('@', ''), flags), expected)
+    assert.equal(aimed(expected, flags), expected)
+  }
+})
+
+test("commands for one host, prose and users' values stay", () => {
+  for (const line of [
+    'Run "docker swarm unlock" there',
+    "Run 'skep doctor' on node-2",
+    "run 'docker volume rm data' on each node, or 'docker login'",
+    'skep volume move: needs the docker service',
+    'Args: ["-c","docker service ls"]',
+    "An administrator can allow it with 'skep user grant shop port=80'",
+    'Swarm: skep (ssh://a)',
+  ])
+    assert.equal(aimed(line, flags), line)
+})
+
+test("a service's own command stays as it is in a plan", () => {
+  const before = "docker service scale web=1 && sh -c 'docker stack ls'"
+  const changes = ['Args', 'Command', 'Healthcheck.Test', 'Env', 'Env[JOB]', 'Labels[job]'].map((field) => ({
+    path: `TaskTemplate.ContainerSpec.${field}`,
+    before,
+    after: 'true; skep status',
+  }))
+  for (const line of changeTexts(changes)) assert.equal(aimed(`    ${line}`, flags), `    ${line}`)
+})
