@@ -8,7 +8,7 @@ import { rememberLine } from './cli/compose/flags.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-plugin.js'
 import { escapeOutput, handleOutputErrors } from './cli/output.js'
 import { expandHelp, findCommand, loadProgram, splitLine } from './cli/program.js'
-import { aimedText, repeatInAdvice, useTargetOf } from './cli/target.js'
+import { aimedText, repeatInAdvice, tryUseTarget } from './cli/target.js'
 
 const features = Object.values(featuresByName)
 let commandName = 'skep'
@@ -26,14 +26,14 @@ async function main(line: readonly string[]): Promise<void> {
   )
   if (name === '__complete') {
     const { printCompletion } = await import('./cli/completion/complete.js')
-    await printCompletion(program, rest, useTargetOf(rest.slice(0, -1)))
+    await printCompletion(program, rest, tryUseTarget(rest.slice(0, -1)))
     // Exits at once, because an open request to a slow daemon would keep the process alive and block the shell.
     process.exit(0)
   }
   const { command, depth } = findCommand(program, args)
   const isUnknown = command.commands.length > 0 && /^(?!help$)\w/.test(args[depth] ?? '')
   // The refusal of one of Compose's verbs advises another command.
-  if (command.description() === '') useTargetOf(line)
+  if (command.description() === '') tryUseTarget(line)
   await program.parseAsync([...own, ...args.toSpliced(depth, 0, ...(isUnknown ? [] : passed))], {
     from: 'user',
   })

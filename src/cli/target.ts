@@ -1,18 +1,119 @@
 import { parseArgs } from 'node:util'
 import { Option, type CommandUnknownOpts, type OptionValues } from 'commander'
-import { readContextHosts } from '../client/contexts.js'
+import type { DaemonEndpoint } from '../client/connection.js'
+import { readContextHosts, type ProcessVariables } from '../client/contexts.js'
+import { DaemonClient } from '../client/daemon-client.js'
 import { chosenContext, findEndpoint, needsFlags } from '../client/endpoint.js'
 import { aimed, type TargetFlags } from '../model/problems/aimed-commands.js'
 import { nonEmpty } from './flags.js'
 import { fullName } from './help.js'
 import { editOutput } from './output.js'
 
-/** Keeps a command, the programs that it starts, and its advice on one swarm. */
+/**
+ * Chooses a command's daemon once, before the command runs. The command, the programs that it starts and the commands
+ * that it advises then all use the same swarm, even if the user runs `docker context use` meanwhile.
+ */
 
 export interface TargetOptions {
   readonly host?: string | undefined
   readonly context?: string | undefined
 }
+
+/** The daemon that the flags, the variables and Docker's contexts lead to. */
+export interface Target {
+  /** For people, such as `prod (ssh://admin@203.0.113.1)`. */
+  readonly name: string
+  /** The Docker context, or undefined if a URL or a local socket names the daemon. */
+  readonly context: string | undefined
+  /** The daemon's own address. `endpoint.url` differs after an SSH endpoint has switched to another manager. */
+  readonly url: string
+  readonly endpoint: DaemonEndpoint
+  /** The environment of this process, with DOCKER_HOST and DOCKER_CONTEXT set to this choice. */
+  readonly variables: ProcessVariables
+}
+
+/** @throws {Error} as `findEndpoint`. */
+export function findTarget({ host, context }: TargetOptions): Target {
+  const variables = { ...process.env }
+  if (host !== undefined) variables['DOCKER_HOST'] = host
+  if (context !== undefined) {
+    delete variables['DOCKER_HOST']
+    variables['DOCKER_CONTEXT'] = context
+  }
+  const chosen = chosenContext(variables)
+  variables['DOCKER_CONTEXT'] = chosen ?? 'default'
+  const endpoint = findEndpoint(variables)
+  const url = chosen === undefined ? endpoint.url : readContextHosts(chosen, variables).url
+  const name = chosen === undefined ? url : `${chosen} (${url})`
+  return { name, context: chosen, url, endpoint, variables }
+}
+
+let target: Target | undefined
+
+/** Returns the daemon of this command. @throws {TypeError} if the command lacks `hostOption`. */
+export function getTarget(): Target {
+  if (target === undefined) throw new TypeError('the command has not chosen its daemon')
+  return target
+}
+
+/** Returns a client for the daemon of this command. */
+export function connect(): DaemonClient {
+  return new DaemonClient(getTarget().endpoint)
+}
+
+/** If a command has `--host`, adds `--context`, and chooses the command's daemon before it runs. */
+export function addTargetChoice(command: CommandUnknownOpts): void {
+  const has = (flag: string) => command.options.some(({ long }) => long === flag)
+  if (!has('--host') || has('--context')) return
+  command.addOption(
+    new Option('--context <NAME>', 'The Docker context of the swarm').argParser(nonEmpty).conflicts('host'),
+  )
+  command.hook('preAction', (_, running) => {
+    // This command calls `useTarget` itself, because its swarm may not exist yet.
+    if (fullName(running) === 'skep host add') return
+    const options: OptionValues & TargetOptions = running.optsWithGlobals()
+    const { name } = useTarget(options)
+    if (options['dryRun'] !== true && !onlyReads(running.name(), options, running.args)) nameSwarm(name)
+  })
+}
+
+/** Makes a daemon the one of this command. @throws {Error} as `findEndpoint`. */
+export function useTarget(options: TargetOptions & { readonly format?: string }): Target {
+  const hasFlag = options.host !== undefined || options.context !== undefined
+  const needs = hasFlag ? { docker: true, skep: true } : needsFlags(process.env)
+  target = findTarget(options)
+  const { context, url, endpoint } = target
+  const flags = context === undefined ? ['-H', url] : ['--context', context]
+  currentFlags = () => {
+    const skep = needs.skep ? flags : []
+    // Unlike `skep`, `docker` does not switch to another manager by itself.
+    if (endpoint.url !== url) return { docker: ['-H', endpoint.url], skep }
+    return { docker: needs.docker ? flags : [], skep }
+  }
+  aimOutput(options.format)
+  return target
+}
+
+/** Like `useTarget`, for a context that this command is going to create. */
+export function useNewContext(name: string, format: string): void {
+  currentFlags = () => ({ docker: ['--context', name], skep: ['--context', name] })
+  aimOutput(format)
+}
+
+/** Like `useTarget`, for a command line that is wrong or unfinished. Returns false if it leads to no daemon. */
+export function tryUseTarget(args: readonly string[]): boolean {
+  const options = { host: { type: 'string', short: 'H' }, context: { type: 'string' } } as const
+  const { values } = parseArgs({ args: [...args], options, strict: false })
+  try {
+    useTarget({ host: values.host?.toString(), context: values.context?.toString() })
+    return true
+  } catch {
+    useNewContext('NAME', 'text')
+    return false
+  }
+}
+
+export const nameSwarm = (name: string): void => console.error(`Swarm: ${name}`)
 
 /** The read-only commands, by their last word. All other commands print which swarm they act on. */
 const readers = /^(audit|doctor|explain|file|history|images|logs|ls|port|ps|stats|usage|ui)$/
@@ -22,7 +123,8 @@ function onlyReads(name: string, { acknowledge, rm }: OptionValues, args: readon
   if (name === 'label') return [rm, args].flat().length === 0
   if (name === 'grant') return [rm, args.slice(1)].flat().length === 0
   // A script gets only the output of its own command, as with `docker exec`.
-  return name === 'exec' ? !process.stderr.isTTY : readers.test(name)
+  if (name === 'exec') return !process.stderr.isTTY
+  return readers.test(name)
 }
 
 let currentFlags = (): TargetFlags => ({ docker: [], skep: [] })
@@ -43,71 +145,7 @@ export function aimedText(text: string): string {
   return text.replace(/.+/g, (line) => aimed(line, { docker, skep: [...skep, ...leadingFlags] }))
 }
 
-/** If a command has `--host`, gives it `--context`, and lets it choose its swarm before it runs. */
-export function addTargetChoice(command: CommandUnknownOpts): void {
-  const has = (flag: string) => command.options.some(({ long }) => long === flag)
-  if (!has('--host') || has('--context')) return
-  command.addOption(
-    new Option('--context <NAME>', 'The Docker context of the swarm').argParser(nonEmpty).conflicts('host'),
-  )
-  command.hook('preAction', (_, running) => {
-    // Its swarm may not exist yet.
-    if (fullName(running) === 'skep host add') return
-    const options: OptionValues & TargetOptions = running.optsWithGlobals()
-    const name = useTarget(options)
-    if (options['dryRun'] !== true && !onlyReads(running.name(), options, running.args)) nameSwarm(name)
-  })
-}
-
-export const nameSwarm = (name: string): void => console.error(`Swarm: ${name}`)
-
-/**
- * Chooses the swarm for the rest of this process, so that a `docker context use` meanwhile changes nothing.
- * @returns its name for people.
- * @throws {Error} as `findEndpoint`.
- */
-export function useTarget({ host, context, format }: TargetOptions & { readonly format?: string }): string {
-  const needs = (host ?? context) === undefined ? needsFlags(process.env) : { docker: true, skep: true }
-  if (context !== undefined) {
-    delete process.env['DOCKER_HOST']
-    process.env['DOCKER_CONTEXT'] = context
-  }
-  const name = chosenContext(host, process.env)
-  process.env['DOCKER_CONTEXT'] = name ?? 'default'
-  const endpoint = findEndpoint(host, process.env)
-  const url = name === undefined ? endpoint.url : readContextHosts(name, process.env).url
-  const flags = name === undefined ? ['-H', url] : ['--context', name]
-  currentFlags = () => ({
-    // `docker` does not turn to another manager by itself.
-    docker: endpoint.url !== url ? ['-H', endpoint.url] : needs.docker ? flags : [],
-    skep: needs.skep ? flags : [],
-  })
-  aimOutput(format)
-  return name === undefined ? url : `${name} (${url})`
-}
-
-/** Like `useTarget`, for a context that this command is going to create. */
-export function useNewContext(name: string, format: string): void {
-  currentFlags = () => ({ docker: ['--context', name], skep: ['--context', name] })
-  aimOutput(format)
-}
-
-/** Like `useTarget`, for a command line that is wrong or unfinished. Returns false if it leads to no swarm. */
-export function useTargetOf(args: readonly string[]): boolean {
-  const options = { host: { type: 'string', short: 'H' }, context: { type: 'string' } } as const
-  const { values } = parseArgs({ args: [...args], options, strict: false })
-  const [host, context] = [values.host, values.context].map((value) => value?.toString())
-  try {
-    useTarget({ host, context })
-    if (host !== undefined) process.env['DOCKER_HOST'] = host
-    return true
-  } catch {
-    useNewContext('NAME', 'text')
-    return false
-  }
-}
-
-/** JSON stays as it is, and so do the lines of containers' logs, which follow a `|`. */
+/** Applies `aimedText` to all output, except for JSON and for the lines of containers' logs, which follow a `|`. */
 function aimOutput(format: string | undefined): void {
   const streams = format === 'json' ? [process.stderr] : [process.stderr, process.stdout]
   for (const stream of streams)

@@ -15,16 +15,16 @@ type Method = EngineRequest['method']
 /** Prefixes an error's further lines, so that user input quoted there cannot pose as the command's own output. */
 const errorContinuation = '\n  | '
 
-/** The client of skepd. It resolves the daemon's address with `findEndpoint`. */
+/** The client of skepd. A command of `skep` gets one from `connect`. */
 export class DaemonClient extends DockerClient {
   readonly #endpoint: DaemonEndpoint
 
   /**
-   * @param daemon `unix:///path`, `tcp://address:port` or `ssh://user@host`. If undefined, `findEndpoint` chooses one.
-   * @throws {Error} for an invalid URL, an unknown context, or unreadable TLS files.
+   * @param daemon `unix:///path`, `tcp://address:port` or `ssh://user@host`.
+   * @throws {Error} for an invalid URL.
    */
-  constructor(daemon: DaemonEndpoint | string | undefined, environment: NodeJS.ProcessEnv = process.env) {
-    const endpoint = typeof daemon === 'object' ? daemon : findEndpoint(daemon, environment)
+  constructor(daemon: DaemonEndpoint | string) {
+    const endpoint = typeof daemon === 'object' ? daemon : findEndpoint({ DOCKER_HOST: daemon })
     const unreachable = (cause: NodeJS.ErrnoException) => {
       const reason = cause.code === 'ECONNRESET' ? 'the connection ended without a response' : cause.message
       return new Error(`Cannot connect to the daemon at ${endpoint.url}: ${reason}`, { cause })

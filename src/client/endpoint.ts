@@ -18,22 +18,21 @@ import { pathWithSharedLogin, withoutBrackets } from './ssh.js'
 type TlsFiles = DaemonEndpoint['tls']
 
 /**
- * Finds the daemon. It uses the first of: the flag, DOCKER_HOST, and `chosenContext`. The default is this machine's
+ * Finds the daemon. It uses DOCKER_HOST, or else `chosenContext`. The default is this machine's
  * skepd, which may be serving dockerd's socket. It asks no daemon, so a swarm that is down never leads to another.
  * @throws {Error} for an unsupported URL, an unknown context, unreadable TLS files, or as `chosenContext`.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
-export function findEndpoint(flag: string | undefined, environment: ProcessVariables): DaemonEndpoint {
-  const given = flag ?? environment['DOCKER_HOST'] ?? ''
+export function findEndpoint(environment: ProcessVariables): DaemonEndpoint {
+  const given = environment['DOCKER_HOST'] ?? ''
   if (given !== '') return endpointOf(given, tlsOfEnvironment(environment))
-  const context = chosenContext(flag, environment)
+  const context = chosenContext(environment)
   if (context === undefined) return endpointOf(`unix://${usualSocket(environment)}`, undefined)
   return endpointOfContext(context, environment)
 }
 
-/** Like `findEndpoint`, but no other manager takes the daemon's place. Use it for a command that changes one host. */
-export function findOwnEndpoint(flag: string | undefined, environment: ProcessVariables): DaemonEndpoint {
-  const endpoint = findEndpoint(flag, environment)
+/** Returns an endpoint that never switches to another manager. Use it for a command that changes one host. */
+export function withoutFailover(endpoint: DaemonEndpoint): DaemonEndpoint {
   return endpoint instanceof SshEndpoint ? endpoint.withoutFailover() : endpoint
 }
 
@@ -43,11 +42,10 @@ export function findOwnEndpoint(flag: string | undefined, environment: ProcessVa
  * @throws {Error} if that has made several.
  */
 export function chosenContext(
-  flag: string | undefined,
   environment: ProcessVariables,
   exists: (path: string) => boolean = existsSync,
 ): string | undefined {
-  if ((flag ?? environment['DOCKER_HOST'] ?? '') !== '') return undefined
+  if ((environment['DOCKER_HOST'] ?? '') !== '') return undefined
   const isOpen =
     !environment['DOCKER_CONTEXT'] && usesLocalEngine(environment) && !hasSkepd(environment, exists)
   const created = isOpen ? createdContexts(environment) : []
@@ -91,7 +89,7 @@ export function needsFlags(environment: ProcessVariables): Readonly<Record<'dock
       createdContexts(environment).length > 0
     return { docker: mayMiss, skep: mayMiss }
   }
-  const context = chosenContext(undefined, environment)
+  const context = chosenContext(environment)
   const docker =
     context === undefined
       ? hasSkepd(environment) && !existsSync(movedDockerSocket)
@@ -100,14 +98,14 @@ export function needsFlags(environment: ProcessVariables): Readonly<Record<'dock
 }
 
 /** Returns environment variables that point the docker CLI at the same daemon as `findEndpoint`. */
-export function dockerEnvironment(flag: string | undefined, environment: ProcessVariables): ProcessVariables {
-  const endpoint = findEndpoint(flag, environment)
+export function dockerEnvironment(environment: ProcessVariables): ProcessVariables {
+  const endpoint = findEndpoint(environment)
   const direct = { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: endpoint.url }
   if (endpoint instanceof SshEndpoint)
     return endpoint.socket === undefined
       ? { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
       : { ...direct, DOCKER_HOST: `unix://${endpoint.socket}` }
-  const DOCKER_CONTEXT = chosenContext(flag, environment)
+  const DOCKER_CONTEXT = chosenContext(environment)
   return DOCKER_CONTEXT === undefined ? direct : { ...environment, DOCKER_CONTEXT }
 }
 
@@ -118,7 +116,7 @@ export function dockerEnvironment(flag: string | undefined, environment: Process
 export function chosenSocket(environment: ProcessVariables): string | undefined {
   const DOCKER_CONTEXT = environment['DOCKER_HOST'] ? '' : contextName(environment)
   if (DOCKER_CONTEXT === 'default') return undefined
-  return /^unix:\/\/(.*)/.exec(findEndpoint(undefined, { ...environment, DOCKER_CONTEXT }).url)?.[1]
+  return /^unix:\/\/(.*)/.exec(findEndpoint({ ...environment, DOCKER_CONTEXT }).url)?.[1]
 }
 
 /** All clients of a command share these, so that they agree on the manager. */
@@ -156,12 +154,9 @@ function contextName(environment: ProcessVariables): string {
  * `http_proxy`. An entry for the daemon replaces the entry `default`.
  * Behaviour: docker/cli cli/config/configfile/file.go, ParseProxyConfig.
  */
-export function proxyVariables(
-  flag: string | undefined,
-  environment: ProcessVariables,
-): Record<string, string> {
+export function proxyVariables(environment: ProcessVariables): Record<string, string> {
   const { proxies } = readConfig(environment)
-  const settings = ownValue(proxies, findEndpoint(flag, environment).url) ?? proxies?.['default'] ?? {}
+  const settings = ownValue(proxies, findEndpoint(environment).url) ?? proxies?.['default'] ?? {}
   return Object.fromEntries(
     Object.entries(settings).flatMap(([key, value]) => {
       const [, scheme] = /^(https?|ftp|no|all)proxy$/.exec(key.toLowerCase()) ?? []

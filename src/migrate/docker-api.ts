@@ -23,7 +23,7 @@ const defaultTimeoutMs = 60_000
  * socket.
  */
 export function apiAt(socketPath: () => string): DockerApi {
-  const client = () => new DaemonClient(`unix://${socketPath()}`, {})
+  const client = () => new DaemonClient(`unix://${socketPath()}`)
   return {
     async get(path, shape) {
       const body = await client().send('GET', path, { signal: AbortSignal.timeout(defaultTimeoutMs) })

@@ -1,10 +1,11 @@
 import { inTime } from '../../env/deadline.js'
 import { labelNamesOf } from '../../model/labels/index.js'
-import { DaemonClient } from '../../client/daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { listServices, projectHere } from '../names/index.js'
 import { namedObjectsIn } from '../names/resolve.js'
 import { env } from '../env.js'
+import { connect } from '../target.js'
 
 /** A word that the shell can insert at the cursor. */
 export interface Candidate {
@@ -53,7 +54,7 @@ const waitTimeoutMs = 300
  * completion cannot show errors.
  */
 export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
-  const names = sources[kind](new DaemonClient(undefined)).catch(() => [])
+  const names = sources[kind](connect()).catch(() => [])
   return (await inTime(env, waitTimeoutMs, names)) ?? []
 }
 

@@ -19,6 +19,7 @@ import { declarationHere, listServices, projectHere } from '../names/index.js'
 import { defaultTimeout } from './apply.js'
 import { deploy } from './deploy.js'
 import { awaitDaemon, RetryingClient } from './timeout.js'
+import { getTarget } from '../target.js'
 
 /** Creates a command with the flags that `skep deploy` and `skep up` share. */
 export function deployingCommand(name: string) {
@@ -74,7 +75,7 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
   .action(async (names, values) => {
     const file = names.find((name) => /\.ya?ml$/.test(name))
     if (file !== undefined) throw new Error(`${file} is no name for a stack: put -f before a file`)
-    const api = new RetryingClient(values.host)
+    const api = new RetryingClient(getTarget().endpoint)
     const [name, other] = projectFlags.projectName === undefined ? names : []
     const isStack =
       name !== undefined &&

@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from 'node:fs'
 import { DaemonClient } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import type { Project } from '../../compose/project.js'
-import { dockerEnvironment, proxyVariables } from '../../client/endpoint.js'
+import { findEndpoint, dockerEnvironment, proxyVariables } from '../../client/endpoint.js'
 import type { UserFiles } from '../../deploy/bind-facts.js'
 import { ManagerImages } from '../../deploy/manager-images.js'
 import { prepareStack } from '../../deploy/prepare.js'
@@ -35,10 +35,10 @@ import { flagWording } from './wording.js'
 import { gitMessage } from './git-message.js'
 import { stepProgress } from './step-progress.js'
 import { env } from '../env.js'
+import { getTarget } from '../target.js'
 
 /** The flags of `skep deploy` and `skep up`. */
 export interface DeployOptions extends ApplyOptions {
-  readonly host?: string | undefined
   /** The keys of the services to deploy. The others stay as they run. Default: all. */
   readonly services?: readonly string[]
   /** False leaves out the services that `services` depend on. */
@@ -97,10 +97,10 @@ export async function deploy(
   await awaitDaemon(api, parseDurationMs(options.timeout))
   const isWhole = named.length === 0 && !options.keepsImages
   const [{ isDeployer, images, user, environment }, source] = await Promise.all([
-    engineOf(api, options),
+    engineOf(api, options.buildOn),
     mustKeepSources(api, loaded, { ...options, selected, isWhole }),
   ])
-  const proxied = withDefaultVariables(loaded, proxyVariables(options.host, process.env))
+  const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
   const { builds, project } = await chooseBuilds(withFlags(proxied, options), selected, options, images)
   const builder =
     builds.length === 0
@@ -223,12 +223,11 @@ async function chooseBuilds(
 }
 
 /** Returns the engine on which the user builds: that of the manager, or a deployer's own. */
-export async function engineOf(
-  api: DaemonClient,
-  { host, buildOn = 'default' }: Pick<DeployOptions, 'host' | 'buildOn'>,
-) {
+export async function engineOf(api: DaemonClient, buildOn = 'default') {
   const isDeployer = (await call(api, 'GET /skep/v1/whoami')).role !== 'admin'
-  const engine = isDeployer ? ownEngine(buildOn) : { api, environment: dockerEnvironment(host, process.env) }
+  const engine = isDeployer
+    ? ownEngine(buildOn)
+    : { api, environment: dockerEnvironment(getTarget().variables) }
   const user = { pullHeaders, showStep: stepProgress(env, process.stderr) }
   return { isDeployer, user, images: new ManagerImages(engine.api, user), environment: engine.environment }
 }
@@ -241,5 +240,5 @@ function ownEngine(context: string) {
     DOCKER_TLS_VERIFY: undefined,
     DOCKER_CONTEXT: context,
   }
-  return { api: new DaemonClient(undefined, own), environment: dockerEnvironment(undefined, own) }
+  return { api: new DaemonClient(findEndpoint(own)), environment: dockerEnvironment(own) }
 }

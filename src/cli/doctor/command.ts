@@ -1,9 +1,9 @@
 import { Command, Option } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import type { Examination, NetworkDiffResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const doctorCommand = new Command('doctor')
   .summary('Check this node or all nodes, and say how to fix faults')
@@ -20,8 +20,8 @@ something is wrong, how to fix it. Exits with 1 if a check failed.`,
   )
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the response of the API'))
-  .action(async ({ all, network, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async ({ all, network, format }) => {
+    const api = connect()
     if (network !== undefined) {
       const diff = await call(api, 'GET /skep/v1/network/diff', {
         query: network === true ? {} : { network },

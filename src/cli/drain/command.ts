@@ -1,8 +1,8 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { mustKnowNodes, shortPaths } from '../names/index.js'
 import { Drain } from './drain.js'
+import { connect } from '../target.js'
 
 /** `skep drain` exists because `docker node update --availability drain` can neither warn, nor move data, nor wait. */
 export const drainCommand = new Command('drain')
@@ -18,8 +18,8 @@ With --move-data, it drains the node only after all data of its services has mov
   .option('--dry-run', 'Only print what would happen', false)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the plan and its results'))
-  .action(async (name, { host, ...options }) => {
-    const api = new DaemonClient(host)
+  .action(async (name, options) => {
+    const api = connect()
     await mustKnowNodes(api, name)
     const outcome = await new Drain(api, name, { ...options, short: await shortPaths(api) }).perform()
     printAs(options.format, outcome)

@@ -1,8 +1,8 @@
-import { DaemonClient } from '../../client/daemon-client.js'
 import { containerCommand, hostOption, repeated, wholeNumber } from '../flags.js'
 import { mustKnowNodes } from '../names/index.js'
 import { findContainers } from './container.js'
 import { runInContainer } from './session.js'
+import { connect } from '../target.js'
 
 export const execCommand = containerCommand('exec')
   .summary('Run a command in a container of a service, on any node')
@@ -18,12 +18,12 @@ input, and a terminal if you have one.`,
   .option('-d, --detach', 'Do not wait for the command')
   .option('--privileged', 'Give the command all capabilities')
   .addOption(hostOption())
-  .action(async (service, words, { host, index, node, env = [], user, workdir, tty, detach, privileged }) => {
+  .action(async (service, words, { index, node, env = [], user, workdir, tty, detach, privileged }) => {
     // Users of kubectl write `--` before the command.
     const command = words[0] === '--' ? words.slice(1) : words
     if (command[0]?.startsWith('-') !== false)
       throw new Error(`a command must follow ${service}. Options come before the service`)
-    const api = new DaemonClient(host)
+    const api = connect()
     await mustKnowNodes(api, node ?? '')
     const [container] = await findContainers(api, service, { index, node })
     process.exitCode = await runInContainer(api, container, {

@@ -1,9 +1,9 @@
 import { isAbsolute } from 'node:path'
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { hostOption, nonEmpty, wholeNumber } from '../flags.js'
 import { findContainers } from './container.js'
 import { runDocker } from './docker.js'
+import { connect } from '../target.js'
 
 export const cpCommand = new Command('cp')
   .summary('Copy files to or from a service, on any node')
@@ -18,12 +18,12 @@ local path, or - for a tar archive. A stopped service takes files only into its 
   .option('--index <N>', 'The replica to use', wholeNumber(1))
   .option('--node <NODE>', 'Use the replicas on this node', nonEmpty)
   .addOption(hostOption())
-  .action(async (source, target, { archive, followLink, index, node, host }) => {
+  .action(async (source, target, { archive, followLink, index, node }) => {
     const [from, to] = [inService(source), inService(target)]
     const remote = from ?? to
     if (remote === undefined || (from && to))
       throw new Error('exactly one side must be SERVICE:PATH. Begin a local path that has a colon with ./')
-    const containers = await findContainers(new DaemonClient(host), remote.service, {
+    const containers = await findContainers(connect(), remote.service, {
       index,
       node,
       copy: { path: remote.path, isWritten: from === undefined },
@@ -35,10 +35,7 @@ local path, or - for a tar archive. A stopped service takes files only into its 
     const flags = [`--archive=${archive}`, `--follow-link=${followLink}`]
     for (const container of from ? containers.slice(0, 1) : containers) {
       const path = `${container}:${remote.path}`
-      process.exitCode = await runDocker(
-        ['cp', ...flags, '--', ...(from ? [path, target] : [source, path])],
-        host,
-      )
+      process.exitCode = await runDocker(['cp', ...flags, '--', ...(from ? [path, target] : [source, path])])
       if (process.exitCode !== 0) return
     }
   })

@@ -2,13 +2,14 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
 import { dockerEnvironment } from '../../client/endpoint.js'
+import { getTarget } from '../target.js'
 
 /**
  * Runs the docker CLI against the daemon of `skep`, and returns its exit code. The CLI already handles archives from a
  * hostile container.
  */
-export async function runDocker(args: readonly string[], host: string | undefined): Promise<number> {
-  const docker = spawn('docker', args, { stdio: 'inherit', env: dockerEnvironment(host, process.env) })
+export async function runDocker(args: readonly string[]): Promise<number> {
+  const docker = spawn('docker', args, { stdio: 'inherit', env: dockerEnvironment(getTarget().variables) })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     const forward = () => docker.kill(signal)
     process.on(signal, forward)

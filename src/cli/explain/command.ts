@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { groupBy } from '../../env/group-by.js'
 import { byteText, cpuText } from '../../model/text/units.js'
 import type { Explanation, TaskResponse } from '../../routes/schema/types.js'
@@ -9,6 +9,7 @@ import { findServices } from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
 import { table } from '../table.js'
 import { listTasks, newestFirst } from '../../deploy/tasks.js'
+import { connect } from '../target.js'
 
 export const explainCommand = new Command('explain')
   .summary('Say why a task runs where it does, or does not run')
@@ -19,8 +20,8 @@ each reason to wait. If no task waits, explains the newest one.`,
   .argument('<TASK|SERVICE|STACK>')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or a list of what /skep/v1/tasks/ID/explain answers'))
-  .action(async (name, { host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (name, { format }) => {
+    const api = connect()
     const explanations = await Promise.all(
       (await tasksToExplain(api, name)).map((id) => call(api, 'GET /skep/v1/tasks/{id}/explain', { id })),
     )

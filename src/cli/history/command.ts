@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { changeRows } from '../deploy/text.js'
@@ -8,6 +8,7 @@ import { historyText } from '../change-text.js'
 import { timeText } from '../times.js'
 import { findService, mustMeanStack, stackHere } from '../names/index.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const historyCommand = new Command('history')
   .summary('List the specs of a service or the deployments of a stack')
@@ -23,9 +24,9 @@ was changed. The values of environment variables are not shown. Without a name, 
       'Text for people, or what /skep/v1/services/ID/history or /skep/v1/stacks/ID/history answers',
     ),
   )
-  .action(async (given, { host, format }) => {
+  .action(async (given, { format }) => {
     const wanted = given ?? stackHere()
-    const api = new DaemonClient(host)
+    const api = connect()
 
     const stack = await findStackHistory(api, wanted)
     if (stack !== undefined) return printAs(format, stack, stackHistoryText(stack))

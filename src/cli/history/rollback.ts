@@ -11,6 +11,7 @@ import { formatOption, hostOption, leaveDataOption, nonEmpty, printAs, wholeNumb
 import { findService, listServices, stackHere } from '../names/index.js'
 import { fullMount, namedObjectsIn } from '../names/resolve.js'
 import { findStackHistory } from './command.js'
+import { getTarget } from '../target.js'
 
 export const rollbackCommand = new Command('rollback')
   .summary('Return a stack to its last working deployment')
@@ -37,7 +38,7 @@ A single service needs --to. The command waits for the services, and has the exi
   .action(async (given, values) => {
     const { to, format } = values
     const wanted = given ?? stackHere()
-    const api = new RetryingClient(values.host)
+    const api = new RetryingClient(getTarget().endpoint)
     await awaitDaemon(api, parseDurationMs(values.timeout))
     const advice = `choose a number from ${inline(argv('skep history', wanted))}, and add --to N`
 

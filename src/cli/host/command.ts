@@ -10,7 +10,15 @@ import { infoShape, versionShape } from '../../client/responses.js'
 import { formatIp, parseIp } from '../../model/networks/ip.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { readKeyFile } from '../key-file.js'
-import { nameSwarm, useNewContext, useTarget, type TargetOptions } from '../target.js'
+import {
+  connect,
+  findTarget,
+  getTarget,
+  nameSwarm,
+  useNewContext,
+  useTarget,
+  type TargetOptions,
+} from '../target.js'
 import { HostAdder } from './add.js'
 import type { PlanImage } from './images.js'
 import { findPackages } from './packages.js'
@@ -83,12 +91,9 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
       // The context of a lost swarm leads nowhere yet, as a new one does.
       const awaited = restore?.context ?? newContext
       if (awaited !== undefined) useNewContext(awaited, options.format)
-      const name =
-        awaited === undefined
-          ? useTarget({ ...options, host, context })
-          : `${awaited} (ssh://${destinations[0]})`
-      if (!options.dryRun) nameSwarm(name)
-      const manager = awaited === undefined ? new DaemonClient(host) : undefined
+      const target = awaited === undefined ? useTarget({ ...options, host, context }) : undefined
+      if (!options.dryRun) nameSwarm(target?.name ?? `${awaited} (ssh://${destinations[0]})`)
+      const manager = target === undefined ? undefined : connect()
       const packages = findPackages(options.package)
       const adder = new HostAdder(manager, {
         ...options,
@@ -99,7 +104,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
         encrypt,
         restore,
       })
-      process.exitCode = await adder.run(destinations, awaited ?? chosenContext(host, process.env))
+      process.exitCode = await adder.run(destinations, awaited ?? target?.context)
       if (newContext !== undefined && hasContext(newContext, process.env))
         console.error(
           `To reach this swarm, run 'skep --context ${newContext} status' or 'docker --context ${newContext} node ls'.`,
@@ -126,7 +131,7 @@ Then it updates the images that Skep runs by itself: Traefik for "skep http", an
         ...hostCommand.opts(),
         imagePlanners: await loadAll(features.map(({ upgrade }) => upgrade)),
       }
-      const manager = new DaemonClient(options.host)
+      const manager = connect()
       await (images
         ? upgradeImages(manager, options)
         : upgradeHosts(manager, findPackages(options.package), options))
@@ -146,12 +151,7 @@ If some data cannot move, the node stays. The command deletes no volume. A secon
     .action(async (name) => {
       const options = hostCommand.opts()
       if (options.package !== undefined) throw new Error('"rm" installs nothing: leave out --package')
-      await removeHost(
-        new DaemonClient(options.host),
-        name,
-        chosenContext(options.host, process.env),
-        options,
-      )
+      await removeHost(connect(), name, getTarget().context, options)
     })
 
   return hostCommand
@@ -173,7 +173,7 @@ function restoreOf(
   if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
   const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
   variablesOf({ url, credentials })
-  const context = flags.context ?? chosenContext(undefined, process.env) ?? defaultContext
+  const context = flags.context ?? chosenContext(process.env) ?? defaultContext
   return { source: { url, credentials, key: readKeyFile(keyFile) }, context }
 }
 
@@ -189,9 +189,9 @@ function addDestination(text: string, earlier: readonly string[] = []): readonly
 async function chooseSwarm({ host, context }: TargetOptions): Promise<TargetOptions> {
   if (context !== undefined) return { context }
   const advice = 'To start a new swarm or use another, add --context NAME'
-  const api = new DaemonClient(host)
-  const isLocal =
-    !(host ?? process.env['DOCKER_HOST']) && api.url.startsWith('unix:') && usesLocalEngine(process.env)
+  const { endpoint, variables } = findTarget({ host })
+  const api = new DaemonClient(endpoint)
+  const isLocal = !variables['DOCKER_HOST'] && api.url.startsWith('unix:') && usesLocalEngine(process.env)
   try {
     const { Platform } = await api.read(versionShape, 'GET', '/version')
     const { Swarm } = await api.read(infoShape, 'GET', '/info')

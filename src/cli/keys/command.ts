@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import type { RotationStep } from '../../model/cluster/key-rotation.js'
@@ -13,6 +13,7 @@ import { ensureKeyFile, readKeyFile } from '../key-file.js'
 import { statusLine } from '../progress-view.js'
 import { timeText } from '../times.js'
 import { keysOf, listText, planText, refusalsIn, resultText } from './text.js'
+import { connect } from '../target.js'
 
 const listCommand = new Command('ls')
   .alias('list')
@@ -20,8 +21,8 @@ const listCommand = new Command('ls')
   .description('Lists the keys and credentials of this swarm, and who can replace each. It prints no secret.')
   .addOption(hostOption())
   .addOption(formatOption('A table, or what /skep/v1/keys answers'))
-  .action(async ({ host, format }) => {
-    const list = await call(new DaemonClient(host), 'GET /skep/v1/keys')
+  .action(async ({ format }) => {
+    const list = await call(connect(), 'GET /skep/v1/keys')
     printAs(format, list, listText(list))
   })
 
@@ -41,8 +42,8 @@ again. Exits with 1 unless it has finished, or if a certificate authority has re
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/keys answers at the end'))
-  .action(async ({ host, ...options }) => {
-    const list = await rotate(new DaemonClient(host), options)
+  .action(async (options) => {
+    const list = await rotate(connect(), options)
     printAs(options.format, list, resultText(list))
     if (list.rotation?.nextStep !== undefined || refusalsIn(list).length > 0) process.exitCode = 1
   })

@@ -1,9 +1,10 @@
 import { Command } from 'commander'
 import { labelDefinitions, readLabel } from '../../model/labels/index.js'
-import { DaemonClient } from '../../client/daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import { call, type Api } from '../../routes/call.js'
 import { pause } from '../env.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
+import { connect } from '../target.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -29,8 +30,8 @@ ${labelLines.join('\n')}`,
   .option('--rm <KEY>', 'Remove this label (may be repeated)', repeated, [])
   .addOption(hostOption())
   .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
-  .action(async (added, { rm, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (added, { rm, format }) => {
+    const api = connect()
     const labels = await relabelSwarm(api, added, rm)
     if (rm.includes('skep.encrypt') || added.some((text) => text.startsWith('skep.encrypt=')))
       for (const warning of await awaitEncryption(api)) console.error(`WARNING: ${warning}`)

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, DaemonError, filtersQuery, tolerating } from '../../client/daemon-client.js'
+import { type DaemonClient, DaemonError, filtersQuery, tolerating } from '../../client/daemon-client.js'
 import { containersShape } from '../../client/responses.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { describeLastBackup } from '../../model/backups/backup-text.js'
@@ -27,6 +27,7 @@ import { dependentsFirst } from './order.js'
 import { activeProject, orphansOption, select } from './select.js'
 import { newId } from '../../env/id.js'
 import { env } from '../env.js'
+import { connect } from '../target.js'
 
 type Removal = AnswerOf<'DELETE /skep/v1/stacks/{id}'>
 
@@ -58,8 +59,8 @@ terminal, only a full name needs --yes.`,
   .option('--dry-run', 'Only list what would be removed', false)
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
-  .action(async (names, { volumes, removeOrphans, rmi, timeout, dryRun, yes, host }) => {
-    const api = new DaemonClient(host)
+  .action(async (names, { volumes, removeOrphans, rmi, timeout, dryRun, yes }) => {
+    const api = connect()
     const model = rmi && areOwn(names) ? activeProject(names)?.model : undefined
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
@@ -84,8 +85,8 @@ export const rmCommand = new Command('rm')
   .option('-v, --volumes', 'Also delete their anonymous volumes', false)
   .option('--dry-run', 'Only list what would be removed', false)
   .addOption(hostOption())
-  .action(async (names, { force, stop, volumes, dryRun, host }) => {
-    const api = new DaemonClient(host)
+  .action(async (names, { force, stop, volumes, dryRun }) => {
+    const api = connect()
     const { services } = await call(api, 'GET /skep/v1/status')
     const ended = services.filter(({ state }) => stop || state === 'stopped' || state === 'complete')
     const subjects = (await servicesIn(api, await select(api, names)))

@@ -1,11 +1,12 @@
 import { Command } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { tolerating } from '../../client/daemon-client.js'
 import { containerName, hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call } from '../../routes/call.js'
 import { followReplicas } from '../deploy/apply.js'
 import { hostOption, nonEmpty } from '../flags.js'
 import { servicesIn } from '../names/index.js'
 import { orphansOption, select } from './select.js'
+import { connect } from '../target.js'
 
 export const killCommand = new Command('kill')
   .summary('Kill the containers of services, or send them a signal')
@@ -17,8 +18,8 @@ container, its restart policy applies. Without a name, takes this folder's Compo
   .option('-s, --signal <SIGNAL>', 'The signal', nonEmpty, 'SIGKILL')
   .addOption(orphansOption())
   .addOption(hostOption())
-  .action(async (names, { signal, removeOrphans, host }) => {
-    const api = new DaemonClient(host)
+  .action(async (names, { signal, removeOrphans }) => {
+    const api = connect()
     const subjects = await select(api, names, { removeOrphans })
     const services = (await servicesIn(api, subjects)).map(({ name }) => name)
     const stops = /^((SIG)?KILL|9)$/i.test(signal)

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { tolerating } from '../../client/daemon-client.js'
 import type { ServiceAction } from '../../manager/control/interface.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
@@ -8,6 +8,7 @@ import { hostOption, stopTimeoutOption } from '../flags.js'
 import type { StackOrService } from '../names/index.js'
 import { dependentsFirst } from './order.js'
 import { select } from './select.js'
+import { connect } from '../target.js'
 
 function newCommand(action: ServiceAction, summary: string, description: string) {
   return new Command(action)
@@ -19,8 +20,8 @@ Without a name, takes this folder's Compose project. Waits for the services, and
     .argument('[SERVICE|STACK...]')
     .option('-d, --detach', 'Do not wait for the services', false)
     .addOption(hostOption())
-    .action(async (names, { detach, host, ...more }) => {
-      const api = new DaemonClient(host)
+    .action(async (names, { detach, ...more }) => {
+      const api = connect()
       const chosen = await select(api, names)
       const subjects = action === 'restart' && names.length === 0 ? await withoutJobs(api, chosen) : chosen
       if (action === 'start' && subjects.length === 0)

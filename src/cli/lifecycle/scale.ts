@@ -1,5 +1,4 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { modeOf } from '../../model/services/service-mode.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
@@ -8,6 +7,7 @@ import { followReplicas } from '../deploy/apply.js'
 import { effectLines } from '../deploy/text.js'
 import { hostOption, replicaCounts } from '../flags.js'
 import { findSubject } from '../names/index.js'
+import { connect } from '../target.js'
 
 export const scaleCommand = new Command('scale')
   .summary('Set the number of replicas of services')
@@ -19,8 +19,8 @@ and has the exit codes of 'skep deploy'.`,
   .option('-d, --detach', 'Do not wait for the services', false)
   .option('-y, --yes', 'Do not ask', false)
   .addOption(hostOption())
-  .action(async (counts, { detach, yes, host }) => {
-    const api = new DaemonClient(host)
+  .action(async (counts, { detach, yes }) => {
+    const api = connect()
     const planned = await Promise.all([...counts].map(([name, count]) => planUpdate(api, name, count)))
     // If a service is named twice, the last number counts.
     const updates = [...new Map(planned.map((update) => [update.id, update])).values()]

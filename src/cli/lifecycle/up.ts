@@ -14,6 +14,7 @@ import { deployingCommand } from '../deploy/command.js'
 import { deploy, deployMissing } from '../deploy/deploy.js'
 import { RetryingClient } from '../deploy/timeout.js'
 import { env, pause } from '../env.js'
+import { getTarget } from '../target.js'
 
 const pollMs = 1000
 const interruptedCode = 130
@@ -36,7 +37,7 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
   .option('--no-log-prefix', 'Leave out the names of the replicas')
   .option('--timestamps', 'Print the time of each line', false)
   .action(async (named, { detach, wait: waits, waitTimeout, recreate, ...values }) => {
-    const api = new RetryingClient(values.host)
+    const api = new RetryingClient(getTarget().endpoint)
     const project = readProject(named)
     const { model } = project
     const namesOf = (withDependencies: boolean) =>

@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from 'node:util'
 import { Command, Option } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { readFrames } from '../../client/multiplexed.js'
 import { errorText } from '../../model/errors.js'
 import { escapedLine, foreignLineBreak } from '../../model/text/printable.js'
@@ -14,6 +14,7 @@ import { momentMs } from '../times.js'
 import { listTasks } from '../../deploy/tasks.js'
 import { byTime, mergeLogs, outdatedTasks, parseLine, type LogLine } from './lines.js'
 import { env } from '../env.js'
+import { connect } from '../target.js'
 
 interface ReplicaLine extends LogLine {
   /** Such as `shop_web.1`. */
@@ -49,9 +50,9 @@ too. Without a name, prints those of this folder's Compose project. Exits with 1
   .option('-t, --timestamps', 'Print the time of each line', false)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or one JSON object for each line'))
-  .action(async (names, { host, ...options }) => {
+  .action(async (names, options) => {
     const { since = 0, until = Infinity, index } = options
-    const api = new DaemonClient(host)
+    const api = connect()
     if (until <= since) throw new Error('--until must be later than --since')
     const named = await Promise.all(names.map((name) => findDeployed(api, name)))
     const here = names.length > 0 ? [] : await servicesIn(api, [{ kind: 'stack', name: stackHere() }])

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
+import type { DaemonClient } from '../../client/daemon-client.js'
 import type { ComposeModel } from '../../compose/model.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { pulledTag } from '../../deploy/pin-images.js'
@@ -10,6 +10,7 @@ import { selectServices } from '../compose/select.js'
 import { Builder } from '../deploy/builder.js'
 import { engineOf } from '../deploy/deploy.js'
 import { buildOnOption, choiceOption, hostOption, repeated } from '../flags.js'
+import { connect } from '../target.js'
 
 export const pullCommand = new Command('pull')
   .summary('Pull the newest images, for the next deployment')
@@ -23,10 +24,10 @@ services, even to those with data.`,
   .option('--ignore-pull-failures', 'Exit with 0 even if a pull fails', false)
   .addOption(choiceOption('--policy <always|missing>', 'With missing, skip the images that the manager has'))
   .addOption(hostOption())
-  .action(async (named, { includeDeps, ignoreBuildable, ignorePullFailures, policy, host }) => {
+  .action(async (named, { includeDeps, ignoreBuildable, ignorePullFailures, policy }) => {
     const { model } = readProject(named)
     const keys = selectServices(model, named, includeDeps)
-    const { images, isDeployer } = await engineOf(new DaemonClient(host), { host })
+    const { images, isDeployer } = await engineOf(connect())
     if (isDeployer)
       throw new Error("only an administrator can pull on the manager: run 'skep up --pull always'")
     const failures = new Map<string, string | undefined>()
@@ -72,7 +73,7 @@ export const buildCommand = new Command('build')
       call: { ...call, args: call.args.toSpliced(-1, 0, ...flags) },
     }))
     if (wanted.length === 0) return console.error('! no service has a build')
-    const { images, environment } = await engineOf(new DaemonClient(target.host), target)
+    const { images, environment } = await engineOf(connect(), target.buildOn)
     await new Builder(wanted, images, project.positions, environment).build()
   })
 
@@ -86,7 +87,7 @@ export async function removeImages(
   named: readonly string[],
   which: 'local' | 'all',
 ): Promise<void> {
-  const { images, isDeployer } = await engineOf(api, {})
+  const { images, isDeployer } = await engineOf(api)
   for (const key of selectServices(model, named, false)) {
     const { image } = model.services[key] ?? {}
     if (image && (which === 'local' || isDeployer)) continue

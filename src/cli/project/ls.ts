@@ -1,8 +1,8 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { hostOption, tableFormatOption } from '../flags.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const lsCommand = new Command('ls')
   .summary('List the stacks')
@@ -11,8 +11,8 @@ export const lsCommand = new Command('ls')
   .option('-q, --quiet', 'Only print the names', false)
   .addOption(hostOption())
   .addOption(tableFormatOption())
-  .action(async ({ all, quiet, host, format }) => {
-    const { stacks } = await call(new DaemonClient(host), 'GET /skep/v1/stacks')
+  .action(async ({ all, quiet, format }) => {
+    const { stacks } = await call(connect(), 'GET /skep/v1/stacks')
     // Scripts look for Compose's fields, and for its words `running` and `exited`.
     const words = new Map([
       ['converged', 'running'],

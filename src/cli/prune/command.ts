@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 import { byteText } from '../../model/text/units.js'
 import type { PruneResult } from '../../routes/schema/prune.js'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const pruneCommand = new Command('prune')
   .summary('Remove the images that Skep pulled or stored and no service needs')
@@ -17,9 +17,9 @@ containers, and the build cache. On a manager it prunes all nodes, and on a work
   .option('--node <NODE>', 'Prune only this node', nonEmpty)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/prune answers'))
-  .action(async ({ dryRun, node = '', host, format }) => {
+  .action(async ({ dryRun, node = '', format }) => {
     const route = dryRun ? 'POST /skep/v1/prune/plan' : 'POST /skep/v1/prune'
-    const result = await call(new DaemonClient(host), route, { query: { node } })
+    const result = await call(connect(), route, { query: { node } })
     printAs(format, result, result.nodes.length > 0 ? pruneText(result, dryRun === true) : undefined)
     for (const error of result.errors) console.error(`skep: ${error}`)
     if (result.errors.length > 0) process.exitCode = 1

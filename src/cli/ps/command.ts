@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { tolerating } from '../../client/daemon-client.js'
 import { listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import { timeText } from '../times.js'
@@ -7,6 +7,7 @@ import { hostOption, repeated, tableFormatOption } from '../flags.js'
 import { findDeployed, projectHere } from '../names/index.js'
 import { table } from '../table.js'
 import { lastContainers, replicaRows, statusInCompose, type Row } from './rows.js'
+import { connect } from '../target.js'
 
 const statuses = ['created', 'running', 'restarting', 'exited', 'dead', 'paused', 'removing']
 
@@ -28,11 +29,11 @@ folder, it lists the whole swarm.`,
   .option('--filter <status=STATUS>', 'The same as --status', repeated)
   .addOption(hostOption())
   .addOption(tableFormatOption())
-  .action(async (names, { all, quiet, services, status = [], filter = [], host, format }) => {
+  .action(async (names, { all, quiet, services, status = [], filter = [], format }) => {
     const wanted = [...status, ...filter.map((text) => text.replace(/^status=/, ''))]
     const unknown = wanted.find((one) => !statuses.includes(one))
     if (unknown !== undefined) throw new Error(`${unknown} is no status: use one of ${statuses.join(', ')}`)
-    const api = new DaemonClient(host)
+    const api = connect()
     const isForScript = quiet || services || format === 'json'
     if (isForScript && !all && wanted.length === 0) wanted.push('running', 'restarting')
     const found = await readRows(api, names, all || wanted.includes('exited'))

@@ -1,6 +1,5 @@
 // Compose's `port`, `images` and `stats`, which show parts of what `skep ps` finds.
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
 import { runDocker } from '../exec/docker.js'
@@ -8,6 +7,7 @@ import { choiceOption, hostOption, tableFormatOption, wholeNumber } from '../fla
 import { table } from '../table.js'
 import { readRows } from './command.js'
 import { lastContainers, statusInCompose } from './rows.js'
+import { connect } from '../target.js'
 
 export const portCommand = new Command('port')
   .summary('Print where a port of a service is published')
@@ -17,8 +17,8 @@ export const portCommand = new Command('port')
   .option('--index <N>', 'The replica to use', wholeNumber(1))
   .addOption(choiceOption('--protocol <tcp|udp>', 'The protocol').default('tcp'))
   .addOption(hostOption())
-  .action(async (service, port, { index, protocol, host }) => {
-    const found = (await readRows(new DaemonClient(host), [service], false))
+  .action(async (service, port, { index, protocol }) => {
+    const found = (await readRows(connect(), [service], false))
       .filter(({ name }) => index === undefined || name.endsWith(`.${index}`))
       .flatMap(({ bindings = [] }) => bindings)
       .find((one) => one.target === port && one.protocol === protocol)
@@ -36,8 +36,8 @@ export const imagesCommand = new Command('images')
   .option('-q, --quiet', 'Only print the IDs', false)
   .addOption(hostOption())
   .addOption(tableFormatOption())
-  .action(async (names, { quiet, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (names, { quiet, format }) => {
+    const api = connect()
     const rows = await Promise.all(
       lastContainers(await readRows(api, names, true)).map(async ({ name, image, containerId: id }) => {
         const { Image } = await call(api, 'GET /containers/{id}/json', { id })
@@ -67,11 +67,11 @@ export const statsCommand = new Command('stats')
   .option('--no-stream', 'Print once, and exit')
   .option('--no-trunc', 'Print whole IDs')
   .addOption(hostOption())
-  .action(async (names, { all, format = '', stream, trunc, host }) => {
-    const ids = lastContainers(await readRows(new DaemonClient(host), names, all))
+  .action(async (names, { all, format = '', stream, trunc }) => {
+    const ids = lastContainers(await readRows(connect(), names, all))
       .filter((row) => all || statusInCompose(row) === 'running')
       .map(({ containerId }) => containerId)
     const flags = [`--format=${format}`, `--no-stream=${!stream}`, `--no-trunc=${!trunc}`]
     // Without a name, it would show all containers of the manager.
-    if (ids.length > 0) process.exitCode = await runDocker(['stats', ...flags, '--', ...ids], host)
+    if (ids.length > 0) process.exitCode = await runDocker(['stats', ...flags, '--', ...ids])
   })

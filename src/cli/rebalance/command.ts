@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 import { counted } from '../../model/text/units.js'
-import { DaemonClient } from '../../client/daemon-client.js'
 import type { RebalanceResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findServices } from '../names/index.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const rebalanceCommand = new Command('rebalance')
   .summary('Move tasks to nodes that joined or came back')
@@ -21,8 +21,8 @@ service or on the swarm ('skep label'), this happens by itself.`,
   .option('--dry-run', 'Only print what would move', false)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/rebalance answers'))
-  .action(async (name, { dryRun, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (name, { dryRun, format }) => {
+    const api = connect()
     const route = dryRun ? 'POST /skep/v1/rebalance/plan' : 'POST /skep/v1/rebalance'
     const parts: RebalanceResponse[] = []
     for (const service of name ? await findServices(api, name) : [undefined])

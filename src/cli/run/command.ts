@@ -1,6 +1,6 @@
 import { relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { tolerating } from '../../client/daemon-client.js'
 import { shellWords } from '../../compose/shell-words.js'
 import { escapedVariable } from '../../compose/stack/adapt/templates.js'
 import { textOf } from '../../compose/tree.js'
@@ -26,6 +26,7 @@ import { declarationHere, findService, projectHere, stackHere } from '../names/i
 import type { KnownService } from '../names/resolve.js'
 import { runCronJob } from './cron-job.js'
 import { describeImage, runOneOff } from './one-off.js'
+import { connect } from '../target.js'
 
 export const runCommand = containerCommand('run')
   .summary('Run a command in a new task of a service, or run a cron job now')
@@ -67,7 +68,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
         Command: entrypoint === '' ? [''] : [...shellWords(entrypoint).words],
       }),
     }
-    const api = new DaemonClient(options.host)
+    const api = connect()
     const isOwn = declarationHere('services', wanted) !== undefined
     const name = isOwn ? serviceNameOf(stackHere(), wanted) : await findService(api, wanted)
     const deployed = await tolerating(isOwn ? [404] : [], call(api, 'GET /services/{id}', { id: name }))

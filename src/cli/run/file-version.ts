@@ -24,10 +24,7 @@ import { withStdoutOnStderr } from '../output.js'
 import { newRetries } from '../deploy/timeout.js'
 import { describeImage } from './one-off.js'
 
-type Options = Pick<
-  DeployOptions,
-  'host' | 'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles'
-> & {
+type Options = Pick<DeployOptions, 'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles'> & {
   readonly yes: boolean
   /** The mounts of `--volume`, as `SERVICE:PATH`. The task does without the service's data there. */
   readonly replaced: readonly string[]

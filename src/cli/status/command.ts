@@ -1,11 +1,11 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findScope } from '../names/index.js'
 import { isStdoutOpen, printWrapped } from '../output.js'
 import { statusText, wrapStatusLine } from './text.js'
+import { connect } from '../target.js'
 
 const watchIntervalMs = 1000
 
@@ -20,8 +20,8 @@ the services that are not healthy. With a name, it adds the alternatives. Exits 
   .option('--acknowledge <ID>', 'Only accept a problem until it ends, or a failed backup for a day')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/status answers'))
-  .action(async (name = '', { watch, acknowledge, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (name = '', { watch, acknowledge, format }) => {
+    const api = connect()
     if (acknowledge !== undefined) {
       if (watch || name !== '') throw new Error('--acknowledge takes neither --watch nor a service')
       const problem = await call(api, 'POST /skep/v1/problems/{id}/acknowledge', { id: acknowledge })

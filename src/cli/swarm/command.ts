@@ -1,9 +1,10 @@
 import { Command } from 'commander'
 import { DaemonClient } from '../../client/daemon-client.js'
-import { findOwnEndpoint } from '../../client/endpoint.js'
+import { withoutFailover } from '../../client/endpoint.js'
 import type { Recovered } from '../../node/setup/recovery.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption } from '../flags.js'
+import { getTarget } from '../target.js'
 
 const recoverCommand = new Command('recover')
   .summary('Let one manager continue alone when most are lost')
@@ -18,8 +19,8 @@ Workers reconnect by themselves. Former managers that come back later join again
   .option('--force', 'Continue even if the swarm has a leader', false)
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async ({ advertiseAddr, listenAddr, force, host, format }) => {
-    const daemon = new DaemonClient(findOwnEndpoint(host, process.env))
+  .action(async ({ advertiseAddr, listenAddr, force, format }) => {
+    const daemon = new DaemonClient(withoutFailover(getTarget().endpoint))
     const recovered = await call(daemon, 'POST /skep/v1/swarm/recover', {
       json: { advertiseAddr, listenAddr, force },
     })

@@ -9,10 +9,9 @@ import { Command } from 'commander'
 import { limitRequests } from '../../env/http-limits.js'
 import { systemFiles } from '../../env/system-files.js'
 import { anonymousCounter } from '../../node/cluster-port/connection-limits.js'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
-import { findEndpoint } from '../../client/endpoint.js'
+import { tolerating } from '../../client/daemon-client.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
-import { targetFlags } from '../target.js'
+import { connect, getTarget, targetFlags } from '../target.js'
 import { DashboardFiles } from './dashboard-files.js'
 import { BrowserProxy, newSecret } from './browser-proxy.js'
 import { forwarder } from './forward.js'
@@ -30,9 +29,9 @@ the command with Ctrl+C.`,
   .option('--no-browser', 'Only print the address')
   .addOption(hostOption())
   .addOption(formatOption('How the address is printed'))
-  .action(async ({ port = 0, browser, host, format }) => {
-    const endpoint = findEndpoint(host, process.env)
-    if ((await tolerating([404], new DaemonClient(host).send('GET', '/ui'))) === undefined)
+  .action(async ({ port = 0, browser, format }) => {
+    const { endpoint } = getTarget()
+    if ((await tolerating([404], connect().send('GET', '/ui'))) === undefined)
       throw new Error('this daemon has no dashboard: it is not skepd, or was started with --ui off')
     const code = newSecret()
     const daemon = forwarder(endpoint)

@@ -1,10 +1,10 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import type { AuditResponse } from '../../routes/schema/access.js'
 import { timeText } from '../times.js'
 import { formatOption, hostOption, printAs, wholeNumber } from '../flags.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const auditCommand = new Command('audit')
   .summary('Show who has changed what')
@@ -16,9 +16,9 @@ export const auditCommand = new Command('audit')
   .option('-n, --last <N>', 'Only so many of the newest records', wholeNumber(1), 100)
   .addOption(hostOption())
   .addOption(formatOption('A table, or the records of /skep/v1/audit'))
-  .action(async ({ stack = '', user = '', last, host, format }) => {
+  .action(async ({ stack = '', user = '', last, format }) => {
     const query = { stack, user, limit: last }
-    const { records } = await call(new DaemonClient(host), 'GET /skep/v1/audit', { query })
+    const { records } = await call(connect(), 'GET /skep/v1/audit', { query })
     const rows = records.map((one) => [timeText(one.time), one.user, one.from, one.action, resultText(one)])
     const text = table([['TIME', 'USER', 'FROM', 'ACTION', 'RESULT'], ...rows]).join('\n')
     printAs(format, records, text)

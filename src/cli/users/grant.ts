@@ -1,5 +1,4 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { nearest } from '../../model/text/nearest.js'
 import { argv, commandLine } from '../../model/text/shell.js'
@@ -10,6 +9,7 @@ import { formatOption, hostOption, printAs, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
 import { didYouMean, fullGrant, namedObjectsIn } from '../names/resolve.js'
 import { table } from '../table.js'
+import { connect } from '../target.js'
 
 export const grantCommand = new Command('grant')
   .summary('Open a port, a network or a host name to a stack')
@@ -28,8 +28,8 @@ export const grantCommand = new Command('grant')
   .option('--rm <KIND=VALUE>', 'Take this grant back (may be repeated)', repeated, [])
   .addOption(hostOption())
   .addOption(formatOption('A table, or the stacks of /skep/v1/grants'))
-  .action(async (stack, add, { rm: remove, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (stack, add, { rm: remove, format }) => {
+    const api = connect()
     if (stack === undefined && remove.length > 0) throw new Error('--rm needs a stack')
     if (stack !== undefined && add.length + remove.length > 0) await changeGrants(api, stack, add, remove)
     const { stacks } = await call(api, 'GET /skep/v1/grants')

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { createCsr, generateKey, privateKeyPem } from '../../ca/index.js'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { groupBy } from '../../env/group-by.js'
 import { userRoles } from '../../model/access/access.js'
 import { argv, commandLine } from '../../model/text/shell.js'
@@ -12,6 +11,7 @@ import { table } from '../table.js'
 import { longDurationMs, timeText } from '../times.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
 import { grantCommand, offerGrants } from './grant.js'
+import { connect } from '../target.js'
 
 const addCommand = new Command('add')
   .summary('Create a user, and write its credential')
@@ -44,11 +44,11 @@ admin may do everything. If a deployer's stack already runs, the command offers 
   .option('-y, --yes', 'Grant what the running stacks need, without asking', false)
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (name, { role, stack: stacks, expires, output, replace, yes, host, format }) => {
+  .action(async (name, { role, stack: stacks, expires, output, replace, yes, format }) => {
     checkOutput(output, replace)
     const key = generateKey({ randomBytes })
     const json = { name, role, stacks, lifetimeSeconds: expires, csr: createCsr(key), replace }
-    const client = new DaemonClient(host)
+    const client = connect()
     const added = await call({ json: (...request) => client.exactJson(...request) }, 'POST /skep/v1/users', {
       json,
     })
@@ -79,8 +79,8 @@ const listCommand = new Command('ls')
   .description('Lists the users of the swarm.')
   .addOption(hostOption())
   .addOption(formatOption('A table, or the users of /skep/v1/users'))
-  .action(async ({ host, format }) => {
-    const { users } = await call(new DaemonClient(host), 'GET /skep/v1/users')
+  .action(async ({ format }) => {
+    const { users } = await call(connect(), 'GET /skep/v1/users')
     const rows = users.map(({ name, role, stacks, expiresAt = '' }) => [
       name,
       role,
@@ -97,8 +97,8 @@ const removeCommand = new Command('rm')
   .argument('<USER>')
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (name, { host, format }) => {
-    await call(new DaemonClient(host), 'DELETE /skep/v1/users/{id}', { id: name })
+  .action(async (name, { format }) => {
+    await call(connect(), 'DELETE /skep/v1/users/{id}', { id: name })
     console.log(format === 'json' ? JSON.stringify({ name }) : name)
   })
 

@@ -1,5 +1,4 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../client/daemon-client.js'
 import { isSetAsideFrom } from '../../model/volumes/volume-move.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs, repeated } from '../flags.js'
@@ -7,6 +6,7 @@ import { findData, findVolume, mustKnowNodes, shortPaths } from '../names/index.
 import { move } from './move.js'
 import { remove } from './remove.js'
 import { listText, usedText } from './text.js'
+import { connect } from '../target.js'
 
 export const volumeCommand = new Command('volume')
   .summary('List the volumes of all nodes, and move, restore or delete one')
@@ -24,8 +24,8 @@ volumeCommand
   .description('Lists the volumes with node, size and users.')
   .argument('[VOLUME|SERVICE|STACK]')
   .action(async (wanted) => {
-    const { host, format } = volumeCommand.opts()
-    const api = new DaemonClient(host)
+    const { format } = volumeCommand.opts()
+    const api = connect()
     const [names] = wanted === undefined ? [] : await findData(api, [wanted])
     const all = await call(api, 'GET /skep/v1/volumes')
     const volumes = all.volumes.filter(
@@ -64,8 +64,8 @@ volumeCommand
   .argument('<NODE>')
   .option('--from <NODE>', 'The node whose tasks switch, if replicas use several other copies', '')
   .action(async (wanted, node, { from }) => {
-    const { host, format } = volumeCommand.opts()
-    const api = new DaemonClient(host)
+    const { format } = volumeCommand.opts()
+    const api = connect()
     const name = await findVolume(api, wanted)
     await mustKnowNodes(api, node)
     const short = await shortPaths(api)
@@ -85,8 +85,8 @@ volumeCommand
     '',
   )
   .action(async (wanted, { node }) => {
-    const { host, format } = volumeCommand.opts()
-    const api = new DaemonClient(host)
+    const { format } = volumeCommand.opts()
+    const api = connect()
     const name = await findVolume(api, wanted)
     const short = await shortPaths(api)
     const query = { volume: name, node }

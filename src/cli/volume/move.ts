@@ -1,18 +1,18 @@
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
-import { DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { findData, mustKnowNodes, shortPaths } from '../names/index.js'
 import { outcomeText, progressText } from './text.js'
 import { statusLine } from '../progress-view.js'
 import { newRetries, OutOfTime } from '../deploy/timeout.js'
 import { env, pause } from '../env.js'
+import { connect } from '../target.js'
 
 const pollMs = 200
 const startTimeoutMs = 60_000
 
 interface MoveOptions {
-  readonly host?: string
   readonly from: string
   readonly replace: boolean
   readonly detach: boolean
@@ -25,8 +25,8 @@ interface MoveOptions {
  * @returns the exit code.
  */
 export async function move(wanted: string, to: string, options: MoveOptions): Promise<number> {
-  const { host, from, replace, detach, format } = options
-  const client = new DaemonClient(host)
+  const { from, replace, detach, format } = options
+  const client = connect()
   if (options.cancel) return cancel(client, wanted, format)
   const [names = []] = await findData(client, [wanted])
   await mustKnowNodes(client, to, from)

@@ -1,4 +1,3 @@
-import { DaemonClient } from '../../client/daemon-client.js'
 import { textOf, valueAt } from '../../compose/tree.js'
 import { nearest } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
@@ -8,9 +7,9 @@ import { declarationHere, projectHere, stackHere } from '../names/index.js'
 import { didYouMean, UnknownName } from '../names/resolve.js'
 import { deletionText } from './text.js'
 import { printAs } from '../flags.js'
+import { connect } from '../target.js'
 
 interface RemoveOptions {
-  readonly host?: string
   readonly node?: string
   readonly format: 'text' | 'json'
   readonly dryRun: boolean
@@ -20,9 +19,9 @@ interface RemoveOptions {
 /** Lists the copies of volumes, asks, and deletes exactly those. */
 export async function remove(
   wanted: readonly string[],
-  { host, node, format, dryRun, yes }: RemoveOptions,
+  { node, format, dryRun, yes }: RemoveOptions,
 ): Promise<void> {
-  const api = new DaemonClient(host)
+  const api = connect()
   const all = await call(api, 'GET /skep/v1/volumes')
   for (const warning of all.warnings) console.error(`! the list may be incomplete: ${warning}`)
   const volumes = []

@@ -37,6 +37,11 @@ test('--context overrides the environment, and only a change names its swarm', (
   assert.equal(run(`-H ${host} label --rm a`).stderr, `Swarm: ${host}\n`)
 })
 
+test('--host overrides DOCKER_HOST and DOCKER_CONTEXT', () => {
+  const listed = run(`ls --host ${host}`, { DOCKER_HOST: 'unix:///production.sock', DOCKER_CONTEXT: 'gone' })
+  assert.equal(listed.status, 0, listed.stderr)
+})
+
 test('an unclear target is refused', () => {
   assert.match(run(`status -H ${host} --context staging`).stderr, /cannot be used with/)
   assert.match(run('status --host=').stderr, /must not be empty/)

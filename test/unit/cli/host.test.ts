@@ -512,7 +512,7 @@ test("a new context leaves Docker's current one alone", (t) => {
   assert.equal(hasContext('skep', environment), false)
   createContext('skep', 'ssh://root@h1', environment)
   assert.equal(hasContext('skep', environment), true)
-  assert.equal(findEndpoint(undefined, { ...environment, DOCKER_CONTEXT: 'skep' }).url, 'ssh://root@h1')
+  assert.equal(findEndpoint({ ...environment, DOCKER_CONTEXT: 'skep' }).url, 'ssh://root@h1')
   assert.equal(readFileSync(file, 'utf8'), '{ "credsStore": "pass" }')
 })
 

@@ -15,7 +15,7 @@ test('a connection that closes, as that of a failed ssh does, gives a plain erro
   t.after(() => server.close(() => rmSync(folder, { recursive: true })))
   await once(server.listen(join(folder, 'sock')), 'listening')
   await assert.rejects(
-    new DaemonClient(`unix://${folder}/sock`, {}).json('GET', '/info'),
+    new DaemonClient(`unix://${folder}/sock`).json('GET', '/info'),
     /Cannot connect to the daemon at \S+: the connection ended without a response$/,
   )
 })
@@ -26,7 +26,7 @@ async function silentPort(t: TestContext) {
   t.after(() => server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.mock.timers.enable({ apis: ['setTimeout'] })
-  return { server, api: new DaemonClient(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`, {}) }
+  return { server, api: new DaemonClient(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`) }
 }
 
 test('a connection that does not come about fails after ten seconds, and names the firewall', async (t) => {
@@ -43,7 +43,7 @@ test('requests over TCP share a connection, on which the time limit for connecti
   t.after(() => server.close())
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.mock.timers.enable({ apis: ['setTimeout'] })
-  const api = new DaemonClient(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`, {})
+  const api = new DaemonClient(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`)
   assert.equal(await api.json('GET', '/first'), await api.json('GET', '/slow'))
 })
 

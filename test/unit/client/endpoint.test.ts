@@ -13,7 +13,7 @@ import {
   usualSocket,
 } from '../../../src/client/endpoint.js'
 
-test('the flag overrides DOCKER_HOST, which overrides the contexts', (t) => {
+test('DOCKER_HOST overrides the contexts', (t) => {
   const DOCKER_CONFIG = mkdtempSync(join(tmpdir(), 'skep-endpoint-'))
   t.after(() => rmSync(DOCKER_CONFIG, { recursive: true }))
   const addContext = (name: string, Host: string) => {
@@ -25,21 +25,19 @@ test('the flag overrides DOCKER_HOST, which overrides the contexts', (t) => {
   addContext('test', 'ssh://root@node-1:2222/run/skepd.sock')
   writeFileSync(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ currentContext: 'prod' }))
 
-  const url = (flag: string | undefined, environment: Record<string, string>) =>
-    findEndpoint(flag, { DOCKER_CONFIG, ...environment }).url
-  assert.equal(url('unix:///a.sock', { DOCKER_HOST: 'tcp://b' }), 'unix:///a.sock')
-  assert.equal(url(undefined, { DOCKER_HOST: 'tcp://b', DOCKER_CONTEXT: 'test' }), 'tcp://b')
-  assert.equal(url(undefined, { DOCKER_CONTEXT: 'test' }), 'ssh://root@node-1:2222/run/skepd.sock')
-  assert.equal(url(undefined, {}), 'tcp://10.0.0.1:2376')
-  assert.match(url(undefined, { DOCKER_CONTEXT: 'default' }), /^unix:\/\//)
-  assert.throws(() => url(undefined, { DOCKER_CONTEXT: 'gone' }), {
+  const url = (environment: Record<string, string>) => findEndpoint({ DOCKER_CONFIG, ...environment }).url
+  assert.equal(url({ DOCKER_HOST: 'tcp://b', DOCKER_CONTEXT: 'test' }), 'tcp://b')
+  assert.equal(url({ DOCKER_CONTEXT: 'test' }), 'ssh://root@node-1:2222/run/skepd.sock')
+  assert.equal(url({}), 'tcp://10.0.0.1:2376')
+  assert.match(url({ DOCKER_CONTEXT: 'default' }), /^unix:\/\//)
+  assert.throws(() => url({ DOCKER_CONTEXT: 'gone' }), {
     message: /context "gone" does not exist/,
   })
-  assert.throws(() => url('http://a', {}), { message: /invalid host "http:\/\/a"/ })
+  assert.throws(() => url({ DOCKER_HOST: 'http://a' }), { message: /invalid host "http:\/\/a"/ })
 
   const chosen = (currentContext: string, file = '', environment = {}) => {
     writeFileSync(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ currentContext }))
-    return chosenContext(undefined, { DOCKER_CONFIG, ...environment }, (path) => path === file)
+    return chosenContext({ DOCKER_CONFIG, ...environment }, (path) => path === file)
   }
   addContext('desktop-linux', 'unix:///home/me/.docker/run/docker.sock')
   addContext('tunnel', 'unix:///home/me/staging/docker.sock')
@@ -78,7 +76,7 @@ test("the default daemon is the user's skepd, then root's skepd, then the one on
 test("a daemon's entry in proxies replaces the default, and each setting gives two variables", (t) => {
   const DOCKER_CONFIG = mkdtempSync(join(tmpdir(), 'skep-endpoint-'))
   t.after(() => rmSync(DOCKER_CONFIG, { recursive: true }))
-  const variablesOf = (host: string) => proxyVariables(host, { DOCKER_CONFIG })
+  const variablesOf = (host: string) => proxyVariables({ DOCKER_CONFIG, DOCKER_HOST: host })
   assert.deepEqual(variablesOf('tcp://a:2376'), {})
   const proxies = {
     default: { httpsProxy: 'p', ftpProxy: '', other: 'x' },

@@ -16,7 +16,7 @@ import { nodeIdOf } from '../../../src/cli/host/context.js'
 import { forwarder } from '../../../src/cli/ui/forward.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { createContext, readContextHosts, writeContextHosts } from '../../../src/client/contexts.js'
-import { dockerEnvironment, findEndpoint, findOwnEndpoint } from '../../../src/client/endpoint.js'
+import { dockerEnvironment, findEndpoint, withoutFailover } from '../../../src/client/endpoint.js'
 import { pathWithSharedLogin, startSession } from '../../../src/client/ssh.js'
 import { privateFolder, userFolder } from '../../../src/client/user-folder.js'
 
@@ -60,7 +60,7 @@ function swarm(t: TestContext) {
   for (const { nodeId } of managers) serve(nodeId)
   createContext('skep', `${user}@a`, environment)
   writeContextHosts('skep', { url: `${user}@a`, swarm: { id: 'ours', managers } }, environment)
-  return { folder, serve, environment, managers, warnings, api: new DaemonClient(undefined, environment) }
+  return { folder, serve, environment, managers, warnings, api: new DaemonClient(findEndpoint(environment)) }
 }
 
 test('requests and the docker CLI use a forwarded socket, and log in again when it is gone', async (t) => {
@@ -71,12 +71,11 @@ test('requests and the docker CLI use a forwarded socket, and log in again when 
   const burst = async (client: DaemonClient) =>
     new Set(await Promise.all(Array.from({ length: 25 }, () => nodeIdOf(client))))
   assert.deepEqual(await burst(api), new Set('a'))
-  const [, socket = assert.fail()] =
-    dockerEnvironment(undefined, environment)['DOCKER_HOST']?.split('unix://') ?? []
-  const { download } = forwarder(findEndpoint(undefined, environment))
+  const [, socket = assert.fail()] = dockerEnvironment(environment)['DOCKER_HOST']?.split('unix://') ?? []
+  const { download } = forwarder(findEndpoint(environment))
   for (const path of ['/ui', '/ui/pooled']) assert.match(String((await download(path)).body), /NodeID/)
   rmSync(socket)
-  assert.deepEqual(await burst(new DaemonClient(undefined, environment)), new Set('a'))
+  assert.deepEqual(await burst(new DaemonClient(findEndpoint(environment))), new Set('a'))
   assert.equal(readFileSync(join(folder, 'log'), 'utf8'), 'login\nlogin\n')
 })
 
@@ -88,7 +87,7 @@ test('a later command needs no session, and its requests share a connection', as
   await nodeIdOf(api)
   let connections = 0
   daemon.on('connection', () => connections++)
-  const later = new DaemonClient(findOwnEndpoint(undefined, environment))
+  const later = new DaemonClient(withoutFailover(findEndpoint(environment)))
   for (let count = 0; count < 5; count++) assert.equal(await nodeIdOf(later), 'a')
   // The other one asks which node this is.
   assert.equal(connections, 2)
@@ -112,7 +111,7 @@ test('a daemon that dies during a request on a reused connection is replaced at 
 
 test('the dashboard survives the sessions that its pool closes', async (t) => {
   const { folder, environment } = swarm(t)
-  const { download } = forwarder(findEndpoint(undefined, environment))
+  const { download } = forwarder(findEndpoint(environment))
   const files = await Promise.all(Array.from({ length: 5 }, () => download('/ui')))
   assert.deepEqual(
     new Set(files.map(({ body }) => String(body))),
@@ -143,10 +142,13 @@ test('another manager replaces a dead host, unless it has joined another swarm',
   const { folder, serve, api, environment, warnings } = swarm(t)
   rmSync(join(folder, 'a'))
   serve('b', 'stranger', 'theirs')
-  await assert.rejects(nodeIdOf(new DaemonClient(findOwnEndpoint(undefined, environment))), /cannot log in/)
+  await assert.rejects(
+    nodeIdOf(new DaemonClient(withoutFailover(findEndpoint(environment)))),
+    /cannot log in/,
+  )
   assert.equal(await nodeIdOf(api), 'c')
   assert.match(String(warnings.mock.calls.at(-1)?.arguments[0]), /@a does not respond; trying .*@c$/)
-  assert.match(dockerEnvironment(undefined, environment)['DOCKER_HOST'] ?? '', /@c$/)
+  assert.match(dockerEnvironment(environment)['DOCKER_HOST'] ?? '', /@c$/)
 })
 
 test('a request that meets a dead daemon fails, and the next one goes to another manager', async (t) => {
@@ -159,7 +161,7 @@ test('a request that meets a dead daemon fails, and the next one goes to another
 
 test("the context's own host must be a manager of its swarm, or of none", async (t) => {
   const { folder, serve, api, environment } = swarm(t)
-  const ask = () => nodeIdOf(new DaemonClient(findOwnEndpoint(undefined, environment)))
+  const ask = () => nodeIdOf(new DaemonClient(withoutFailover(findEndpoint(environment))))
   serve('a', 'stranger', 'theirs')
   await assert.rejects(nodeIdOf(api), /not a known manager of the context's swarm ours/)
   // A manager without a leader names no swarm.
@@ -193,7 +195,7 @@ test('a context that now names another of its managers still fails over, however
     writeContextHosts('skep', { url, swarm: { id: 'ours', managers: stored } }, environment)
   update('ssh://admin@b:22')
   for (const dead of ['a', 'b']) rmSync(join(folder, dead))
-  assert.equal(await nodeIdOf(new DaemonClient(undefined, environment)), 'c')
+  assert.equal(await nodeIdOf(new DaemonClient(findEndpoint(environment))), 'c')
   assert.equal(warnings.mock.callCount(), 2, 'b is not tried twice')
   update('ssh://admin@b:2222')
   assert.equal(readContextHosts('skep', environment).swarm, undefined)

@@ -1,6 +1,5 @@
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
-import { DaemonClient } from '../../../client/daemon-client.js'
 import { swarmJobId } from '../../../model/backups/backups.js'
 import { byteText } from '../../../model/text/units.js'
 import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
@@ -15,6 +14,8 @@ import { findSavedData } from './saved-data.js'
 import { credentialsOption, imageOption, setTarget } from './target.js'
 import { statusLine } from '../../../cli/progress-view.js'
 import { pause } from '../../../cli/env.js'
+import type { DaemonClient } from '../../../client/daemon-client.js'
+import { connect } from '../../../cli/target.js'
 
 const pollMs = 200
 
@@ -27,7 +28,6 @@ export const backupCommand = new Command('backup')
   .addOption(formatOption('Text for people, or the response of the API'))
   .helpCommand(false)
 
-const connect = () => new DaemonClient(backupCommand.opts().host)
 const print = (response: unknown, lines: readonly string[]) =>
   printAs(backupCommand.opts().format, response, lines.join('\n'))
 

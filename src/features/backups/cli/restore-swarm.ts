@@ -8,9 +8,10 @@ import { warnOfRevivedUsers } from '../../../cli/host/rebuild.js'
 import { readKeyFile } from '../../../cli/key-file.js'
 import { timeOrDay } from '../../../cli/times.js'
 import { DaemonClient } from '../../../client/daemon-client.js'
-import { findOwnEndpoint } from '../../../client/endpoint.js'
+import { withoutFailover } from '../../../client/endpoint.js'
 import { readBackup, type BackupManifest } from '../../../node/backup/format.js'
 import { credentialsOption, imageOption, readTarget } from './target.js'
+import { getTarget } from '../../../cli/target.js'
 
 export const restoreCommand = new Command('restore')
   .summary('Restore a swarm from a backup')
@@ -37,13 +38,13 @@ of the old swarm first, because workers could follow either.`,
   )
   .addOption(hostOption())
   .addOption(formatOption('What to print'))
-  .action(async (file, { from, at, keyFile, advertiseAddr, listenAddr, host, format, ...flags }, command) => {
+  .action(async (file, { from, at, keyFile, advertiseAddr, listenAddr, format, ...flags }, command) => {
     if ((file === undefined) === (from === undefined))
       command.error('error: name either a FILE or --from URL')
     if (from !== undefined && keyFile === undefined) command.error('error: --from needs --key-file')
     const key = keyFile === undefined ? undefined : readKeyFile(keyFile)
     const [daemon, addresses] = [
-      new DaemonClient(findOwnEndpoint(host, process.env)),
+      new DaemonClient(withoutFailover(getTarget().endpoint)),
       { advertiseAddr, listenAddr },
     ]
     const json = from !== undefined &&

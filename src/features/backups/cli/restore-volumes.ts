@@ -7,8 +7,9 @@ import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { restoreLostData } from '../../../cli/volume/restore-lost.js'
-import { DaemonClient, tolerating } from '../../../client/daemon-client.js'
+import { tolerating } from '../../../client/daemon-client.js'
 import { findSavedData } from './saved-data.js'
+import { connect } from '../../../cli/target.js'
 
 export const restoreVolumesCommand = new Command('restore')
   .summary('Restore volumes from their backup')
@@ -37,7 +38,7 @@ name. A service or a stack stands for all its data. The data of one replica is r
   .action(async (names, { lost = false, ...flags }, command) => {
     if (lost === names.length > 0) command.error('error: name either volumes or --lost')
     const options = { ...volumeCommand.opts(), ...flags }
-    await mustKnowNodes(new DaemonClient(options.host), options.node)
+    await mustKnowNodes(connect(), options.node)
     process.exitCode = await (lost ? restoreLost(options) : restoreNamed(names, options))
   })
 
@@ -46,7 +47,6 @@ const nothingRestored = `Nothing was restored, because no service has its data o
 'skep volume ls' also shows deleted volumes. To restore one, run 'skep volume restore NAME'.`
 
 interface RestoreOptions {
-  readonly host?: string
   readonly at: string
   readonly node: string
   readonly as: string
@@ -57,7 +57,7 @@ interface RestoreOptions {
 
 /** Restores the data that the names stand for, replica by replica, until one fails. @returns the exit code. */
 async function restoreNamed(wanted: readonly string[], options: RestoreOptions): Promise<number> {
-  const api = new DaemonClient(options.host)
+  const api = connect()
   const { groups, replica } = await findSavedData(api, wanted, options.replica)
   const short = await shortPaths(api)
   if (groups.length > 1 && options.as + options.replica !== '')
@@ -79,10 +79,10 @@ async function restoreNamed(wanted: readonly string[], options: RestoreOptions):
  */
 async function restore(
   names: readonly string[],
-  { host, format, at, node, as, replica, replace }: RestoreOptions,
+  { format, at, node, as, replica, replace }: RestoreOptions,
   moveIds: string[],
 ): Promise<number> {
-  const client = new DaemonClient(host)
+  const client = connect()
   const request = { volumes: names, at, node, as, replica, replace }
   // A restore that already runs has no plan. The next request follows it, or explains the conflict.
   const plan =
@@ -99,7 +99,7 @@ async function restore(
 
 /** Restores all data that was lost with its node, replica by replica. @returns the exit code. */
 export async function restoreLost(options: RestoreOptions): Promise<number> {
-  const client = new DaemonClient(options.host)
+  const client = connect()
   const done: string[] = []
   const { count, isComplete } = await restoreLostData(client, (names, replica) =>
     restore(names, { ...options, replica }, done),

@@ -1,5 +1,4 @@
 import { Command, InvalidArgumentError } from 'commander'
-import { DaemonClient } from '../../../client/daemon-client.js'
 import { parseDuration, second } from '../../../model/text/duration.js'
 import { subnets as subnetList } from '../../../model/labels/http.js'
 import { followedImage, programs } from '../../../model/images/programs.js'
@@ -12,6 +11,7 @@ import { pinImage } from '../../../cli/deploy/pin-image.js'
 import { deployProxy, isOwnProxy } from './own-proxy.js'
 import { proxyPorts, proxySpec } from './proxy-service.js'
 import { siteLines, sitesIn } from '../../../cli/status/site-table.js'
+import { connect } from '../../../cli/target.js'
 
 const defaultImage = followedImage(programs.traefik)
 
@@ -58,8 +58,8 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
   .option('--memory <SIZE>', 'The memory limit of each proxy (default: 512m)', memorySize)
   .option('--force', 'Keep the proxy even if another program has its ports on some nodes', false)
   .action(async ({ email, acme, force, ...options }) => {
-    const { host, format } = httpCommand.opts()
-    const api = new DaemonClient(host)
+    const { format } = httpCommand.opts()
+    const api = connect()
     const services = await call(api, 'GET /services')
     checkPortsAreFree(services)
     const settings = Object.entries({ email, acme }).filter(([, value]) => value !== undefined)
@@ -96,8 +96,8 @@ httpCommand
   .summary('Remove the proxy')
   .description(`Removes the service ${proxyName}. The labels and the certificates stay.`)
   .action(async () => {
-    const { host, format } = httpCommand.opts()
-    const api = new DaemonClient(host)
+    const { format } = httpCommand.opts()
+    const api = connect()
     const existing = (await call(api, 'GET /services')).find(isOwnProxy)
     if (existing !== undefined) await call(api, 'DELETE /services/{id}', { id: existing.ID })
     const removed = existing !== undefined
@@ -111,8 +111,8 @@ httpCommand
   .summary('List the sites with their certificates')
   .description('Lists each route with its service, its tasks and the state of its certificate.')
   .action(async () => {
-    const { host, format } = httpCommand.opts()
-    const sites = sitesIn((await call(new DaemonClient(host), 'GET /skep/v1/status')).services)
+    const { format } = httpCommand.opts()
+    const sites = sitesIn((await call(connect(), 'GET /skep/v1/status')).services)
     printAs(format, sites, siteLines(sites).join('\n'))
   })
 

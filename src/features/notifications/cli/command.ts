@@ -1,7 +1,7 @@
 import { Command } from 'commander'
-import { DaemonClient } from '../../../client/daemon-client.js'
 import { call } from '../../../routes/call.js'
 import { hostOption } from '../../../cli/flags.js'
+import { connect } from '../../../cli/target.js'
 
 const testCommand = new Command('test')
   .summary('Send a test message')
@@ -9,8 +9,8 @@ const testCommand = new Command('test')
     'Posts a message from this manager to the URL of skep.notify. Fails unless the receiver accepts it.',
   )
   .addOption(hostOption())
-  .action(async ({ host }) => {
-    const { receiver } = await call(new DaemonClient(host), 'POST /skep/v1/notify/test')
+  .action(async () => {
+    const { receiver } = await call(connect(), 'POST /skep/v1/notify/test')
     console.log(`${receiver} has accepted a test message.`)
   })
 

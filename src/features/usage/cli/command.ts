@@ -2,13 +2,13 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { table } from '../../../cli/table.js'
-import { DaemonClient } from '../../../client/daemon-client.js'
 import { chunksOf } from '../../../env/chunks.js'
 import { byteText } from '../../../model/text/units.js'
 import { call } from '../../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../../../cli/flags.js'
 import { isStdoutOpen, redraw } from '../../../cli/output.js'
 import type { ResourceUsage, Usage } from '../../../routes/schema/usage.js'
+import { connect } from '../../../cli/target.js'
 
 const watchIntervalMs = 3000
 
@@ -25,8 +25,8 @@ service, a stack or --node, it shows their tasks. Run it on a manager.`,
   .option('-w, --watch', 'Stay, and show new values every few seconds')
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or what /skep/v1/usage answers'))
-  .action(async (wanted = '', { node = '', watch, host, format }) => {
-    const api = new DaemonClient(host)
+  .action(async (wanted = '', { node = '', watch, format }) => {
+    const api = connect()
     const name = await findScope(api, wanted)
 
     for (; isStdoutOpen(); await wait(watchIntervalMs)) {
