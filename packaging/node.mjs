@@ -18,7 +18,12 @@ const addonPackage = 'node_modules/better-sqlite3'
  */
 
 /** The Node.js that runs this script. Saves the download and the compiler's time. @returns {Runtime} */
-export const runningNode = () => ({ node: execPath, addon: join(addonPackage, addonFile) })
+export function runningNode() {
+  const addon = join(addonPackage, addonFile)
+  // The benchmarks run on the Node.js of an unpacked package, which has its own addon.
+  const packaged = resolve(execPath, '../..', addon)
+  return { node: execPath, addon: existsSync(packaged) ? packaged : addon }
+}
 
 /**
  * Returns the Node.js version in `node.json`. These are the nodejs.org builds, which run on any recent distribution.

@@ -14,7 +14,8 @@ import { unpackDebian } from '../../test/lib/images/debian-packages.js'
 import { condaProgram, unpackDebs } from '../../test/lib/images/packages.js'
 import { siteImage } from '../../test/lib/labs/site-bed.js'
 import { findProgram } from '../../test/lib/needs.js'
-import { cachedFile, cacheFolder } from '../../test/lib/runner/cache.js'
+import { cachedFile } from '../../test/lib/runner/cache.js'
+import { packageBin } from '../lib/package.js'
 import { projectFiles, type Contender } from './project.js'
 
 export const roundTripMs = 40
@@ -44,11 +45,10 @@ export async function inLab(work: (lab: Lab) => Promise<void>): Promise<void> {
   const hosts = await Hosts.create(contenders.map(() => ({ engine: 'docker-current' })))
   let cluster: TestCluster | undefined
   try {
-    const bin = installPackage(dir)
-    const PATH = `${bin}:${process.env['PATH']}`
+    const PATH = `${packageBin}:${process.env['PATH']}`
     await hosts.startEngines()
     const first = hosts.host(1)
-    const wrap: Host['wrap'] = (_node, _program, ...args) => first.wrap(join(bin, 'skepd'), ...args)
+    const wrap: Host['wrap'] = (_node, _program, ...args) => first.wrap(join(packageBin, 'skepd'), ...args)
     cluster = await TestCluster.start([{ address: first.address, engineUrl: first.engineUrl, wrap }])
     await cluster.form()
     const skepd = cluster.node(1).skepd.host
@@ -74,19 +74,6 @@ export async function inLab(work: (lab: Lab) => Promise<void>): Promise<void> {
     await hosts.stop()
     rmSync(dir, { recursive: true })
   }
-}
-
-/** Installs the files of Skep's packages, with their own Node.js. @returns the folder of `skep` and `skepd`. */
-function installPackage(dir: string): string {
-  const script = `
-import { unverifiedNode } from './packaging/node.mjs'
-import { npmPack } from './packaging/npm-pack.mjs'
-import { makeTree } from './packaging/tree.mjs'
-const [dir, cache] = process.argv.slice(1)
-const { tarball } = npmPack('.', dir)
-makeTree(dir, { version: '0.0.0', date: '2000-01-01', tarball, runtime: unverifiedNode(cache) })`
-  execFileSync(process.execPath, ['--input-type=module', '--eval', script, dir, cacheFolder()])
-  return join(dir, 'usr/bin')
 }
 
 /** @returns a DOCKER_CONFIG with the plugins that Docker's packages install. */
