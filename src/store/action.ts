@@ -43,11 +43,11 @@ export interface CreateSharingRevision {
 export type NewObject<T> = Omit<T, 'version' | 'sameSpecVersions'>
 
 /** The metadata fields that the store sets automatically on an object. */
-type Stamps = 'id' | 'version' | 'sameSpecVersions' | 'createdAtMs' | 'updatedAtMs'
+type StoreFields = 'id' | 'version' | 'sameSpecVersions' | 'createdAtMs' | 'updatedAtMs'
 
 /** Fields to change; `undefined` removes an optional one. The same holds inside each of the `taskGroups`. */
 export type Patch<T> = {
-  readonly [F in Exclude<keyof T, Stamps>]?:
+  readonly [F in Exclude<keyof T, StoreFields>]?:
     | ([T, F] extends [Task, TaskGroup] ? Patch<NonNullable<T[F]>> : T[F])
     | undefined
 }

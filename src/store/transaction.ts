@@ -19,7 +19,7 @@ import { isUniquelyNamed, type TableSet, type View } from './schema.js'
 
 /** A transaction. Reads see its own writes and those of all earlier transactions, even if not yet committed. */
 export interface Tx extends View {
-  /** The wall clock time of this transaction, stamped on the objects that it writes. For display only. */
+  /** The wall clock time of this transaction, recorded in the objects that it writes. For display only. */
   readonly nowMs: number
   /** The time of this transaction in cluster time. Use it for delays and timeouts. */
   readonly clusterMs: number

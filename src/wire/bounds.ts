@@ -130,5 +130,5 @@ function plainObject(
   return isSame ? fields : Object.fromEntries(kept)
 }
 
-/** The fields of a `Stamp` that both a folder and a task's status have, apart from its ID. */
-export const stampFields = { atMs: Time, nodeId: Type.Optional(Id), retiredAtMs: Type.Optional(Time) }
+/** The fields of a `DataMarker` that both a folder and a task's status have, apart from its ID. */
+export const markerFields = { atMs: Time, nodeId: Type.Optional(Id), retiredAtMs: Type.Optional(Time) }

@@ -12,7 +12,7 @@ import { taskFailures } from '../model/tasks/task-failure.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
 import { maxProtections } from '../model/services/sites.js'
 import { TaskState } from '../model/tasks/task-state.js'
-import { bounded, ContainerName, Id, Lines, stampFields, Time, WholeNumber } from './bounds.js'
+import { bounded, ContainerName, Id, Lines, markerFields, Time, WholeNumber } from './bounds.js'
 import { LogStartsSchema } from './log-frame.js'
 import { DataPathDescriptionSchema, networkAgentSchemas, networkManagerSchemas } from './network-messages.js'
 
@@ -56,14 +56,14 @@ const PortWaitSchema = Type.Union([
 const DataReportSchema = Type.Object({
   localMounts: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 10_000 })),
   shareMounts: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 10_000 })),
-  stamps: Type.Optional(
+  markers: Type.Optional(
     Type.Array(
       Type.Object({
         index: Type.Integer({ minimum: 0 }),
         init: Type.Optional(Type.Enum(['begun', 'failed'])),
-        stamp: Type.Object({
+        marker: Type.Object({
           id: Type.Optional(Id),
-          ...stampFields,
+          ...markerFields,
           hasFiles: Type.Optional(Type.Boolean()),
         }),
       }),

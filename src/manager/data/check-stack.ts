@@ -100,11 +100,11 @@ function judgeKnown(
   const mismatches = answers.flatMap(({ node, facts }) => {
     const copy = copyOn(view, volume, node.id)
     if (copy && facts && isAbandoned(view, copy) && wasPruned(copy, facts)) return []
-    const { stamp, hold } = copy ?? {}
+    const { marker, hold } = copy ?? {}
     // The record of a running task may be newer than the answer.
     const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
-    if (facts === undefined || stamp === undefined || hold !== undefined || isInUse) return []
-    return mismatchText(volume, hostnameOf(node), facts, { stamp }) ?? []
+    if (facts === undefined || marker === undefined || hold !== undefined || isInUse) return []
+    return mismatchText(volume, hostnameOf(node), facts, { marker }) ?? []
   })
   const twins = uses
     .filter(({ isFirstStart }) => isFirstStart)

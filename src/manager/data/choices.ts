@@ -16,7 +16,7 @@ import {
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { isData } from '../../model/volumes/mount-kinds.js'
-import type { LocalVolume, NodeRef, Service, Stamp, Task } from '../../model/objects.js'
+import type { LocalVolume, NodeRef, Service, DataMarker, Task } from '../../model/objects.js'
 import type { DataHome } from '../../model/volumes/service-data.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
@@ -54,22 +54,22 @@ export interface CopyChoice {
   readonly nodeId: string
   /** The ID or hostname of the node whose replicas switch. */
   readonly from?: string | undefined
-  /** The stamp that the node has just reported for its copy. */
-  readonly stamp: Stamp
+  /** The marker that the node has just reported for its copy. */
+  readonly marker: DataMarker
 }
 
 /** See `Control.useVolume`. */
 export function useCopy(
   tx: Tx,
-  { name, nodeId, from, stamp }: CopyChoice,
+  { name, nodeId, from, marker }: CopyChoice,
 ): { readonly former: readonly NodeRef[]; readonly oldSinceMs?: number } {
   mustNotBeMoving(tx, name)
   const volume = parseVolumeName(name)
   const known = copyOn(tx, volume, nodeId)
   const sources = from === undefined ? defaultSources(tx, volume, known) : namedCopies(tx, volume, from)
   const target = ensureCopy(tx, volume, nodeId)
-  const wasEmpty = known?.isFound !== true && known?.stamp?.hasFiles === false
-  if (stamp.hasFiles === false && !wasEmpty && sources.some((copy) => copy.stamp?.hasFiles !== false)) {
+  const wasEmpty = known?.isFound !== true && known?.marker?.hasFiles === false
+  if (marker.hasFiles === false && !wasEmpty && sources.some((copy) => copy.marker?.hasFiles !== false)) {
     throw wrongState(
       `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run ${inline(argv('skep volume forget', name))} to start without it`,
     )
@@ -85,7 +85,7 @@ export function useCopy(
   // The node may be marking the copy as old at this moment.
   switchTo(tx, others, target, {
     ...(oldSinceMs !== undefined && { retiredAtMs: Math.floor(oldSinceMs) }),
-    ...stamp,
+    ...marker,
   })
   return { former: sources.map(endOf), ...(oldSinceMs !== undefined && { oldSinceMs }) }
 }
@@ -108,11 +108,16 @@ function defaultSources(
 }
 
 /** Gives the replicas of `sources` to `target`, and replaces their tasks. */
-export function switchTo(tx: Tx, sources: readonly LocalVolume[], target: LocalVolume, stamp: Stamp): void {
+export function switchTo(
+  tx: Tx,
+  sources: readonly LocalVolume[],
+  target: LocalVolume,
+  marker: DataMarker,
+): void {
   const reason = `${volumeKey(target)} is now on ${target.hostname}`
   for (const source of sources) replaceTasks(tx, source, reason)
   // Replace the blocked tasks, because they may still expect the previous data.
-  replaceTasks(tx, handOver(tx, sources, target, stamp), reason, isHeldBack)
+  replaceTasks(tx, handOver(tx, sources, target, marker), reason, isHeldBack)
 }
 
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
@@ -158,12 +163,12 @@ export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemova
     volumeOnNode(one, node).source === name
   const copy =
     copyOn(tx, { type: 'volume', source: name }, nodeId) ?? tx.localVolumes.unsorted().find(isNamed)
-  if (copy === undefined || copy.hold !== undefined || (copy.stamp?.atMs ?? 0) > atMs) return
+  if (copy === undefined || copy.hold !== undefined || (copy.marker?.atMs ?? 0) > atMs) return
   const { formerUsers = copy.users } = copy
   tx.remove('localVolumes', copy.id)
   if (formerUsers.length > 0) {
-    const stamp = { atMs: 0, hasFiles: false }
-    tx.update('localVolumes', ensureCopy(tx, copy, nodeId).id, { isFound: true, formerUsers, stamp })
+    const marker = { atMs: 0, hasFiles: false }
+    tx.update('localVolumes', ensureCopy(tx, copy, nodeId).id, { isFound: true, formerUsers, marker })
   }
   startEmpty(tx, copy, `${volumeKey(copy)} was removed`, isHeldBack)
 }
@@ -181,7 +186,7 @@ export function releaseCopy(tx: Tx, copy: LocalVolume): void {
 function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task: Task) => boolean): void {
   replaceTasks(tx, copy, reason, concerns)
   for (const other of copy.users.length > 0 ? copiesOf(tx, copy) : [])
-    if (other.isFound && other.stamp?.hasFiles !== false) retireCopy(tx, other)
+    if (other.isFound && other.marker?.hasFiles !== false) retireCopy(tx, other)
 }
 
 /**
@@ -214,15 +219,15 @@ export function recordHomes(tx: Tx, services: readonly Service[], homes: readonl
       (readsPath(mount) && copiesToRead(tx, replica, mount).some(isThere))
     if (isPlaced || isNonLocal(tx, volumeKey(mount))) continue
     for (const { id } of copiesOf(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
-    tx.update('localVolumes', ensureCopy(tx, mount, nodeId).id, { ...inUse, stamp: undefined })
+    tx.update('localVolumes', ensureCopy(tx, mount, nodeId).id, { ...inUse, marker: undefined })
   }
 }
 
 /** Whether a copy may contain a service's writes. False if it was only planned by a deployment, or only read. */
-function isWritten({ type, users, mountedBy, stamp, hold }: LocalVolume): boolean {
+function isWritten({ type, users, mountedBy, marker, hold }: LocalVolume): boolean {
   const isOnlyRead =
     type === 'bind' && mountedBy.length > 0 && mountedBy.every(({ isReadOnly }) => isReadOnly)
-  return (users.length > 0 && !isOnlyRead) || (stamp ?? hold) !== undefined
+  return (users.length > 0 && !isOnlyRead) || (marker ?? hold) !== undefined
 }
 
 /** Chooses the copies that hold tasks up or were dropped, or else all. */

@@ -155,9 +155,9 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): NonNulla
         !isGlobal(declaringSpec(view, task)) && copiesOf(view, mount).some(({ isFound }) => !isFound)
       return { ...expected, ...(isElsewhere && { mustBeNew: true }) }
     }
-    const { stamp, oldSinceMs, isFound } = copy
+    const { marker, oldSinceMs, isFound } = copy
     if (oldSinceMs !== undefined) return { ...expected, oldSinceMs }
-    return stamp === undefined || isFound ? expected : { ...expected, stamp }
+    return marker === undefined || isFound ? expected : { ...expected, marker }
   })
 }
 
@@ -360,7 +360,9 @@ function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext)
   if (free.size > 0) return view.nodes.unsorted().flatMap(({ id }) => (free.has(id) ? [] : id))
   return copies
     .filter((copy) =>
-      isCurrent(copy) ? copy.users.some(isSibling) && !busy.has(copy.nodeId) : copy.stamp?.hasFiles !== false,
+      isCurrent(copy)
+        ? copy.users.some(isSibling) && !busy.has(copy.nodeId)
+        : copy.marker?.hasFiles !== false,
     )
     .flatMap(
       ({ nodeId, hostname }) => view.nodes.get(nodeId) ?? view.nodes.by('name', hostname.toLowerCase()),

@@ -22,7 +22,7 @@ import {
   type Node,
   type RecordedMount,
   type Service,
-  type Stamp,
+  type DataMarker,
   type Task,
   type HeldVolume,
 } from '../../model/objects.js'
@@ -74,7 +74,7 @@ export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string)
       hostname,
       users: [],
       mountedBy: [],
-      stamp: { atMs: 0 },
+      marker: { atMs: 0 },
     })
   )
 }
@@ -103,12 +103,12 @@ export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): 
   })
 }
 
-/** Gives the replicas of `sources` to `target`, which then has this stamp. The sources become old copies. */
+/** Gives the replicas of `sources` to `target`, which then has this marker. The sources become old copies. */
 export function handOver(
   tx: Tx,
   sources: readonly LocalVolume[],
   target: LocalVolume,
-  stamp: Stamp | undefined,
+  marker: DataMarker | undefined,
 ): LocalVolume {
   const all = [target, ...sources]
   const mounts = all.flatMap(({ mountedBy }) => mountedBy)
@@ -121,10 +121,11 @@ export function handOver(
   return tx.update('localVolumes', target.id, {
     users: [...new Set(all.flatMap(({ users }) => users))],
     mountedBy: [...new Map(mounts.map((one) => [`${one.serviceName} ${one.subpath}`, one])).values()],
-    stamp,
-    failedInit: all.find((copy) => stamp?.id !== undefined && copy.stamp?.id === stamp.id && copy.failedInit)
-      ?.failedInit,
-    lastChange: all.find((copy) => copy.stamp?.id === stamp?.id && copy.lastChange)?.lastChange,
+    marker,
+    failedInit: all.find(
+      (copy) => marker?.id !== undefined && copy.marker?.id === marker.id && copy.failedInit,
+    )?.failedInit,
+    lastChange: all.find((copy) => copy.marker?.id === marker?.id && copy.lastChange)?.lastChange,
     unsearched: all.find((copy) => copy.unsearched)?.unsearched,
     ...inUse,
     ...confirmed,
@@ -185,18 +186,18 @@ export function serviceOfReplica(view: View, replica: string): Service | undefin
   return view.services.by('name', serviceNameIn(replica).toLowerCase())[0]
 }
 
-/** Keeps the stamps that a task's node has reported, if they are newer than the recorded ones. */
-export function recordStamps(tx: Tx, task: Task): void {
+/** Keeps the markers that a task's node has reported, if they are newer than the recorded ones. */
+export function recordMarkers(tx: Tx, task: Task): void {
   if (task.nodeId === undefined) return
   for (const mount of localMountsOf(task)) {
     const copy = copyOn(tx, mount, task.nodeId)
-    const stamp = task.status.data?.stamps?.find(({ index }) => index === mount.index)?.stamp
+    const marker = task.status.data?.markers?.find(({ index }) => index === mount.index)?.marker
     if (
       copy?.users.includes(replicaName(task)) &&
-      stamp !== undefined &&
-      stamp.atMs > (copy.stamp?.atMs ?? 0)
+      marker !== undefined &&
+      marker.atMs > (copy.marker?.atMs ?? 0)
     )
-      tx.update('localVolumes', copy.id, { stamp })
+      tx.update('localVolumes', copy.id, { marker })
   }
 }
 
@@ -306,9 +307,9 @@ export function isAbandoned(view: View, { users, mountedBy, hold }: LocalVolume)
  * Whether the node's answer shows that somebody has deleted the volume, and perhaps created it again. A missing path
  * proves nothing, because its disk may not be mounted. Nor does a restored swarm, which may have new hosts.
  */
-export function wasPruned({ type, stamp, isUnconfirmed }: LocalVolume, facts: DataFacts): boolean {
+export function wasPruned({ type, marker, isUnconfirmed }: LocalVolume, facts: DataFacts): boolean {
   if (type !== 'volume' || isUnconfirmed) return false
-  return !facts.exists || (facts.isPlain === true && stamp?.id !== undefined && facts.stamp === undefined)
+  return !facts.exists || (facts.isPlain === true && marker?.id !== undefined && facts.marker === undefined)
 }
 
 /** Returns the spec of a replica's next task, which may be that of an earlier release. */

@@ -1,6 +1,6 @@
 // Remembers the data that a failed first start has left half written. See DESIGN.md.
 import { localMountsOf, replicaName } from '../../model/volumes/local-volumes.js'
-import type { MountStamp, Task } from '../../model/objects.js'
+import type { MountMarker, Task } from '../../model/objects.js'
 import { isDead, isOpeningPorts, isPortless, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
 import { copyOn } from './copies.js'
@@ -12,7 +12,7 @@ import { copyOn } from './copies.js'
 export function recordInit(tx: Tx, task: Task, before?: Task): void {
   if (before !== undefined && isDead(before)) return
   const replica = replicaName(task)
-  for (const { index, init } of task.status.data?.stamps ?? []) {
+  for (const { index, init } of task.status.data?.markers ?? []) {
     const mount = init && localMountsOf(task).find((one) => one.index === index)
     const copy = mount && copyOn(tx, mount, task.nodeId ?? '')
     if (!copy?.users.includes(replica)) continue
@@ -24,9 +24,9 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
 
 /** Whether the task is a new database that has yet to open its port. Without a health check, it counts as running. */
 export function runsInit(task: Task): boolean {
-  const stamps = task.status.data?.stamps ?? []
+  const markers = task.status.data?.markers ?? []
   // A client with the database's image has such a folder too, but leaves it empty.
-  const isUnfinished = ({ init, stamp }: MountStamp) =>
-    init === 'begun' && (isOpeningPorts(task) || (isPortless(task) && stamp.hasFiles))
-  return runsAsDesired(task) && stamps.some(isUnfinished)
+  const isUnfinished = ({ init, marker }: MountMarker) =>
+    init === 'begun' && (isOpeningPorts(task) || (isPortless(task) && marker.hasFiles))
+  return runsAsDesired(task) && markers.some(isUnfinished)
 }

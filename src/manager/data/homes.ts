@@ -65,7 +65,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
       !isTemplate(mount) && (hasOneCopy || isRemoved || sharesByDefault(view, task, mount)) && isLocal
     const usable = (isShared ? sameSlotFirst(task, copiesOf(view, mount)) : []).filter((copy) => {
       if (copy === own || !isCurrent(copy)) return false
-      if (copy.isFound) return copy.stamp?.hasFiles !== false && suitsSpreadTask(view, copy, task)
+      if (copy.isFound) return copy.marker?.hasFiles !== false && suitsSpreadTask(view, copy, task)
       // A task that only reads would find nothing in a new volume.
       return (
         hasOneCopy ||
@@ -125,7 +125,7 @@ export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): read
 export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
   const isRemoved = (replica: string) => serviceOfReplica(view, replica) === undefined
   return sameSlotFirst(task, copiesOf(view, volume)).filter(
-    (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.stamp?.hasFiles !== false,
+    (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false,
   )
 }
 

@@ -12,7 +12,7 @@ const intervalMs = { usual: 300_000, mismatched: 10_000 }
 /** Whether a service has files in the copy, and no task, backup, move or search looks after them. */
 function isIdle(view: View, copy: LocalVolume): boolean {
   return (
-    copy.stamp?.hasFiles === true &&
+    copy.marker?.hasFiles === true &&
     copy.hold === undefined &&
     copy.isUnconfirmed !== true &&
     copy.users.some((replica) => serviceOfReplica(view, replica)) &&
@@ -35,7 +35,7 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
       const [facts] = (await inspect(node, [copy])) ?? []
       return facts === undefined
         ? copy.isMismatched
-        : facts.isLocal && obstacleOf(facts, copy.stamp) !== undefined
+        : facts.isLocal && obstacleOf(facts, copy.marker) !== undefined
     }
 
     async function checkCopy(id: string): Promise<void> {

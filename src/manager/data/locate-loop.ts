@@ -31,7 +31,7 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
     async function ask(id: string): Promise<void> {
       const volume = view.localVolumes.get(id)
       if (volume === undefined || !hasQuestion(view, volume)) return
-      // A returned node that stays silent is asked again when the record changes, as it does with each new stamp.
+      // A returned node that stays silent is asked again when the record changes, as it does with each new marker.
       const isLate = !needsLocating(view, volume)
       const nodes = isLate
         ? returnedNodes(view, volume)
@@ -106,13 +106,13 @@ function record(tx: Tx, id: string, answers: readonly Answer[], waitsForAll: boo
   if (result.kind === 'unanswered') return false
   if (result.kind === 'found') {
     if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmed)
-    else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.stamp)
+    else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.marker)
     const nodes = answers.flatMap(({ node, facts }) =>
       facts ? [] : { nodeId: node.id, hostname: hostnameOf(node) },
     )
     if (copy.isUnconfirmed && nodes.length > 0)
       tx.update('localVolumes', ensureCopy(tx, copy, result.nodeId).id, {
-        unsearched: { nodes, atMs: result.stamp.atMs },
+        unsearched: { nodes, atMs: result.marker.atMs },
       })
     return true
   }

@@ -1,10 +1,10 @@
-import { faultOf, stampOf } from '../../model/volumes/data-check.js'
+import { faultOf, toMarker } from '../../model/volumes/data-check.js'
 import {
   hostnameOf,
   type LocalVolume,
   type NodeRef,
   type FoundFolder,
-  type Stamp,
+  type DataMarker,
 } from '../../model/objects.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
@@ -30,7 +30,7 @@ export function markDataUnconfirmed(tx: Tx): void {
 /** The result of `locate`. */
 export type LocateResult =
   /** The newest files are on this node. */
-  | { readonly kind: 'found'; readonly nodeId: string; readonly stamp: Stamp }
+  | { readonly kind: 'found'; readonly nodeId: string; readonly marker: DataMarker }
   /** The recorded folder may still be the right one, but this host has used another one of that name since. */
   | { readonly kind: 'contested'; readonly node: NodeRef }
   /** Only the user knows whether `seenOn` is the same host, which has joined again. */
@@ -51,51 +51,52 @@ export function locate(
   const isAwaited = ({ node, facts }: Answer) =>
     facts === undefined && mayAnswer(node) && (waitsForAll || node.status.state !== 'ready')
   if (answers.some(isAwaited)) return { kind: 'unanswered' }
-  // Without a stamp on record, only files are evidence.
-  const recorded = copy.stamp?.atMs ? copy.stamp : { atMs: 0, hasFiles: true, ...copy.stamp }
+  // Without a marker on record, only files are evidence.
+  const recorded = copy.marker?.atMs ? copy.marker : { atMs: 0, hasFiles: true, ...copy.marker }
   const own = answers.find(({ node }) => node.id === copy.nodeId)?.facts
   const isIntact = own !== undefined && faultOf(own, recorded) === undefined
-  const isRetired = !isIntact && own?.stamp?.retiredAtMs !== undefined
+  const isRetired = !isIntact && own?.marker?.retiredAtMs !== undefined
   const isRemoved = view.nodes.get(copy.nodeId) === undefined
-  const sinceMs = Math.max(recorded.atMs, isIntact ? (own.stamp?.atMs ?? 0) : 0)
+  const sinceMs = Math.max(recorded.atMs, isIntact ? (own.marker?.atMs ?? 0) : 0)
 
   const newer = answers
-    .flatMap(({ node, facts }) => (facts?.stamp === undefined ? [] : { node, stamp: stampOf(facts) }))
-    .filter(({ node, stamp }) => node.id !== copy.nodeId && stamp.atMs >= sinceMs)
+    .flatMap(({ node, facts }) => (facts?.marker === undefined ? [] : { node, marker: toMarker(facts) }))
+    .filter(({ node, marker }) => node.id !== copy.nodeId && marker.atMs >= sinceMs)
     .filter(
-      ({ node, stamp }) => stamp.retiredAtMs === undefined && !copyOn(view, copy, node.id)?.users.length,
+      ({ node, marker }) => marker.retiredAtMs === undefined && !copyOn(view, copy, node.id)?.users.length,
     )
-    .toSorted((a, b) => b.stamp.atMs - a.stamp.atMs)
-  const wasUsedThere = ({ node, stamp }: (typeof newer)[number]) => stamp.nodeId === node.id
+    .toSorted((a, b) => b.marker.atMs - a.marker.atMs)
+  const wasUsedThere = ({ node, marker }: (typeof newer)[number]) => marker.nodeId === node.id
   // A restored swarm's record is too old to tell whether that host still has the newest files.
   const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOn(view, copy, node)
   // A folder that somebody has only copied is not the data while the original may still exist.
   const same = newer.filter(
-    (one) => one.stamp.id === recorded.id && (wasUsedThere(one) || isRetired || isRemoved || isSameHost(one)),
+    (one) =>
+      one.marker.id === recorded.id && (wasUsedThere(one) || isRetired || isRemoved || isSameHost(one)),
   )
-  const others = newer.filter((one) => wasUsedThere(one) && one.stamp.id !== recorded.id)
+  const others = newer.filter((one) => wasUsedThere(one) && one.marker.id !== recorded.id)
   const [rival] = copy.isUnconfirmed && hasOneCopy(view, copy) ? others : []
   // If the recorded folder is retired, a restore or an empty start has replaced it. Accept the other folder then,
   // unless a copy of the recorded one is in use too.
   const successor = rival === undefined ? same[0] : isRetired && same.length === 0 ? rival : undefined
-  if (successor !== undefined) return { kind: 'found', nodeId: successor.node.id, stamp: successor.stamp }
+  if (successor !== undefined) return { kind: 'found', nodeId: successor.node.id, marker: successor.marker }
   if (rival !== undefined)
     return { kind: 'contested', node: { nodeId: rival.node.id, hostname: hostnameOf(rival.node) } }
-  if (isIntact) return { kind: 'found', nodeId: copy.nodeId, stamp: { ...recorded, atMs: sinceMs } }
-  const seen = copy.isUnconfirmed && newer.find(({ stamp }) => stamp.id === recorded.id)
-  const seenOn = seen && { nodeId: seen.node.id, hostname: hostnameOf(seen.node), atMs: seen.stamp.atMs }
+  if (isIntact) return { kind: 'found', nodeId: copy.nodeId, marker: { ...recorded, atMs: sinceMs } }
+  const seen = copy.isUnconfirmed && newer.find(({ marker }) => marker.id === recorded.id)
+  const seenOn = seen && { nodeId: seen.node.id, hostname: hostnameOf(seen.node), atMs: seen.marker.atMs }
   return { kind: 'missing', ...(seenOn && { seenOn }) }
 }
 
 /** Whether a late answer shows files that an unsearched node has used after those that the restored swarm chose. */
 export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: Answer): boolean {
-  const { stamp } = facts ?? {}
-  if (stamp === undefined || stamp.retiredAtMs !== undefined || copy.unsearched === undefined) return false
+  const { marker } = facts ?? {}
+  if (marker === undefined || marker.retiredAtMs !== undefined || copy.unsearched === undefined) return false
   return (
-    stamp.atMs > copy.unsearched.atMs &&
-    copy.unsearched.nodes.some(({ nodeId }) => nodeId === stamp.nodeId) &&
+    marker.atMs > copy.unsearched.atMs &&
+    copy.unsearched.nodes.some(({ nodeId }) => nodeId === marker.nodeId) &&
     !copyOn(view, copy, node.id)?.users.length &&
-    (stamp.id === copy.stamp?.id || hasOneCopy(view, copy))
+    (marker.id === copy.marker?.id || hasOneCopy(view, copy))
   )
 }
 

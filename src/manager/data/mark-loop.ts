@@ -6,7 +6,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import { copiesOf } from './copies.js'
 
 /**
- * Whether an old copy's stamp must be marked as old. Not until a restored swarm has found its data and has asked
+ * Whether an old copy's marker must say that it is old. Not until a restored swarm has found its data and has asked
  * that copy's node, because the copy may be the newest.
  */
 function needsMark(view: View, copy: LocalVolume): boolean {
@@ -16,7 +16,7 @@ function needsMark(view: View, copy: LocalVolume): boolean {
   return !copy.isNewer && !copiesOf(view, copy).some(isInDoubt)
 }
 
-/** Has the nodes write into the stamp of each old copy that it is old, because a restored swarm may lack the record. */
+/** Has the nodes write into the marker of each old copy that it is old, because a restored swarm may lack the record. */
 export function dataMarkLoop(mark: MarkOld): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store

@@ -111,8 +111,8 @@ export function completeMove(
     if (from.nodeId !== to.nodeId) replaceTasks(tx, source, `${volumeKey(volume)} is now on ${to.hostname}`)
     // The move has waited for the end of the old tasks.
     if (from.nodeId !== to.nodeId) tx.update('localVolumes', source.id, { lease: undefined })
-    // The stamp travels with the files. Restored files have none yet.
-    const moved = handOver(tx, [source], target, restore ? { atMs: 0 } : source.stamp)
+    // The marker travels with the files. Restored files have none yet.
+    const moved = handOver(tx, [source], target, restore ? { atMs: 0 } : source.marker)
     const users = [...new Set([...moved.users, ...successors])]
     // An old copy stays old, unless it replaces the files of a replica.
     const oldSinceMs = restore || users.length > 0 ? undefined : source.oldSinceMs

@@ -24,7 +24,7 @@ import {
   copyUsedBy,
   ensureCopy,
   inUse,
-  recordStamps,
+  recordMarkers,
   retireCopy,
   serviceOfReplica,
   exposes,
@@ -62,7 +62,7 @@ export function recordTask(tx: Tx, task: Task): void {
   if (!isUnrecorded(tx, task)) return
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
   for (const mount of mountsToRecord(tx, task)) bind(tx, task, mount, nodeId)
-  recordStamps(tx, task)
+  recordMarkers(tx, task)
   recordInit(tx, task)
   if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { data: { isRecorded: true } })
 }
@@ -107,7 +107,7 @@ function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
     users.some((one) => serviceNameIn(one) === serviceName),
   )
   if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
-  // The stamp of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
+  // The marker of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
   // see the path, or was lost before the task started.
   const isUsed = known !== undefined && isChosen(known)
   const wasImported = hasStarted(task) && task.status.data?.localMounts === undefined
@@ -115,7 +115,7 @@ function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
     users,
     mountedBy,
     ...inUse,
-    ...(!isUsed && !wasImported && { stamp: undefined }),
+    ...(!isUsed && !wasImported && { marker: undefined }),
   })
 }
 
@@ -135,7 +135,7 @@ export function redeclare(tx: Tx, task: Task): void {
   const { id, nodeId } = task
   const expectedData = task.data?.expected ?? []
   if (nodeId === undefined || !isAssigned(task) || !isDesired(task) || !mayRun(task)) return
-  // A task that has already started is not checked against the newly declared data. It only begins to stamp it.
+  // A task that has already started is not checked against the newly declared data. Its node only begins to write markers.
   const isPlaced = hasStarted(task) || task.migrated !== undefined
   const wanted = expectedDataOn(tx, task, nodeId).map(
     (expected) =>

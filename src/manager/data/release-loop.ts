@@ -35,7 +35,7 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
       if (asked === undefined || !isAbandoned(view, asked) || !(await isGone(asked))) return
       await store.update((tx) => {
         const copy = tx.localVolumes.get(id)
-        if (copy && copy.stamp?.atMs === asked.stamp?.atMs && isAbandoned(tx, copy)) releaseCopy(tx, copy)
+        if (copy && copy.marker?.atMs === asked.marker?.atMs && isAbandoned(tx, copy)) releaseCopy(tx, copy)
       })
     }
 

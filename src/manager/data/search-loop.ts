@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { inTime } from '../../env/deadline.js'
 import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
-import { mayHaveData, stampOf } from '../../model/volumes/data-check.js'
+import { mayHaveData, toMarker } from '../../model/volumes/data-check.js'
 import { hasLocalMounts, isCurrent, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { awaitsScheduling } from '../../model/tasks/task-predicates.js'
@@ -123,22 +123,25 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
   const { holders } = findingOf(tx, volume, answers)
   const holds = new Set(holders.map(({ node }) => node.id))
   const answered = new Set(answers.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
-  for (const { id, nodeId, stamp, formerUsers } of copiesOf(tx, volume).filter(({ isFound }) => isFound)) {
+  for (const { id, nodeId, marker, formerUsers } of copiesOf(tx, volume).filter(({ isFound }) => isFound)) {
     const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
     if (!isGone || holds.has(nodeId)) continue
     if (formerUsers === undefined) tx.remove('localVolumes', id)
-    else if (stamp?.hasFiles !== false) tx.update('localVolumes', id, { stamp: { atMs: 0, hasFiles: false } })
+    else if (marker?.hasFiles !== false)
+      tx.update('localVolumes', id, { marker: { atMs: 0, hasFiles: false } })
   }
   // A task can start empty where an old copy has lost its files, for example by a prune.
   for (const copy of copiesOf(tx, volume).filter((one) => !isCurrent(one))) {
     const { facts } = answers.find((one) => one.facts !== undefined && isOn(tx, copy, one.node)) ?? {}
-    if (facts !== undefined && mayHaveData(facts) !== (copy.stamp?.hasFiles !== false))
-      tx.update('localVolumes', copy.id, { stamp: { atMs: 0, ...copy.stamp, hasFiles: mayHaveData(facts) } })
+    if (facts !== undefined && mayHaveData(facts) !== (copy.marker?.hasFiles !== false))
+      tx.update('localVolumes', copy.id, {
+        marker: { atMs: 0, ...copy.marker, hasFiles: mayHaveData(facts) },
+      })
   }
   for (const { node, facts } of holders) {
     const copy = ensureCopy(tx, volume, node.id)
-    if (copy.isFound !== true || copy.stamp?.hasFiles !== facts.hasFiles)
-      tx.update('localVolumes', copy.id, { isFound: true, stamp: stampOf(facts) })
+    if (copy.isFound !== true || copy.marker?.hasFiles !== facts.hasFiles)
+      tx.update('localVolumes', copy.id, { isFound: true, marker: toMarker(facts) })
   }
   return 1 + copiesOf(tx, volume).length
 }

@@ -59,13 +59,13 @@ interface Finding {
   readonly unsearched: readonly Node[]
 }
 
-/** Derives the search result from the nodes' answers. Ignores copies that are in use, or old by their record or stamp. */
+/** Derives the search result from the nodes' answers. Ignores copies that are in use, or old by their record or marker. */
 export function findingOf(view: View, volume: VolumeName, all: readonly Answer[]): Finding {
   const retired = copiesOf(view, volume).filter((copy) => !isCurrent(copy))
   const isOld = ({ node, facts }: Answer) =>
-    facts?.stamp?.retiredAtMs !== undefined ||
+    facts?.marker?.retiredAtMs !== undefined ||
     retired.some(
-      (copy) => copy.nodeId === node.id || (isOn(view, copy, node) && copy.stamp?.id === facts?.stamp?.id),
+      (copy) => copy.nodeId === node.id || (isOn(view, copy, node) && copy.marker?.id === facts?.marker?.id),
     )
   const isTaken = ({ node }: Answer) =>
     copiesOf(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))

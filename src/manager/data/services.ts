@@ -70,7 +70,7 @@ export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount
   const service = serviceOfReplica(view, recorded.serviceName)
   if (service === undefined || recorded.isReadOnly || isDeclaredScratch(service.spec, recorded.target))
     return false
-  if (copy.stamp?.hasFiles === false || copy.users.length === 0) return false
+  if (copy.marker?.hasFiles === false || copy.users.length === 0) return false
   const replica = replicaOf(service, recorded.slot)
   const hasIt = (mount: Mount) => isSameData(dataIdOf(mount, replica), { ...copy, subpath: recorded.subpath })
   const there = mountAt(service.spec, recorded.target)

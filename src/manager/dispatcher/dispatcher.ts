@@ -14,7 +14,7 @@ import { checkedDataPath } from '../../model/networks/peer-checks.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { TableChange } from '../../store/apply.js'
 import { recordChangedFiles } from '../data/changed-files.js'
-import { recordStamps } from '../data/copies.js'
+import { recordMarkers } from '../data/copies.js'
 import { recordInit } from '../data/failed-init.js'
 import type { Change, Commit, Store, Tx, View } from '../../store/store.js'
 import {
@@ -488,7 +488,7 @@ class Term implements SessionHost {
     const status = task === undefined ? undefined : reportedStatus(task, reported, applied)
     if (status === undefined) return
     const updated = tx.update('tasks', taskId, { status })
-    if (!isDeepStrictEqual(task?.status.data?.stamps, status.data?.stamps)) recordStamps(tx, updated)
+    if (!isDeepStrictEqual(task?.status.data?.markers, status.data?.markers)) recordMarkers(tx, updated)
     recordInit(tx, updated, task)
     recordChangedFiles(tx, updated)
   }

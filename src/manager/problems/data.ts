@@ -191,7 +191,7 @@ function mayMountLocally(service: Service): boolean {
 /** How long the status notes that a task has started on a replaced folder. */
 const replacedNoteMs = 24 * 3600_000
 
-/** Notes the tasks that have started on files without a stamp, in case the user has not put them there. */
+/** Notes the tasks that have started on files without a marker, in case the user has not put them there. */
 export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Service): readonly Warning[] {
   if (!mayMountLocally(service)) return []
   const { id, spec } = service
@@ -200,8 +200,8 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
     .filter((task) => isRunning(task) && nowMs - statusTimeMs(task) < replacedNoteMs)
     .flatMap((task) =>
       localMountsOf(task).flatMap((mount): Warning | readonly [] => {
-        const [former, now] = [task.data?.expected, task.status.data?.stamps].map(
-          (list) => list?.find(({ index }) => index === mount.index)?.stamp,
+        const [former, now] = [task.data?.expected, task.status.data?.markers].map(
+          (list) => list?.find(({ index }) => index === mount.index)?.marker,
         )
         const copy = copyOn(view, mount, task.nodeId ?? '')
         if (!copy || !former?.hasFiles || former.id === undefined || now?.id !== replacementId(former.id))
@@ -227,7 +227,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
         'unreachable',
         name,
         copy.id,
-        node?.status.state === 'down' ? node.status.sinceMs : copy.stamp?.atMs,
+        node?.status.state === 'down' ? node.status.sinceMs : copy.marker?.atMs,
       ),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
@@ -302,7 +302,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
         text: `To start without the share, ${isUnmounted ? 'remove it from /etc/fstab' : 'put a file into that folder'}.`,
       },
     ]
-  if (expected !== undefined && expected.stamp === undefined)
+  if (expected !== undefined && expected.marker === undefined)
     return [accept(view, copy), { text: `To start empty, move these files away on ${node}.` }]
   return [
     {

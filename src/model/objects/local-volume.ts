@@ -22,7 +22,7 @@ export interface LocalVolume extends Meta {
   readonly mountedBy: readonly RecordedMount[]
   /** When the last replica stopped using this copy. It is then outdated, and tasks use it only if a user chooses it. */
   readonly oldSinceMs?: number
-  /** Set once the node has written `oldSinceMs` into the stamp of the folder. */
+  /** Set once the node has written `oldSinceMs` into the marker of the folder. */
   readonly isMarkedOld?: true
   /** Set if only a search of the nodes has seen this copy. No task has used it, and no user has chosen it. */
   readonly isFound?: true
@@ -38,13 +38,13 @@ export interface LocalVolume extends Meta {
    * For an unconfirmed copy: another node that has its folder. That may be the same host after a rejoin, or a clone.
    */
   readonly seenOn?: FoundFolder
-  /** The nodes that have not answered since a restored swarm chose these files, whose stamp was then from `atMs`. */
+  /** The nodes that have not answered since a restored swarm chose these files, whose marker was then from `atMs`. */
   readonly unsearched?: { readonly nodes: readonly NodeRef[]; readonly atMs: number }
   /** With `oldSinceMs`: a restored swarm has started on older files than these. Set until a user uses or forgets them. */
   readonly isNewer?: true
-  /** The newest stamp that the node has reported. Absent if the data may never have existed. */
-  readonly stamp?: Stamp
-  /** Set while no task runs on the copy, and its folder does not match `stamp`. Only for the status. */
+  /** The newest marker that the node has reported. Absent if the data may never have existed. */
+  readonly marker?: DataMarker
+  /** Set while no task runs on the copy, and its folder does not match `marker`. Only for the status. */
   readonly isMismatched?: true
   /** The task whose failed first start has left these files half written. Set until they are replaced or accepted. */
   readonly failedInit?: { readonly taskId: string; readonly replica: string }
@@ -66,7 +66,7 @@ export interface FileChange {
 /** Names one node's copy of a volume or path. */
 export type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
 
-/** A node on which a search found a folder. The folder's stamp shows that a task last used it at `atMs`. */
+/** A node on which a search found a folder. The folder's marker shows that a task last used it at `atMs`. */
 export interface FoundFolder extends NodeRef {
   readonly atMs: number
 }
@@ -96,17 +96,17 @@ export interface RecordedMount {
 }
 
 /**
- * A marker that a node writes into the extended attributes of a data folder while a task uses it. The managers record
+ * An ID and a time that a node writes into the extended attributes of a data folder while a task uses it. The managers record
  * the newest one, so they notice if the folder was replaced, or restored from an older snapshot.
  */
-export interface Stamp {
+export interface DataMarker {
   /** Identifies the folder. Absent if skepd cannot write extended attributes there. */
   readonly id?: string
-  /** Unix ms. It grows with each stamp, even if the node's clock steps back. */
+  /** Unix ms. It grows with each marker, even if the node's clock steps back. */
   readonly atMs: number
-  /** The node whose task wrote the stamp. It stays the same when somebody copies the folder. */
+  /** The node whose task wrote the marker. It stays the same when somebody copies the folder. */
   readonly nodeId?: string
-  /** When the copy became outdated. In `LocalVolume.stamp`, it means that a user has chosen that copy again. */
+  /** When the copy became outdated. In `LocalVolume.marker`, it means that a user has chosen that copy again. */
   readonly retiredAtMs?: number
   /** Whether the folder had files. The node reports this, but does not write it onto the folder. */
   readonly hasFiles?: boolean
@@ -114,13 +114,13 @@ export interface Stamp {
 
 /** The conditions that a node checks on a mount's data before it starts a task. */
 export interface ExpectedData {
-  /** The data must be at least as new as this stamp. */
-  readonly stamp?: Stamp
+  /** The data must be at least as new as this marker. */
+  readonly marker?: DataMarker
   /** The service is new to this data, so no other container may write there. */
   readonly isFirstStart?: true
   /** The node's copy has been out of date since this time (Unix ms), so the task may start only if it has no files. */
   readonly oldSinceMs?: number
-  /** The swarm knows no copy on this node. A folder with a stamp is then left over from before the node rejoined. */
+  /** The swarm knows no copy on this node. A folder with a marker is then left over from before the node rejoined. */
   readonly mustBeNew?: true
   /** The service has used this path on a network file system. An empty local folder is then only the mount point. */
   readonly wasOnShare?: true

@@ -2,7 +2,7 @@ import type { PortConfig } from '../spec/index.js'
 import type { TaskFailure } from '../tasks/task-failure.js'
 import type { TaskState } from '../tasks/task-state.js'
 import type { DataWait } from './data-wait.js'
-import type { Stamp } from './local-volume.js'
+import type { DataMarker } from './local-volume.js'
 
 /** A task's observed state: the last report of its node, and the fields that only managers may write. */
 export interface TaskStatus extends TaskReport {
@@ -53,8 +53,8 @@ export interface DataReport {
   readonly localMounts?: readonly number[]
   /** The indexes of the `Mounts` whose host path is on a network file system. */
   readonly shareMounts?: readonly number[]
-  /** The newest stamp of each data mount. */
-  readonly stamps?: readonly MountStamp[]
+  /** The newest marker of each data mount. */
+  readonly markers?: readonly MountMarker[]
   /** For a task with `TaskData.hasNewImage`: what has happened to each writable data mount since its start. */
   readonly files?: readonly MountFiles[]
   readonly fault?: DataFault
@@ -116,10 +116,10 @@ export interface PortFault {
   readonly isUnavailable?: true
 }
 
-export interface MountStamp {
+export interface MountMarker {
   /** The index in the spec's `Mounts`. */
   readonly index: number
-  readonly stamp: Stamp
+  readonly marker: DataMarker
   /**
    * Tracks the first start in a database's folder, under `skep deploy`. `begun`: it was empty when the task started.
    * `failed`: the task then wrote files, and failed before it accepted connections.

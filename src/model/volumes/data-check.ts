@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { volumeKey, type VolumeName } from './local-volumes.js'
-import type { ExpectedData, Stamp } from '../objects.js'
+import type { ExpectedData, DataMarker } from '../objects.js'
 import { argv, inline } from '../text/shell.js'
 import { formatTime } from '../text/time.js'
 
@@ -18,12 +18,12 @@ export interface DataFacts {
   readonly isPlain?: boolean
   /** Absent for a single file, and if skepd cannot see the folder. */
   readonly hasFiles?: boolean
-  /** Set for a folder without a stamp: whether it has nothing but `lost+found`, dot files and empty folders. */
+  /** Set for a folder without a marker: whether it has nothing but `lost+found`, dot files and empty folders. */
   readonly isBlank?: boolean
   /** Set for an anonymous volume that has no content apart from its image's. Only the leader's call reports it. */
   readonly isUnwritten?: boolean
-  /** The stamp on the folder. */
-  readonly stamp?: Omit<Stamp, 'hasFiles'> & { readonly id: string }
+  /** The marker on the folder. */
+  readonly marker?: Omit<DataMarker, 'hasFiles'> & { readonly id: string }
   /** A running container that mounts it writable, and is not a task of this node. */
   readonly writer?: string
 }
@@ -33,9 +33,9 @@ export function mayHaveData({ exists, hasFiles }: DataFacts): boolean {
   return exists && hasFiles !== false
 }
 
-/** Returns the stamp that describes the facts, without changing them. */
-export function stampOf({ stamp, hasFiles }: DataFacts): Stamp {
-  return { atMs: 0, ...stamp, ...(hasFiles !== undefined && { hasFiles }) }
+/** Returns the marker that describes the facts, without changing them. */
+export function toMarker({ marker, hasFiles }: DataFacts): DataMarker {
+  return { atMs: 0, ...marker, ...(hasFiles !== undefined && { hasFiles }) }
 }
 
 /**
@@ -57,24 +57,24 @@ export function mismatchText(
   const use = inline(argv('skep volume use', volume.source, hostname))
   if (expected.oldSinceMs !== undefined && mayHaveData(facts))
     return `${subject} is an old copy from ${secondOf(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
-  const fault = obstacleOf(facts, expected.stamp)
+  const fault = obstacleOf(facts, expected.marker)
   if (fault === undefined) return undefined
   const forget = inline(argv('skep volume forget', volume.source, { '--node': hostname }))
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
 }
 
 /**
- * Like `faultOf`, but returns only the differences that keep a task from starting. Files without a stamp are the user's
+ * Like `faultOf`, but returns only the differences that keep a task from starting. Files without a marker are the user's
  * will, such as a fresh clone or an unpacked archive. A folder that had no files has lost none.
  */
-export function obstacleOf(facts: DataFacts, stamp: Stamp | undefined): string | undefined {
-  if (facts.stamp === undefined && (facts.isBlank === false || stamp?.hasFiles === false)) return undefined
-  const isReplaced = stamp?.id !== undefined && facts.stamp?.id === replacementId(stamp.id)
-  return faultOf(facts, isReplaced ? { ...stamp, id: replacementId(stamp.id) } : stamp)
+export function obstacleOf(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
+  if (facts.marker === undefined && (facts.isBlank === false || marker?.hasFiles === false)) return undefined
+  const isReplaced = marker?.id !== undefined && facts.marker?.id === replacementId(marker.id)
+  return faultOf(facts, isReplaced ? { ...marker, id: replacementId(marker.id) } : marker)
 }
 
 /**
- * Returns the stamp ID for a folder that has taken the place of another. Tasks that still expect the former folder
+ * Returns the marker ID for a folder that has taken the place of another. Tasks that still expect the former folder
  * recognise it, so neither a second replica nor a crash before the node's report leads to a wait.
  */
 export function replacementId(formerId: string): string {
@@ -82,18 +82,18 @@ export function replacementId(formerId: string): string {
 }
 
 /** Says how the data differs from its record, such as `no longer exists`. */
-export function faultOf(facts: DataFacts, stamp: Stamp | undefined): string | undefined {
-  if (stamp === undefined) return undefined
+export function faultOf(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
+  if (marker === undefined) return undefined
   if (!facts.exists) return 'no longer exists'
-  const found = facts.stamp
-  if (found?.retiredAtMs !== undefined && found.retiredAtMs !== stamp.retiredAtMs)
+  const found = facts.marker
+  if (found?.retiredAtMs !== undefined && found.retiredAtMs !== marker.retiredAtMs)
     return `is an old copy from ${secondOf(found.retiredAtMs)}`
-  const isEmptied = stamp.hasFiles === true && facts.hasFiles === false
-  if (isEmptied && (stamp.id === undefined || found?.id !== stamp.id)) return 'is empty, but had files'
-  if (stamp.id === undefined) return undefined
-  if (found?.id !== stamp.id) return 'is not the folder that was used before'
-  if (found.atMs >= stamp.atMs) return undefined
-  return `has data from ${secondOf(found.atMs)}, but was in use until ${secondOf(stamp.atMs)}`
+  const isEmptied = marker.hasFiles === true && facts.hasFiles === false
+  if (isEmptied && (marker.id === undefined || found?.id !== marker.id)) return 'is empty, but had files'
+  if (marker.id === undefined) return undefined
+  if (found?.id !== marker.id) return 'is not the folder that was used before'
+  if (found.atMs >= marker.atMs) return undefined
+  return `has data from ${secondOf(found.atMs)}, but was in use until ${secondOf(marker.atMs)}`
 }
 
 /** Explains that a container outside the swarm writes to a task's data, with the way out. */

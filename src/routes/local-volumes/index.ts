@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
-import { secondOf, stampOf } from '../../model/volumes/data-check.js'
+import { secondOf, toMarker } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import {
   parseVolumeName,
@@ -9,7 +9,7 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import { hostnameOf, type Node, type Stamp } from '../../model/objects.js'
+import { hostnameOf, type Node, type DataMarker } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
@@ -62,14 +62,14 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     const { view, control } = await access.manager()
     const { volume: name } = query
     const node = findReadyNode(view, query.node)
-    const stamp = await stampOn(inspectorOf(context.env, access), node, parseVolumeName(name))
+    const marker = await markerOn(inspectorOf(context.env, access), node, parseVolumeName(name))
     const { former, oldSinceMs } = await control.useVolume({
       name,
       nodeId: node.id,
       from: query.from || undefined,
-      stamp,
+      marker,
     })
-    const lastUsedMs = stamp.atMs || oldSinceMs
+    const lastUsedMs = marker.atMs || oldSinceMs
     return sendJson(reply, {
       node: { nodeId: node.id, hostname: hostnameOf(node) },
       ...(lastUsedMs !== undefined && { lastUsedAt: secondOf(lastUsedMs) }),
@@ -105,7 +105,7 @@ export function findReadyNode(view: View, ref: string): Node {
 }
 
 /** Asks a node for its copy. @throws {SwarmError} Unavailable if it does not answer; NotFound if it has no copy. */
-async function stampOn(inspect: InspectData, node: Node, volume: VolumeName): Promise<Stamp> {
+async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): Promise<DataMarker> {
   const [facts] = (await inspect(node, [volume])) ?? []
   const subject = `${volumeKey(volume)} on ${hostnameOf(node)}`
   if (facts === undefined)
@@ -113,7 +113,7 @@ async function stampOn(inspect: InspectData, node: Node, volume: VolumeName): Pr
       'Unavailable',
       `cannot look at ${subject}, because the node does not answer: bring it back first`,
     )
-  if (facts.exists) return stampOf(facts)
+  if (facts.exists) return toMarker(facts)
   throw new SwarmError(
     'NotFound',
     `there is no ${subject}: put the data there first, or run ${inline(argv('skep volume forget', volume.source))} to start without it`,

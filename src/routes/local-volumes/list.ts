@@ -165,7 +165,7 @@ function absenceOf(copy: LocalVolume, report: NodeReport | undefined): Row['abse
   return copy.type === 'bind' ||
     isTemplate(copy) ||
     copy.hold !== undefined ||
-    (copy.users.length === 0 && !copy.stamp)
+    (copy.users.length === 0 && !copy.marker)
     ? undefined
     : 'missing'
 }

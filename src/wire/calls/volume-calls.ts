@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { restoredNamePattern, volumeNamePattern } from '../../model/volumes/volume-move.js'
-import { ContainerName, Id, stampFields, Time, WholeNumber } from '../bounds.js'
+import { ContainerName, Id, markerFields, Time, WholeNumber } from '../bounds.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
 
 const Name = Type.String({ pattern: volumeNamePattern.source })
@@ -34,7 +34,7 @@ const DataFactsSchema = Type.Object({
   hasFiles: Type.Optional(Type.Boolean()),
   isBlank: Type.Optional(Type.Boolean()),
   isUnwritten: Type.Optional(Type.Boolean()),
-  stamp: Type.Optional(Type.Object({ id: Id, ...stampFields })),
+  marker: Type.Optional(Type.Object({ id: Id, ...markerFields })),
   writer: Type.Optional(ContainerName),
 })
 
@@ -138,7 +138,7 @@ export const volumeCalls = {
 }
 
 export const VolumeRemovalSchema = Type.Object({ name: Type.String({ maxLength: 1000 }), atMs: Time })
-/** A user's `docker volume rm`. The time is that of the node's clock, as in its stamps. */
+/** A user's `docker volume rm`. The time is that of the node's clock, as in its markers. */
 export type VolumeRemoval = Spec<typeof VolumeRemovalSchema>
 
 /** A node tells the leader that a user has removed one of its volumes. It is safe to repeat. */

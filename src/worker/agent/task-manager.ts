@@ -545,12 +545,12 @@ export class TaskManager {
     this.#record({ ...status, ...changes }, timestampMs)
   }
 
-  /** Replaces the status, but keeps `isolated`, `isHealthy`, the kinds of mounts, the stamps and a running proxy's protections. */
+  /** Replaces the status, but keeps `isolated`, `isHealthy`, the kinds of mounts, the markers and a running proxy's protections. */
   #record(next: Omit<TaskReport, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     const { data: nextData, proxy: nextProxy, ...status } = next
     if (status.state > TaskState.Running) this.#listening.stop()
-    const { localMounts, shareMounts, stamps, files } = this.#status.data ?? {}
-    const data = fieldGroup({ localMounts, shareMounts, stamps, files, ...nextData })
+    const { localMounts, shareMounts, markers, files } = this.#status.data ?? {}
+    const data = fieldGroup({ localMounts, shareMounts, markers, files, ...nextData })
     const protections = this.#controller?.proxy?.protections ?? this.#status.proxy?.protections
     const proxy = fieldGroup({ ...nextProxy, ...(status.state === TaskState.Running && { protections }) })
     this.#status = {
@@ -563,10 +563,10 @@ export class TaskManager {
       message: cutText(status.message, maxStatusTextLength),
       ...(status.err === undefined ? {} : { err: cutText(status.err, maxStatusTextLength) }),
     }
-    // A status with stamps must be stored. Otherwise a restart would check the data again, which the task has changed.
+    // A status with markers must be stored. Otherwise a restart would check the data again, which the task has changed.
     const isTransient =
       status.err === undefined &&
-      nextData?.stamps === undefined &&
+      nextData?.markers === undefined &&
       !isAwaited(this.#task, status) &&
       isTransientState(status.state, this.#task.desiredState)
     this.#host.onStatus(this.#task.id, this.#status, isTransient)

@@ -162,7 +162,7 @@ export class Worker implements TaskManagerHost {
     const { signal } = this.#closing
     const manager = this.#managers.get(taskId)
     manager?.update({ ...manager.task, desiredState: TaskState.Remove })
-    // The task's last status has the stamps of its data, so the task's own loop must stop the container.
+    // The task's last status has the markers of its data, so the task's own loop must stop the container.
     const mayRun = () => (this.#managers.get(taskId)?.status.state ?? Infinity) <= TaskState.Running
     while (mayRun()) await sleep(this.#env, stopPollMs, signal)
     onStopped()

@@ -12,7 +12,7 @@ import {
   type DataReport,
   type ExpectedData,
   type MountFiles,
-  type MountStamp,
+  type MountMarker,
   type TaskData,
   type TaskReport,
 } from '../../model/objects.js'
@@ -20,7 +20,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from './inspector.js'
 
-type Stamps = readonly MountStamp[]
+type Markers = readonly MountMarker[]
 
 /** Holds a task back until someone repairs its data, or accepts it. */
 export class DataError extends TaskError {
@@ -34,22 +34,22 @@ export class DataError extends TaskError {
 
 export type Inspector = Pick<
   DataInspector,
-  'inspect' | 'fingerprint' | 'isBlank' | 'createFolder' | 'stamp' | 'renew'
+  'inspect' | 'fingerprint' | 'isBlank' | 'createFolder' | 'mark' | 'renew'
 >
 
 /**
- * Each stamp costs a log entry, so the interval grows with the time that the task has run. A restored disk snapshot
+ * Each marker costs a log entry, so the interval grows with the time that the task has run. A restored disk snapshot
  * that is younger than the interval goes undetected.
  */
-const stampInterval = { firstMs: 5000, maxMs: 300_000, fractionOfRun: 1 / 8 }
+const markerInterval = { firstMs: 5000, maxMs: 300_000, fractionOfRun: 1 / 8 }
 /** Limits how long a hanging disk delays the report that a task has ended. */
-const lastStampMs = 5000
+const lastMarkerMs = 5000
 /** Limits how long the fingerprints delay a task's start, or the report of its end. */
 const fingerprintMs = 5000
 /** A database that has no port after this time probably serves on a Unix socket. */
 const longestInitMs = 3600_000
 
-/** Keeps one task from starting on the wrong data, and stamps its data while it runs. See DESIGN.md. */
+/** Keeps one task from starting on the wrong data, and renews the data's markers while it runs. See DESIGN.md. */
 export class DataGuard {
   readonly #env: Env
   readonly #inspector: Inspector
@@ -105,7 +105,7 @@ export class DataGuard {
     if (error !== undefined) throw error
   }
 
-  /** Checks the data once more, and stamps it. @throws like `checkBeforePrepare`. */
+  /** Checks the data once more, and writes its markers. @throws like `checkBeforePrepare`. */
   async checkBeforeStart(signal: AbortSignal): Promise<DataReport> {
     const { spec } = this.#task
     const expectedData = this.#task.data?.expected ?? []
@@ -113,14 +113,14 @@ export class DataGuard {
       if (expectedData.length > 0 || signal.aborted) throw error
       return this.#mounts.map((): InspectedData => ({ isLocal: true, exists: true }))
     })
-    // A new stamp marks such files as other data. The task's successor would take them for the user's will.
+    // A new marker identifies such files as other data. The task's successor would take them for the user's will.
     for (const { mount, data, expected } of this.#data(found))
       if (
         data.isBlank === false &&
         this.#mayBeFromImage(mount) &&
-        obstacleOf({ ...data, isBlank: true }, expected.stamp)
+        obstacleOf({ ...data, isBlank: true }, expected.marker)
       )
-        await this.#step(signal, this.#inspector.stamp(data))
+        await this.#step(signal, this.#inspector.mark(data))
     this.#check(found, { isPrepared: true })
     const missing = this.#data(found).filter(
       ({ mount, data }) =>
@@ -129,7 +129,7 @@ export class DataGuard {
     for (const { mount } of missing)
       await this.#step(signal, this.#inspector.createFolder(volumeOn(mount, this.#node).source))
     if (missing.length > 0) found = await this.#inspect(signal)
-    const stamps = await this.#step(signal, this.#firstStamps(found))
+    const markers = await this.#step(signal, this.#firstMarkers(found))
     const files = await this.#step(signal, this.#takeFingerprints(found))
     this.#used = found
     const localMounts = this.#mounts.flatMap(({ index }, at) =>
@@ -139,13 +139,13 @@ export class DataGuard {
     return {
       localMounts,
       ...(shareMounts.length > 0 && { shareMounts }),
-      ...(expectedData.length > 0 && { stamps }),
+      ...(expectedData.length > 0 && { markers }),
       ...(files.length > 0 && { files }),
     }
   }
 
   /**
-   * Renews the stamps from time to time, and looks for other writers and changed files, until `stop`. Call it again after `update`.
+   * Renews the markers from time to time, and looks for other writers and changed files, until `stop`. Call it again after `update`.
    * @param task.isRunning must ask the engine: after a restore from a snapshot, the stored status still says RUNNING.
    */
   watch(task: {
@@ -161,41 +161,41 @@ export class DataGuard {
     const renew = async () => {
       if (!(await task.isRunning())) return
       const found = await this.#inspect(new AbortController().signal)
-      const { stamps: known = [] } = task.status().data ?? {}
-      // A stamped folder stays the one that the container has mounted, even if its path now leads elsewhere.
-      const isStamped = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
-      this.#used = found.map((data, at) => (isStamped(at) ? (this.#used[at] ?? data) : data))
-      const stamps = await this.#stamps(this.#used, known)
+      const { markers: known = [] } = task.status().data ?? {}
+      // A folder with a marker stays the one that the container has mounted, even if its path now leads elsewhere.
+      const hasMarker = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
+      this.#used = found.map((data, at) => (hasMarker(at) ? (this.#used[at] ?? data) : data))
+      const markers = await this.#markers(this.#used, known)
       const fault = this.#writerError(found, () => true)?.fault
       const files = await this.#compareFiles(task.status())
-      if (!this.#isStopped) task.report({ stamps, ...(files && { files }), ...(fault && { fault }) })
+      if (!this.#isStopped) task.report({ markers, ...(files && { files }), ...(fault && { fault }) })
     }
     const later = (delayMs: number) => {
       if (this.#isStopped || this.#watched !== expectedData) return
       this.#cancelTimer = this.#env.after(delayMs, () => void this.#logged(renew()).then(again))
     }
     const again = () => {
-      const { firstMs, maxMs, fractionOfRun } = stampInterval
+      const { firstMs, maxMs, fractionOfRun } = markerInterval
       const usualMs = Math.min(maxMs, Math.max(firstMs, (this.#env.monotonicMs() - beganMs) * fractionOfRun))
-      const { stamps = [], fault, localMounts } = task.status().data ?? {}
+      const { markers = [], fault, localMounts } = task.status().data ?? {}
       const hasData = expectedData?.some(({ index }) => localMounts?.includes(index) !== false) === true
       // A user who has stopped the other writer expects the status to recover soon.
-      if (hasData || stamps.length > 0) later(fault === undefined ? usualMs : firstMs)
+      if (hasData || markers.length > 0) later(fault === undefined ? usualMs : firstMs)
     }
-    // The first stamp of a mount that has become data must not wait, because a backup may follow at once.
-    const { state, data: { stamps = [] } = {} } = task.status()
-    if (state === TaskState.Running && stamps.length !== expectedData?.length) later(0)
+    // The first marker of a mount that has become data must not wait, because a backup may follow at once.
+    const { state, data: { markers = [] } = {} } = task.status()
+    if (state === TaskState.Running && markers.length !== expectedData?.length) later(0)
     else again()
   }
 
   /** Returns the last report on the data of a task that has ended. */
   async finish(status: TaskReport, { hasFailed = false } = {}): Promise<DataReport> {
     this.stop()
-    const [stamps, files] = await Promise.all([
-      this.#finishStamps(status, hasFailed),
+    const [markers, files] = await Promise.all([
+      this.#finishMarkers(status, hasFailed),
       this.#compareFiles(status),
     ])
-    return { ...(stamps && { stamps }), ...(files && { files }) }
+    return { ...(markers && { markers }), ...(files && { files }) }
   }
 
   stop(): void {
@@ -203,15 +203,15 @@ export class DataGuard {
     this.#cancelTimer?.()
   }
 
-  /** The stamps are renewed only if this process has seen the task use its data. */
-  async #finishStamps(status: TaskReport, hasFailed: boolean): Promise<Stamps | undefined> {
-    const known = status.data?.stamps ?? []
+  /** The markers are renewed only if this process has seen the task use its data. */
+  async #finishMarkers(status: TaskReport, hasFailed: boolean): Promise<Markers | undefined> {
+    const known = status.data?.markers ?? []
     if (known.length === 0) return undefined
     const last =
       hasFailed && known.some(({ init }) => init)
-        ? this.#stampsAfterFailure(status, known)
-        : this.#lastStamps(known)
-    return inTime(this.#env, lastStampMs, this.#logged(last))
+        ? this.#markersAfterFailure(status, known)
+        : this.#lastMarkers(known)
+    return inTime(this.#env, lastMarkerMs, this.#logged(last))
   }
 
   /** Records the state of the files that a new image may write to, before its container starts. */
@@ -317,12 +317,12 @@ export class DataGuard {
     return mount.type === 'volume' && this.#unprepared[this.#mounts.indexOf(mount)]?.isBlank !== false
   }
 
-  /** Says since when a folder is an old copy, by the managers' record or by its own stamp. */
-  #oldSinceMs({ stamp }: InspectedData, expected: ExpectedData): number | undefined {
-    if (expected.stamp !== undefined) return undefined
-    // A newer stamp comes from a task that was placed here at the same time.
-    const isLeftOver = expected.mustBeNew === true && stamp !== undefined && stamp.atMs < this.#assignedAtMs
-    return expected.oldSinceMs ?? stamp?.retiredAtMs ?? (isLeftOver ? stamp.atMs : undefined)
+  /** Says since when a folder is an old copy, by the managers' record or by its own marker. */
+  #oldSinceMs({ marker }: InspectedData, expected: ExpectedData): number | undefined {
+    if (expected.marker !== undefined) return undefined
+    // A newer marker comes from a task that was placed here at the same time.
+    const isLeftOver = expected.mustBeNew === true && marker !== undefined && marker.atMs < this.#assignedAtMs
+    return expected.oldSinceMs ?? marker?.retiredAtMs ?? (isLeftOver ? marker.atMs : undefined)
   }
 
   #writerError(
@@ -337,55 +337,56 @@ export class DataGuard {
     return undefined
   }
 
-  /** Renews the stamps in `known`, and gives the other data its first. */
-  async #stamps(found: readonly InspectedData[], known: Stamps): Promise<Stamps> {
-    const stamps = []
+  /** Renews the markers in `known`, and gives the other data its first. */
+  async #markers(found: readonly InspectedData[], known: Markers): Promise<Markers> {
+    const markers = []
     for (const {
       mount: { index },
       data,
       expected,
     } of this.#data(found)) {
       const last = known.find((one) => one.index === index)
-      if (last !== undefined) stamps.push({ ...last, stamp: await this.#inspector.renew(data, last.stamp) })
-      // A path that only the engine can see gets no stamp, or it would count as missing at the next start.
-      else if (data.exists) stamps.push({ index, stamp: await this.#inspector.stamp(data, expected.stamp) })
+      if (last !== undefined)
+        markers.push({ ...last, marker: await this.#inspector.renew(data, last.marker) })
+      // A path that only the engine can see gets no marker, or it would count as missing at the next start.
+      else if (data.exists) markers.push({ index, marker: await this.#inspector.mark(data, expected.marker) })
     }
-    return stamps
+    return markers
   }
 
-  async #lastStamps(known: Stamps): Promise<Stamps> {
-    return this.#used.length === 0 ? known : this.#stamps(this.#used, known)
+  async #lastMarkers(known: Markers): Promise<Markers> {
+    return this.#used.length === 0 ? known : this.#markers(this.#used, known)
   }
 
-  async #firstStamps(found: readonly InspectedData[]): Promise<Stamps> {
+  async #firstMarkers(found: readonly InspectedData[]): Promise<Markers> {
     const blank = new Set<number>()
     if (this.#task.origin?.fromCompose)
       for (const { mount, data } of this.#data(found))
         if (!mount.isReadOnly && isDatabaseFolder(mount.target) && (await this.#inspector.isBlank(data)))
           blank.add(mount.index)
-    const stamps = await this.#stamps(found, [])
-    return stamps.map((one) => (blank.has(one.index) ? { ...one, init: 'begun' } : one))
+    const markers = await this.#markers(found, [])
+    return markers.map((one) => (blank.has(one.index) ? { ...one, init: 'begun' } : one))
   }
 
   /**
-   * Returns a failed task's stamps, and flags the mounts that it wrote to while starting. Takes its last status before
+   * Returns a failed task's markers, and flags the mounts that it wrote to while starting. Takes its last status before
    * the failure.
    */
-  async #stampsAfterFailure(status: TaskReport, known: Stamps): Promise<Stamps> {
+  async #markersAfterFailure(status: TaskReport, known: Markers): Promise<Markers> {
     const { state, portWait, failure, timestampMs } = status
     const isStarting = state < TaskState.Running || portWait?.kind === 'starting'
     // Init scripts may outlast the wait for a port or a health check. But a database may also serve for days after that.
     const isOverdue = portWait?.kind === 'timed-out' || failure === 'unhealthy'
     const mayRunScripts = isOverdue ? this.#env.nowMs() - timestampMs < longestInitMs : isStarting
-    if (!mayRunScripts) return this.#lastStamps(known)
+    if (!mayRunScripts) return this.#lastMarkers(known)
     const written = new Set<number>()
     // A reboot may have ended the start.
     const found =
       this.#used.length > 0 || !isStarting ? this.#used : await this.#inspect(new AbortController().signal)
     for (const { mount, data } of this.#data(found))
       if ((await this.#inspector.isBlank(data)) === false) written.add(mount.index)
-    const stamps = await this.#lastStamps(known)
-    return stamps.map((one) => (one.init && written.has(one.index) ? { ...one, init: 'failed' } : one))
+    const markers = await this.#lastMarkers(known)
+    return markers.map((one) => (one.init && written.has(one.index) ? { ...one, init: 'failed' } : one))
   }
 
   /** Makes a step abortable, because a path on a dead file server can block forever. A failure delays the task. */

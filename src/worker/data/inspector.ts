@@ -18,7 +18,7 @@ import {
   keepsLocalData,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import type { Stamp } from '../../model/objects.js'
+import type { DataMarker } from '../../model/objects.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
 import { EngineApi } from '../engine/api.js'
@@ -27,7 +27,7 @@ import type { HostEngine } from '../engine/index.js'
 import type { EngineVolume } from '../../client/responses.js'
 import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
 import { fingerprintFiles } from './fingerprint.js'
-import { readStamp, writeStamp, type FolderStamp } from './stamp-attribute.js'
+import { readMarker, writeMarker, type StoredMarker } from './marker-attribute.js'
 import { isUnwritten } from './written-files.js'
 import { hostFiles } from '../transfer/volumes/volume-files.js'
 
@@ -42,7 +42,7 @@ export interface InspectedData extends DataFacts {
   readonly medium?: 'share' | 'unmounted share' | 'memory'
 }
 
-/** Looks at the volumes and host paths of this node, and stamps those that tasks use. */
+/** Looks at the volumes and host paths of this node, and writes markers on those that tasks use. */
 export class DataInspector {
   readonly handlers: readonly Handler[] = [
     handle(volumeCalls.inspect, (names) => this.#describe(names)),
@@ -58,8 +58,8 @@ export class DataInspector {
   readonly #volumes: EngineVolumes
   readonly #isSimulated: boolean
   readonly #nodeId: string
-  /** The last stamp that is being written onto each folder. Tasks that share a folder must take turns. */
-  readonly #stamping = new Map<string, Promise<unknown>>()
+  /** The last marker that is being written onto each folder. Tasks that share a folder must take turns. */
+  readonly #markerWrites = new Map<string, Promise<unknown>>()
 
   constructor(env: Env, engine: HostEngine, nodeId: string) {
     this.#env = env
@@ -114,8 +114,8 @@ export class DataInspector {
   }
 
   /**
-   * Creates the folder of a bind mount as the engine would, so that it has a stamp before the first start. Does nothing
-   * if skepd may see other files than the engine. The engine then creates it, and it gets its stamp while the task runs.
+   * Creates the folder of a bind mount as the engine would, so that it has a marker before the first start. Does nothing
+   * if skepd may see other files than the engine. The engine then creates it, and it gets its marker while the task runs.
    */
   async createFolder(path: string): Promise<void> {
     const owner = await this.#volumes.ownerOfNewFolders()
@@ -152,66 +152,66 @@ export class DataInspector {
     }
   }
 
-  /** Writes into the stamp of a folder with files that it is an old copy. The next start on it removes that. */
+  /** Writes into the marker of a folder with files that it is an old copy. The next start on it removes that. */
   async markOld(name: VolumeName, retiredAtMs: number): Promise<void> {
     const [{ folder, hasFiles } = { folder: undefined, hasFiles: false }] = await this.inspect([name])
     if (folder === undefined || hasFiles !== true) return
     await this.#serially(folder, async () =>
-      this.#write(folder, { id: newId(this.#env), atMs: 0, ...(await readStamp(folder)), retiredAtMs }),
+      this.#write(folder, { id: newId(this.#env), atMs: 0, ...(await readMarker(folder)), retiredAtMs }),
     )
   }
 
   /**
-   * Stamps the data as in use now.
-   * @param after the recorded stamp, which the new one must be newer than.
-   * @returns the new stamp, which is on disk by then.
+   * Writes a marker that says that the data is in use now.
+   * @param after the recorded marker, which the new one must be newer than.
+   * @returns the new marker, which is on disk by then.
    */
-  stamp({ folder }: InspectedData, after?: Stamp): Promise<Stamp> {
+  mark({ folder }: InspectedData, after?: DataMarker): Promise<DataMarker> {
     const atMs = Math.max(Math.round(this.#env.nowMs()), (after?.atMs ?? 0) + 1)
     if (folder === undefined) return Promise.resolve({ atMs })
     return this.#serially(folder, async () => {
-      const known = await readStamp(folder)
+      const known = await readMarker(folder)
       const id = known?.id ?? (after?.id === undefined ? newId(this.#env) : replacementId(after.id))
       return this.#write(folder, { id, atMs: Math.max(atMs, (known?.atMs ?? 0) + 1), nodeId: this.#nodeId })
     })
   }
 
   /**
-   * Renews a running task's stamp. Returns `last` if the folder no longer has that stamp: someone has put another folder
+   * Renews a running task's marker. Returns `last` if the folder no longer has that marker: someone has put another folder
    * in its place, while the container still uses the first one.
    */
-  renew({ folder }: InspectedData, last: Stamp): Promise<Stamp> {
+  renew({ folder }: InspectedData, last: DataMarker): Promise<DataMarker> {
     const { id } = last
     if (folder === undefined) return Promise.resolve(last)
     return this.#serially(folder, async () => {
-      const known = await readStamp(folder)
+      const known = await readMarker(folder)
       if (known?.id !== id || (known?.atMs ?? Infinity) < last.atMs) return last
       const atMs = Math.max(Math.round(this.#env.nowMs()), (known ?? last).atMs + 1)
-      const stamp = await this.#write(folder, { id: newId(this.#env), ...known, atMs, nodeId: this.#nodeId })
-      return id === undefined || stamp.id === id ? stamp : last
+      const marker = await this.#write(folder, { id: newId(this.#env), ...known, atMs, nodeId: this.#nodeId })
+      return id === undefined || marker.id === id ? marker : last
     })
   }
 
-  async #write(folder: string, stamp: FolderStamp): Promise<Stamp> {
+  async #write(folder: string, marker: StoredMarker): Promise<DataMarker> {
     const hasFiles = !(await hostFiles.isEmpty(folder))
     try {
       // A container may have swapped the folder for a link since its inspection.
-      await withExactFile(folder, (file) => writeStamp(file, stamp))
-      return { ...stamp, hasFiles }
+      await withExactFile(folder, (file) => writeMarker(file, marker))
+      return { ...marker, hasFiles }
     } catch (error) {
-      // The task can run without a stamp. Its node then notices only if the folder disappears or loses all its files.
-      this.#env.log.debug({ folder, err: error }, 'cannot stamp the folder')
-      return { atMs: stamp.atMs, hasFiles }
+      // The task can run without a marker. Its node then notices only if the folder disappears or loses all its files.
+      this.#env.log.debug({ folder, err: error }, 'cannot write the data marker')
+      return { atMs: marker.atMs, hasFiles }
     }
   }
 
-  async #serially(folder: string, work: () => Promise<Stamp>): Promise<Stamp> {
-    const done = Promise.allSettled([this.#stamping.get(folder)]).then(work)
-    this.#stamping.set(folder, done)
+  async #serially(folder: string, work: () => Promise<DataMarker>): Promise<DataMarker> {
+    const done = Promise.allSettled([this.#markerWrites.get(folder)]).then(work)
+    this.#markerWrites.set(folder, done)
     try {
       return await done
     } finally {
-      if (this.#stamping.get(folder) === done) this.#stamping.delete(folder)
+      if (this.#markerWrites.get(folder) === done) this.#markerWrites.delete(folder)
     }
   }
 }
@@ -281,8 +281,8 @@ async function inspectFolder(path: string): Promise<Partial<InspectedData>> {
   const folder = await ifVisible(realpath(path))
   const isEmpty = folder === undefined ? undefined : await ifVisible(hostFiles.isEmpty(folder))
   if (folder === undefined || isEmpty === undefined) return {}
-  const stamp = await readStamp(folder)
-  if (stamp !== undefined) return { folder, hasFiles: !isEmpty, stamp }
+  const marker = await readMarker(folder)
+  if (marker !== undefined) return { folder, hasFiles: !isEmpty, marker }
   return { folder, hasFiles: !isEmpty, isBlank: (await ifVisible(isBlankFolder(folder))) ?? true }
 }
 

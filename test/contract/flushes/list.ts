@@ -39,7 +39,7 @@ export const flushes: Readonly<Record<string, readonly Flush[]>> = {
   ],
   'migrate/json-file.ts': [['files.syncFolder(dirname(dirname(path)))', 'node: a migration']],
   'migrate/host/folders.ts': [['this.#files.syncFolder(dirname(path))', 'node: a migration']],
-  'worker/data/stamp-attribute.ts': [['systemFiles.syncFolder(folder)', 'volumes: a stamp']],
+  'worker/data/marker-attribute.ts': [['systemFiles.syncFolder(folder)', 'volumes: a marker']],
   'worker/transfer/archive/unpack.ts': [['syncFileSystem(parent)', 'volumes: a moved copy']],
   'worker/transfer/archive/syscalls.ts': [["'syncfs'", 'volumes: a moved copy', "'fsync'"]],
   'worker/transfer/volumes/volume-files.ts': [

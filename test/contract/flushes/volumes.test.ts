@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { test } from 'node:test'
-import { readStamp, writeStamp } from '../../../src/worker/data/stamp-attribute.js'
+import { readMarker, writeMarker } from '../../../src/worker/data/marker-attribute.js'
 import { hostFiles } from '../../../src/worker/transfer/volumes/volume-files.js'
 import { needs } from '../../lib/needs.js'
 import { strictDisk } from './strict-disk.js'
@@ -35,9 +35,9 @@ test('each step of an installation and of its undoing stays done', { skip }, asy
   assert.equal(await stateAfterLoss(), 'incomplete')
 })
 
-test('a stamp stays', { skip }, async (t) => {
+test('a marker stays', { skip }, async (t) => {
   const disk = await strictDisk(t)
-  await writeStamp(disk.root, { id: 'a', atMs: 1 })
+  await writeMarker(disk.root, { id: 'a', atMs: 1 })
   await disk.losePower()
-  assert.deepEqual(await readStamp(disk.root), { id: 'a', atMs: 1 })
+  assert.deepEqual(await readMarker(disk.root), { id: 'a', atMs: 1 })
 })

@@ -39,7 +39,7 @@ const budgets = {
   // An idle node runs programs only if the data plane's full comparison falls within the minute.
   idleMinute: { programs: 20, engineCalls: 28 },
   // The first deployment of `project` makes 20 requests, runs 24 programs and makes 85 engine calls. The margin covers
-  // a slow machine, on which fewer changes share a call of `nft`, and stamps are renewed meanwhile.
+  // a slow machine, on which fewer changes share a call of `nft`, and markers are renewed meanwhile.
   deployment: { requests: 26, programs: 32, engineCalls: 104 },
   // Repeating it makes 15 requests, runs no program and makes 9 engine calls. The margin covers an idle node's work.
   unchanged: { requests: 15, programs: 20, engineCalls: 18 },

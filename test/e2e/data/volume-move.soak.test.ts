@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import type { Advice, Problem } from '../../../src/manager/problems/problem.js'
 import { hasEnded, moveStates } from '../../../src/model/volumes/volume-move.js'
 import type { VolumeMoveResponse } from '../../../src/routes/schema/local-volumes.js'
-import { readStamp, writeStamp } from '../../../src/worker/data/stamp-attribute.js'
+import { readMarker, writeMarker } from '../../../src/worker/data/marker-attribute.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
 import { describeTree, fillTree } from '../../lib/hosts/file-tree.js'
@@ -40,9 +40,9 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
 
   const on = async (node: number, line: string) => (await cluster.node(node).docker.ok(line)).trim()
   const pathOf = (node: number, name: string) => on(node, `volume inspect -f {{.Mountpoint}} ${name}`)
-  const stampOf = async (node: number, name: string) => readStamp(await pathOf(node, name))
+  const readVolumeMarker = async (node: number, name: string) => readMarker(await pathOf(node, name))
   const awaitRetirement = (node: number, name: string) =>
-    eventually('the mark of the old copy', async () => (await stampOf(node, name))?.retiredAtMs)
+    eventually('the mark of the old copy', async () => (await readVolumeMarker(node, name))?.retiredAtMs)
 
   async function volume(line: string, expectedCode = 0, node = manager): Promise<string> {
     const { code, stdout, stderr } = await skep(cluster.node(node), ['volume', ...line.split(' ')])
@@ -50,12 +50,12 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     return stdout + stderr
   }
 
-  /** Creates a stamped volume on node-2. `assertMoved` expects its files and that stamp on node-3. */
+  /** Creates a volume with a marker on node-2. `assertMoved` expects its files and that marker on node-3. */
   async function createVolume(name: string, megabytes: number) {
     await on(docker, `volume create --label owner=shop ${name}`)
     const path = await pathOf(docker, name)
     await fillTree(path, megabytes)
-    await writeStamp(path, { id: 'stamp', atMs: 1 })
+    await writeMarker(path, { id: 'marker', atMs: 1 })
     const tree = await describeTree(path)
     const assertMoved = async () => {
       await awaitRetirement(docker, name)
@@ -126,11 +126,11 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     await on(manager, 'node update --availability active node-3')
     await on(docker, `exec ${await task(docker)} touch /d/first /w/log`)
     await on(docker, `exec ${await task(docker)} chown 999:998 /d`)
-    const { id } = (await stampOf(docker, 'data')) ?? assert.fail('no stamp')
-    const assertStampMoved = async (from: number, to: number) => {
+    const { id } = (await readVolumeMarker(docker, 'data')) ?? assert.fail('no marker')
+    const assertMarkerMoved = async (from: number, to: number) => {
       await awaitRetirement(from, 'data')
-      const stamp = await stampOf(to, 'data')
-      assert.deepEqual([stamp?.id, stamp?.retiredAtMs], [id, undefined])
+      const marker = await readVolumeMarker(to, 'data')
+      assert.deepEqual([marker?.id, marker?.retiredAtMs], [id, undefined])
     }
     assert.match(await volume('move data node-3', 1, docker), /not a swarm manager/)
     assert.match(await volume('move data node-3'), /^Moved data, wal from node-2 to node-3/m)
@@ -141,7 +141,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       'the rehearsal leaves nothing',
     )
     assert.equal(await on(podman, `exec ${await task(podman)} stat -c %u:%g /d`), '999:998')
-    await assertStampMoved(docker, podman)
+    await assertMarkerMoved(docker, podman)
     await on(podman, `exec ${await task(podman)} mv /w/log /d/second`)
 
     await on(podman, 'run -d --name box --network none --stop-signal KILL -v data:/d whoami')
@@ -154,7 +154,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const [, backup] = /volume (data-before-\w+)/.exec(await volume('move data node-2 --replace')) ?? []
     assert.equal(await on(docker, `exec ${await task(docker)} ls /d /w`), '/d:\nfirst\nsecond\n\n/w:')
     assert.equal(await hosts.host(docker).exec('ls', await pathOf(docker, backup ?? '')), 'first\n')
-    await assertStampMoved(podman, docker)
+    await assertMarkerMoved(podman, docker)
     await on(manager, 'service rm db')
     assert.match(await volume('forget data'), /^Forgot data on node-2/)
   })

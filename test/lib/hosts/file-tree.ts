@@ -49,7 +49,7 @@ export function describeTree(root: string, ignored = 'none'): Promise<string> {
     set -o pipefail
     find . -printf '%p %M %U:%G %n %T@ %l\n' | sort
     du -m sparse zeros
-    # Exit code 1 means that a file has changed meanwhile. A renewed stamp does that, and changes nothing that is compared.
+    # Exit code 1 means that a file has changed meanwhile. A renewed marker does that, and changes nothing that is compared.
     { tar -c --sort=name --numeric-owner --xattrs --xattrs-include='*' --xattrs-exclude='${ignored}' \
       --pax-option=exthdr.name=header,delete=atime,delete=ctime . || [ $? = 1 ]; } | cksum`,
   )

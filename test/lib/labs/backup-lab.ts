@@ -20,7 +20,7 @@ export async function fillData(root: string, randomMb: number): Promise<void> {
   execFileSync('sh', ['-ec', 'rm dangling-too; fallocate --dig-holes zeros'], { cwd: root })
 }
 
-/** Skep's stamp belongs to one folder, and is not part of a backup. */
+/** Skep's marker belongs to one folder, and is not part of a backup. */
 export const describeData = (root: string): Promise<string> => describeTree(root, 'trusted.*')
 
 /** A shell command that accepts the lost writes of all failovers, as `skep status` advises. */

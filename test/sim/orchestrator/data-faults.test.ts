@@ -29,13 +29,13 @@ for (const [where, report, wasOnShare, source = '/mnt/data'] of [
 /** A service without replicas, whose volume was pruned some minutes ago. */
 async function pruned(hasFiles: boolean) {
   const { world, db, home } = await database()
-  const stamp = { id: 'folder', atMs: 1 }
-  const putBack = () => world.disks.set(`${home} data`, { isLocal: true, exists: true, hasFiles, stamp })
+  const marker = { id: 'folder', atMs: 1 }
+  const putBack = () => world.disks.set(`${home} data`, { isLocal: true, exists: true, hasFiles, marker })
   const problems = () => world.problems().open.map(({ text }) => text)
   putBack()
   await world.write((tx) => {
     for (const { id } of tx.localVolumes.list())
-      tx.update('localVolumes', id, { stamp: { ...stamp, hasFiles } })
+      tx.update('localVolumes', id, { marker: { ...marker, hasFiles } })
   })
   await world.scale(db, 0)
   await world.run(300_000)

@@ -13,20 +13,20 @@ import { composed, data, database, on, required, specOf, World, type Options } f
 const files = { isLocal: true, exists: true, hasFiles: true }
 const othersThan = (home: string) => ['node001', 'node002', 'node003'].filter((id) => id !== home)
 
-/** A database whose record has the stamp `folder` from the time 100. */
-async function stamped(options: Options = {}) {
+/** A database whose record has the marker `folder` from the time 100. */
+async function startWithMarker(options: Options = {}) {
   const { world, db, home } = await database(options)
-  const stamp = { id: 'folder', atMs: 100, nodeId: home }
-  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
-  world.disks.set(`${home} data`, { ...files, stamp })
+  const marker = { id: 'folder', atMs: 100, nodeId: home }
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
+  world.disks.set(`${home} data`, { ...files, marker })
   const [other = '', third = ''] = othersThan(home)
   const remove = (atMs = 200) =>
     world.settled(world.write((tx) => noteRemoval(tx, home, { name: 'data', atMs })))
-  return { world, db, home, other, third, stamp, remove }
+  return { world, db, home, other, third, marker, remove }
 }
 
 test('after docker volume rm, the files that the user creates on any node are the data', async () => {
-  const { world, db, home, other, remove } = await stamped()
+  const { world, db, home, other, remove } = await startWithMarker()
   await world.scale(db, 0)
   world.disks.delete(`${home} data`)
   await remove()
@@ -36,10 +36,10 @@ test('after docker volume rm, the files that the user creates on any node are th
 })
 
 test('after docker volume rm, nothing waits for the node, and no task takes an old copy', async () => {
-  const { world, db, home, other, third, stamp, remove } = await stamped()
+  const { world, db, home, other, third, marker, remove } = await startWithMarker()
   world.disks.set(`${other} data`, files)
-  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, stamp }))
-  await world.command((control) => control.useVolume({ name: 'data', nodeId: home, stamp }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, marker }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: home, marker }))
   await world.scale(db, 0)
   await remove()
   await world.setNodeState(home, 'down')
@@ -48,22 +48,22 @@ test('after docker volume rm, nothing waits for the node, and no task takes an o
 })
 
 test('a late report of docker volume rm does not forget newer data', async () => {
-  const { world, remove } = await stamped()
+  const { world, remove } = await startWithMarker()
   await remove(99)
   assert.equal(world.store.view.localVolumes.countBy('replica', 'db.1'), 1)
 })
 
-test('the node of an old copy writes that into its stamp, also if it was down', async () => {
-  const { world, home } = await stamped()
+test('the node of an old copy writes that into its marker, also if it was down', async () => {
+  const { world, home } = await startWithMarker()
   await world.settled(world.setNodeState(home, 'down'))
   await world.command((control) => control.forgetVolume({ name: 'data' }))
-  const retiredAtMs = () => world.disks.get(`${home} data`)?.stamp?.retiredAtMs
+  const retiredAtMs = () => world.disks.get(`${home} data`)?.marker?.retiredAtMs
   assert.equal(retiredAtMs(), undefined)
   await world.settled(world.setNodeState(home, 'ready'))
   assert.ok(retiredAtMs())
 })
 
-type Disk = Partial<NonNullable<DataFacts['stamp']>> | 'missing' | 'down'
+type Disk = Partial<NonNullable<DataFacts['marker']>> | 'missing' | 'down'
 const retired = { retiredAtMs: 150 }
 const usedThere = { atMs: 200, nodeId: 'other' }
 
@@ -89,7 +89,7 @@ const restores: Readonly<
 }
 for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
   test(`a restored swarm ${typeof outcome === 'string' ? 'finds the data' : 'waits'} if ${history}`, async () => {
-    const { world, db, home, other, stamp } = await stamped()
+    const { world, db, home, other, marker } = await startWithMarker()
     await world.scale(db, 0)
     for (const [node, disk] of [
       [home, atHome],
@@ -100,7 +100,7 @@ for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
       else
         world.disks.set(`${node} data`, {
           ...files,
-          stamp: { ...stamp, ...disk, ...(disk.nodeId && { nodeId: node }) },
+          marker: { ...marker, ...disk, ...(disk.nodeId && { nodeId: node }) },
         })
     }
     await world.write(markDataUnconfirmed)
@@ -110,17 +110,17 @@ for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
   })
 }
 
-/** Restores a swarm while `other` is down, and lets the database write. Then `other` returns with this stamp. */
+/** Restores a swarm while `other` is down, and lets the database write. Then `other` returns with this marker. */
 async function returnedWith(change: Exclude<Disk, string>, { wasOld = false } = {}) {
-  const { world, db, home, other, stamp } = await stamped()
-  const theirs = { ...stamp, atMs: 200, nodeId: other, ...change }
-  world.disks.set(`${home} data`, { ...files, stamp: { ...stamp, atMs: 150 } })
-  world.disks.set(`${other} data`, { ...files, stamp: theirs })
+  const { world, db, home, other, marker } = await startWithMarker()
+  const theirs = { ...marker, atMs: 200, nodeId: other, ...change }
+  world.disks.set(`${home} data`, { ...files, marker: { ...marker, atMs: 150 } })
+  world.disks.set(`${other} data`, { ...files, marker: theirs })
   await world.setNodeState(other, 'down')
   if (wasOld) await world.write((tx) => retireCopy(tx, ensureCopy(tx, data, other)))
   await world.settled(world.write(markDataUnconfirmed))
   const { questions } = world
-  const written = { stamp: { ...stamp, atMs: 900 } }
+  const written = { marker: { ...marker, atMs: 900 } }
   world.disks.set(`${home} data`, { ...files, ...written })
   await world.settled(world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, written)))
   assert.deepEqual(
@@ -132,7 +132,7 @@ async function returnedWith(change: Exclude<Disk, string>, { wasOld = false } = 
   await world.run(1000)
   world.muteNodes.clear()
   await world.run(20_000)
-  const isMarkedOld = () => world.disks.get(`${other} data`)?.stamp?.retiredAtMs !== undefined
+  const isMarkedOld = () => world.disks.get(`${other} data`)?.marker?.retiredAtMs !== undefined
   return { world, db, home, other, theirs, isMarkedOld }
 }
 
@@ -144,7 +144,7 @@ test('a restored swarm names the newer files of a node that returns, and the use
     [world.where(db), problem?.advice.map(({ command }) => command?.join(' '))],
     [home, [`skep volume use data ${other}`, `skep volume forget data --node ${other}`]],
   )
-  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, stamp: theirs }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, marker: theirs }))
   assert.deepEqual([world.where(db), world.problems().open], [other, []])
 })
 
@@ -163,11 +163,11 @@ test('a node that returns to a restored swarm with older, retired or copied file
 })
 
 test('a restored swarm marks no copy as old before it has found the data', async () => {
-  const { world, db, home, other, stamp } = await stamped()
+  const { world, db, home, other, marker } = await startWithMarker()
   await world.scale(db, 0)
   // After the backup, the user has chosen the old copy, whose node was down until then.
-  world.disks.set(`${home} data`, { ...files, stamp: { ...stamp, ...retired } })
-  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 200, nodeId: other } })
+  world.disks.set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
+  world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
   world.muteNodes.add(other)
   await world.write((tx) => {
     retireCopy(tx, ensureCopy(tx, data, other))
@@ -180,31 +180,31 @@ test('a restored swarm marks no copy as old before it has found the data', async
 })
 
 test('a restored swarm marks an old copy once it has found the data', async () => {
-  const { world, other, stamp } = await stamped()
-  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 50 } })
+  const { world, other, marker } = await startWithMarker()
+  world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 50 } })
   await world.settled(
     world.write((tx) => {
       retireCopy(tx, ensureCopy(tx, data, other))
       markDataUnconfirmed(tx)
     }),
   )
-  assert.ok(world.disks.get(`${other} data`)?.stamp?.retiredAtMs)
+  assert.ok(world.disks.get(`${other} data`)?.marker?.retiredAtMs)
 })
 
 test('a restored swarm does not repeat a move that has ended after the backup', async () => {
-  const { world, db, home, other, stamp } = await stamped()
+  const { world, db, home, other, marker } = await startWithMarker()
   const end = (nodeId: string) => ({ nodeId, hostname: nodeId })
   const move = { id: 'move', volumes: ['data'], from: end(home), to: end(other), replace: true }
   await world.settled(
     world.write((tx) => holdVolumes(tx, tx.volumeMoves.get(createMove(tx, move).id) ?? assert.fail())),
   )
-  world.disks.set(`${home} data`, { ...files, stamp: { ...stamp, ...retired } })
-  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 200, nodeId: other } })
+  world.disks.set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
+  world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
   await world.settled(world.write(markDataUnconfirmed))
   assert.deepEqual([world.store.view.volumeMoves.get('move')?.state, world.where(db)], ['cancelled', other])
 })
 
-test('a restored swarm takes no empty folder for data that never got a stamp', async () => {
+test('a restored swarm takes no empty folder for data that never got a marker', async () => {
   const { world, db, home } = await database()
   await world.scale(db, 0)
   world.disks.set(`${home} data`, { ...files, hasFiles: false })
@@ -218,9 +218,9 @@ test('a host that joins again gets its tasks back, unless its folder is older', 
     [100, true],
     [99, false],
   ] as const) {
-    const { world, db, home, other, stamp } = await stamped()
+    const { world, db, home, other, marker } = await startWithMarker()
     await world.settled(world.setNodeState(home, 'down'))
-    world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs } })
+    world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs } })
     await world.run(60_000)
     assert.equal(world.where(db), '', 'the old node may still run the task')
     await world.settled(world.removeNode(home))
@@ -236,7 +236,7 @@ async function rejoined({
   isRestored = false,
   isPinned = false,
 }) {
-  const { world, db, home, other, stamp } = await stamped()
+  const { world, db, home, other, marker } = await startWithMarker()
   const nodeOf = (id: string) => world.store.view.nodes.get(id) ?? assert.fail()
   const pin = (constraint: string) =>
     world.settled(
@@ -252,7 +252,7 @@ async function rejoined({
   if (isRestored) await world.write(markDataUnconfirmed)
   const { spec, role, description } = nodeOf(other)
   await world.settled(world.removeNode(other))
-  world.disks.set(`${other} data`, { ...files, stamp: { ...stamp, atMs } })
+  world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs } })
   await world.settled(
     world.write((tx) =>
       tx.create('nodes', {
@@ -293,18 +293,18 @@ for (const change of ['label', 'constraint']) {
 }
 
 test('a task that is pinned to files that the user has copied says how to use them', async () => {
-  const { world, db, other } = await stamped()
+  const { world, db, other } = await startWithMarker()
   await world.scale(db, 0)
   world.disks.set(`${other} data`, files)
   await world.settled(world.updateService(db, () => specOf('db', { task: on(other) })))
   assert.match(world.reason(db), /'skep volume use data NODE' to switch to NODE, after you have copied/)
-  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, stamp: { atMs: 200 } }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: other, marker: { atMs: 200 } }))
   assert.equal(world.where(db), other)
 })
 
 test('a host that has joined again has no old copy, so the user can replace its volume', async () => {
-  const { world, db, home, other, stamp } = await stamped()
-  world.disks.set(`${other} data`, { ...files, stamp })
+  const { world, db, home, other, marker } = await startWithMarker()
+  world.disks.set(`${other} data`, { ...files, marker })
   await world.updateNode(other, { description: { Hostname: home } })
   await world.settled(world.removeNode(home))
   await world.scale(db, 0)
@@ -315,7 +315,7 @@ test('a host that has joined again has no old copy, so the user can replace its 
 })
 
 test('after a prune and forget, a task starts where the old copy is gone', async () => {
-  const { world, db, home, other, third } = await stamped()
+  const { world, db, home, other, third } = await startWithMarker()
   await world.scale(db, 0)
   await world.write((tx) => [other, third].map((node) => retireCopy(tx, ensureCopy(tx, data, node))))
   world.disks.clear()
@@ -345,7 +345,7 @@ test('a service that only reads a path follows the data, also after a move by ha
     ['node001', 'node001'],
   )
   await world.command((control) =>
-    control.useVolume({ name: '/srv/db', nodeId: 'node002', stamp: { atMs: 5 } }),
+    control.useVolume({ name: '/srv/db', nodeId: 'node002', marker: { atMs: 5 } }),
   )
   assert.deepEqual(
     [db, ...readers].map((id) => world.where(id)),
@@ -377,7 +377,7 @@ test('a deployment places new data without a constraint, and never moves data th
 })
 
 test("a removed stack's data is neither a problem nor a warning, even on a dead node", async () => {
-  const { world, db, home } = await stamped({ Labels: { [stackLabel]: 'shop' } })
+  const { world, db, home } = await startWithMarker({ Labels: { [stackLabel]: 'shop' } })
   await world.command((control) => control.removeService({ id: db }))
   await world.settled(world.setNodeState(home, 'down'))
   const { open, warnings } = world.problems()
@@ -413,19 +413,19 @@ test('after docker volume rm, a task prefers the same node, also if the name has
 })
 
 test('a restored swarm lets the user choose between the moved folder and a foreign one', async () => {
-  const { world, db, home, other, third, stamp } = await stamped()
+  const { world, db, home, other, third, marker } = await startWithMarker()
   await world.scale(db, 0)
   world.disks
-    .set(`${home} data`, { ...files, stamp: { ...stamp, ...retired } })
-    .set(`${other} data`, { ...files, stamp: { ...stamp, atMs: 200, nodeId: other } })
-    .set(`${third} data`, { ...files, stamp: { id: 'foreign', atMs: 201, nodeId: third } })
+    .set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
+    .set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
+    .set(`${third} data`, { ...files, marker: { id: 'foreign', atMs: 201, nodeId: third } })
   await world.write(markDataUnconfirmed)
   await world.scale(db, 1)
   assert.match(world.reason(db), /has found newer files/)
 })
 
 test('a restored swarm does not wait for long for a silent node, nor ask for data that nobody needs', async () => {
-  const { world, db, home, other } = await stamped()
+  const { world, db, home, other } = await startWithMarker()
   await world.settled(world.removeService(await world.deploy('gone', { sources: ['gone'] })))
   await world.scale(db, 0)
   world.muteNodes.add(other)

@@ -12,14 +12,14 @@ import { withImage } from './harness.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
 const emptyFolder = { ...files, hasFiles: false }
-const stamp = { id: 'folder', atMs: 5, hasFiles: true }
+const marker = { id: 'folder', atMs: 5, hasFiles: true }
 const path = { sources: ['/srv/db'], Labels: required }
 
 const othersThan = (...nodes: string[]) =>
   ['node001', 'node002', 'node003'].filter((id) => !nodes.includes(id))
 const expectations = (world: World, id: string) => world.live(id)[0]?.data?.expected
 const use = (world: World, name: string, nodeId: string, from?: string) =>
-  world.command((control) => control.useVolume({ name, nodeId, from, stamp }))
+  world.command((control) => control.useVolume({ name, nodeId, from, marker }))
 const forget = (world: World, name: string, node?: string) =>
   world.command((control) => control.forgetVolume({ name, node }))
 
@@ -40,20 +40,20 @@ test('a database runs during a slow pull, and its successor expects the data as 
     const { world, db, home } = await database(options)
     const [old] = world.running(db)
     const volume = 'sources' in options ? ({ type: 'bind', source: '/srv/db' } as const) : data
-    const stampAt = (atMs: number) =>
+    const markerAt = (atMs: number) =>
       world.write((tx) =>
-        tx.update('localVolumes', ensureCopy(tx, volume, home).id, { stamp: { ...stamp, atMs } }),
+        tx.update('localVolumes', ensureCopy(tx, volume, home).id, { marker: { ...marker, atMs } }),
       )
-    await stampAt(1)
+    await markerAt(1)
     world.behaviours.set('slow:1', { pullMs: 600_000 })
     await world.updateService(db, withImage('slow:1'))
     await world.run(590_000)
     assert.deepEqual(world.running(db), [old])
-    await stampAt(2)
+    await markerAt(2)
     await world.until('the new task', () => world.running(db).some(({ id }) => id !== old?.id), 11_000)
     assert.equal(world.where(db), home)
     assert.deepEqual(
-      expectations(world, db)?.map((expected) => expected.stamp?.atMs),
+      expectations(world, db)?.map((expected) => expected.marker?.atMs),
       [2],
     )
   }
@@ -75,8 +75,8 @@ test('after a move and the loss of its target, forget starts empty, and the old 
 
     const { oldSinceMs, former } = await use(world, 'data', 'node001')
     assert.deepEqual(
-      [world.where(db), former[0]?.hostname, expectations(world, db)?.[0]?.stamp],
-      ['node001', 'node003', { ...stamp, retiredAtMs: Math.floor(oldSinceMs ?? 0) }],
+      [world.where(db), former[0]?.hostname, expectations(world, db)?.[0]?.marker],
+      ['node001', 'node003', { ...marker, retiredAtMs: Math.floor(oldSinceMs ?? 0) }],
     )
     assert.ok(oldSinceMs)
   }
@@ -89,14 +89,14 @@ test('a task that can only run beside an old copy tells its node to accept no fi
   assert.deepEqual(Object.keys(expectations(world, db)?.[0] ?? {}), ['index', 'isFirstStart', 'oldSinceMs'])
 })
 
-test('a task tells its node the newest stamp, and only the first one looks for other writers', async () => {
+test('a task tells its node the newest marker, and only the first one looks for other writers', async () => {
   const { world, db, home } = await database()
   assert.deepEqual(expectations(world, db), [{ index: 0, isFirstStart: true }])
-  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
   await world.update(db)
-  assert.deepEqual(expectations(world, db), [{ index: 0, stamp }])
+  assert.deepEqual(expectations(world, db), [{ index: 0, marker }])
   await world.settled(world.removeService(db))
-  assert.deepEqual(expectations(world, await world.deploy('db')), [{ index: 0, isFirstStart: true, stamp }])
+  assert.deepEqual(expectations(world, await world.deploy('db')), [{ index: 0, isFirstStart: true, marker }])
 })
 
 test('use never gives two replicas one copy, and refuses an empty one', async () => {
@@ -108,7 +108,7 @@ test('use never gives two replicas one copy, and refuses an empty one', async ()
   await assert.rejects(use(world, 'data', free), /name the copy to replace with --from/)
   await assert.rejects(
     world.command((control) =>
-      control.useVolume({ name: 'data', nodeId: free, from: first, stamp: { atMs: 0, hasFiles: false } }),
+      control.useVolume({ name: 'data', nodeId: free, from: first, marker: { atMs: 0, hasFiles: false } }),
     ),
     /is empty/,
   )
@@ -431,7 +431,7 @@ test('a run of a cron job that its node holds back is a problem, and forget give
   await world.write((tx) => {
     tx.update('localVolumes', ensureCopy(tx, data, nodeId).id, { users: ['backup'] })
     tx.update('tasks', held.id, {
-      data: { expected: [{ index: 0, stamp }] },
+      data: { expected: [{ index: 0, marker }] },
       status: { ...held.status, state: TaskState.Preparing, err: 'no volume', data: { fault: { index: 0 } } },
     })
   })
@@ -529,10 +529,10 @@ test('a record goes once both its service and its volume are removed', async () 
     ['created again', { ...emptyFolder, isPlain: true }, true, 1],
     ['pruned under its service', pruned, false, 0],
     ['on a disk that is not mounted', emptyFolder, true, 0],
-    ['intact', { ...files, isPlain: true, stamp }, true, 0],
+    ['intact', { ...files, isPlain: true, marker }, true, 0],
   ] as const) {
     const { world, db, home } = await database()
-    await world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, { stamp }))
+    await world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
     if (isRemoved) await world.settled(world.removeService(db))
     world.disks.set(`${home} data`, facts)
     if (running > 0)
@@ -549,7 +549,7 @@ test('a deployment accepts a fresh clone in place of its folder, but not an empt
   const { world, home } = await database()
   const path = { type: 'bind', source: '/srv/web' } as const
   await world.write((tx) =>
-    tx.update('localVolumes', ensureCopy(tx, path, home).id, { stamp, users: ['web.1'] }),
+    tx.update('localVolumes', ensureCopy(tx, path, home).id, { marker, users: ['web.1'] }),
   )
   const Mounts = [{ Type: 'bind', Source: path.source, Target: '/html' }] as const
   const web = { Name: 'web', Labels: { 'skep.data': 'all' }, TaskTemplate: { ContainerSpec: { Mounts } } }

@@ -49,8 +49,8 @@ export class World extends Harness {
     }
     const mark = dataMarkLoop(async ({ id }, { source }, retiredAtMs) => {
       const facts = world.disks.get(`${id} ${source}`)
-      if (facts?.stamp)
-        world.disks.set(`${id} ${source}`, { ...facts, stamp: { ...facts.stamp, retiredAtMs } })
+      if (facts?.marker)
+        world.disks.set(`${id} ${source}`, { ...facts, marker: { ...facts.marker, retiredAtMs } })
     })
     // This loop asks only about volumes that tasks have written.
     const release = dataReleaseLoop(async ({ id }, names) =>

@@ -249,7 +249,7 @@ test('a task reports how to keep its data after its node has rejoined', async ()
   await world.setNodeState(home, 'down')
   await world.settled(world.updateNode(again, { description: { Hostname: home } }))
   assert.match(world.reason(db), new RegExp(`run 'skep volume use data ${again}' to .* same host$`))
-  await world.command((control) => control.useVolume({ name: 'data', nodeId: again, stamp: { atMs: 1 } }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: again, marker: { atMs: 1 } }))
   assert.equal(world.where(db), again)
 })
 

@@ -218,20 +218,20 @@ export class BackupAttempt {
     const { Hostname: hostname = '', Platform: platform = {} } =
       view.nodes.get(this.#nodeId)?.description ?? {}
     const names = copies.map((copy) => volumeOn(copy, { id: this.#nodeId, hostname, platform }))
-    const stamps = copies.map((copy) => view.localVolumes.get(copy.id)?.stamp)
+    const markers = copies.map((copy) => view.localVolumes.get(copy.id)?.marker)
     const facts = await this.#callee.call(volumeCalls.inspect, names, { signal })
     const volumes = copies.map((copy, at) => {
       const found = facts[at] ?? { isLocal: true, exists: false }
       const fault =
         rules.mode !== 'live' && found.writer !== undefined
           ? `is being written by container ${found.writer}`
-          : faultOf(found, stamps[at] ?? { atMs: 0 })
+          : faultOf(found, markers[at] ?? { atMs: 0 })
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
       return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
     })
     // Retention counts within one set of tags. So copies of a new or empty folder never push out those of the old one.
     const folders = facts
-      .map(({ stamp, hasFiles }) => (hasFiles === false ? 'empty' : (stamp?.id ?? '')))
+      .map(({ marker, hasFiles }) => (hasFiles === false ? 'empty' : (marker?.id ?? '')))
       .toSorted()
     const tags = [
       replicaTag(id),

@@ -206,7 +206,7 @@ export function backupLoop(
 function outlineOf(view: View): string {
   return JSON.stringify([
     view.services.list().map(({ id, specVersion }) => [id, specVersion]),
-    view.localVolumes.list().map(({ id, users, stamp }) => [id, users, stamp?.id]),
+    view.localVolumes.list().map(({ id, users, marker }) => [id, users, marker?.id]),
     view.backups
       .list()
       .flatMap(({ id, repository, volumes, last }) =>

@@ -79,7 +79,7 @@ export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
  * failover cannot bring back what a user has replaced.
  */
 export function subjectOf({ copies, rules }: DataPlan): string {
-  const folders = copies.map(({ source, stamp }) => `${source} ${stamp?.id ?? ''}`).toSorted()
+  const folders = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
   return JSON.stringify([rules.mode === 'live', folders])
 }
 

@@ -38,20 +38,20 @@ export async function mustBeLost(
 }
 
 /**
- * Says why a lost copy must not be restored yet: a node may still have its files. They count even if their stamp is
- * older than the backup, because stamps are renewed only every few minutes.
+ * Says why a lost copy must not be restored yet: a node may still have its files. They count even if their marker is
+ * older than the backup, because markers are renewed only every few minutes.
  */
 function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) {
   const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || hostnameOf(node) === copy.hostname
   const survivors = answers.filter((answer) => {
-    const { hasFiles, stamp } = answer.facts ?? {}
+    const { hasFiles, marker } = answer.facts ?? {}
     const record = copyOn(view, copy, answer.node.id)
     const isTaken = record !== undefined && record.id !== copy.id && record.users.length > 0
     if (hasFiles !== true || isTaken) return false
-    if (stamp === undefined) return copy.stamp?.id === undefined && mayBeItsHost(answer)
-    return stamp.retiredAtMs === undefined && stamp.atMs > (record?.oldSinceMs ?? 0)
+    if (marker === undefined) return copy.marker?.id === undefined && mayBeItsHost(answer)
+    return marker.retiredAtMs === undefined && marker.atMs > (record?.oldSinceMs ?? 0)
   })
-  const own = survivors.find(({ facts }) => facts?.stamp?.id === copy.stamp?.id)
+  const own = survivors.find(({ facts }) => facts?.marker?.id === copy.marker?.id)
   const found = own ?? survivors[0]
   if (found === undefined) {
     const silent = answers.find((answer) => answer.facts === undefined && mayBeItsHost(answer))
@@ -63,8 +63,8 @@ function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) 
       }
     )
   }
-  const { node, facts: { stamp } = {} } = found
-  const age = stamp === undefined ? 'of unknown age' : `in use at ${secondOf(stamp.atMs)} or later`
+  const { node, facts: { marker } = {} } = found
+  const age = marker === undefined ? 'of unknown age' : `in use at ${secondOf(marker.atMs)} or later`
   const use = otherStep('use that copy', useCommand(view, copy, nodeArgument(view, node)))
   return {
     fact: `${hostnameOf(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}`,

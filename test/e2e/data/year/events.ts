@@ -87,7 +87,7 @@ export const events = {
     const residents = lab.services.filter((one) => one.role !== 'backup' && lab.homeOf(one) === home)
     const kept = residents.map(({ ledger }) => ledger.last?.n ?? 0)
     const restore = await home.snapshot()
-    // A snapshot passes for the newest data until the next stamp. A new task stamps its data at once.
+    // A snapshot passes for the newest data until the next marker. A new task renews the marker at once.
     await Promise.all(residents.map(({ name }) => lab.ok(`docker service update -q --force ${name}`)))
     for (const resident of residents) await lab.untilWrites(resident)
     await reboot(lab, home, async () => {
@@ -419,7 +419,7 @@ async function whileScaledTo0(
 ): Promise<void> {
   await lab.ok(`docker service scale --detach ${service.name}=0`)
   await lab.untilStopped(service)
-  // The node stamps the folder once more before it reports the end. tar would take that for a change of the files.
+  // The node renews the marker once more before it reports the end. tar would take that for a change of the files.
   await lab.until(`the end of the task of ${service.name}`, async () => {
     const states = await lab.manager.docker.ok(`service ps --format {{.CurrentState}} ${service.name}`)
     return !states.includes('Running')

@@ -303,7 +303,7 @@ test('a replica starts on no backup of the data that skep.backup.paths leaves ou
 test('a backup replaces lost data only if no node has its files', async () => {
   const { store, view, place } = await setUp()
   await place('shop_db.1', 'a', ['data'])
-  const stamp = { id: 'folder', atMs: 1000 }
+  const marker = { id: 'folder', atMs: 1000 }
   const [nothing, files] = [
     { isLocal: true, exists: false },
     { isLocal: true, exists: true, hasFiles: true },
@@ -314,23 +314,24 @@ test('a backup replaces lost data only if no node has its files', async () => {
       names: ['data'],
       atMs: 2000,
     })
-  await judge('a', { ...files, stamp })
+  await judge('a', { ...files, marker })
   await store.update((tx) => {
-    for (const { id } of tx.localVolumes.list()) tx.update('localVolumes', id, { stamp, isUnconfirmed: true })
+    for (const { id } of tx.localVolumes.list())
+      tx.update('localVolumes', id, { marker, isUnconfirmed: true })
   })
   await assert.rejects(
-    judge('b', { ...files, stamp }),
+    judge('b', { ...files, marker }),
     /backup is from \S+02Z, and b still has volume data, in use at \S+01Z or later: run 'skep volume use data b'/,
   )
   await assert.rejects(
-    judge('b', { ...files, stamp: { id: 'other', atMs: 3000 } }),
+    judge('b', { ...files, marker: { id: 'other', atMs: 3000 } }),
     /b has another volume data/,
   )
   await assert.rejects(judge('a'), /a has not said whether it still has volume data/)
-  for (const facts of [undefined, nothing, files, { ...files, stamp: { ...stamp, retiredAtMs: 1 } }])
+  for (const facts of [undefined, nothing, files, { ...files, marker: { ...marker, retiredAtMs: 1 } }])
     await judge('b', facts)
   await place('shop_db.2', 'b', ['data'])
-  await judge('b', { ...files, stamp })
+  await judge('b', { ...files, marker })
 })
 
 test('a frequent backup is overdue sooner than a daily one', async () => {

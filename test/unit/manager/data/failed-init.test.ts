@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { ensureCopy, handOver } from '../../../../src/manager/data/copies.js'
 import { recordInit, runsInit } from '../../../../src/manager/data/failed-init.js'
 import { failedInitProblems } from '../../../../src/manager/problems/data.js'
-import type { MountStamp, Stamp, TaskStatus } from '../../../../src/model/objects.js'
+import type { MountMarker, DataMarker, TaskStatus } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const volume = { type: 'volume', source: 'data' } as const
-const stamp = { id: 'folder', atMs: 1 }
+const marker = { id: 'folder', atMs: 1 }
 
 const spec = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/var/lib/mysql' }] } }
 
@@ -19,9 +19,9 @@ async function afterRestart() {
   const store = instantStore(new SimulatedEnv())
   await store.update((tx) => {
     tx.create('services', newObject(aService({ id: 'db', spec: { Name: 'db', TaskTemplate: spec } })))
-    tx.update('localVolumes', ensureCopy(tx, volume, 'a').id, { users: ['db.1'], stamp })
+    tx.update('localVolumes', ensureCopy(tx, volume, 'a').id, { users: ['db.1'], marker })
   })
-  const report = (id: string, state: TaskState, init?: MountStamp['init']) => {
+  const report = (id: string, state: TaskState, init?: MountMarker['init']) => {
     const task = aTask({
       id,
       spec,
@@ -33,7 +33,7 @@ async function afterRestart() {
         state,
         timestampMs: 0,
         message: '',
-        data: { stamps: [{ index: 0, stamp, ...(init && { init }) }] },
+        data: { markers: [{ index: 0, marker, ...(init && { init }) }] },
       },
     })
     return store.update((tx) => recordInit(tx, tx.create('tasks', newObject(task))))
@@ -51,9 +51,9 @@ test('the problem outlasts tasks and moves, and ends with an empty start or a re
   assert.ok(!emptied.hasProblem())
 
   const { store, hasProblem } = await afterRestart()
-  const toB = (from: string, files: Stamp) =>
+  const toB = (from: string, files: DataMarker) =>
     store.update((tx) => handOver(tx, [ensureCopy(tx, volume, from)], ensureCopy(tx, volume, 'b'), files))
-  await toB('a', stamp)
+  await toB('a', marker)
   assert.ok(hasProblem())
   await toB('b', { atMs: 0 })
   assert.ok(!hasProblem())
@@ -61,8 +61,8 @@ test('the problem outlasts tasks and moves, and ends with an empty start or a re
 
 test('a database runs its init until it listens, unless it leaves its folder empty', () => {
   const runs = (fields: Partial<TaskStatus>, hasFiles: boolean) => {
-    const stamps = [{ index: 0, stamp: { ...stamp, hasFiles }, init: 'begun' }] as const
-    const status = { state: TaskState.Running, timestampMs: 0, message: '', data: { stamps }, ...fields }
+    const markers = [{ index: 0, marker: { ...marker, hasFiles }, init: 'begun' }] as const
+    const status = { state: TaskState.Running, timestampMs: 0, message: '', data: { markers }, ...fields }
     return runsInit(aTask({ id: 't', spec, status }))
   }
   assert.deepEqual(

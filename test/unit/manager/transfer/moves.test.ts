@@ -311,7 +311,7 @@ test('volumes that share a replica move together, and a path with a template mus
     name: '/srv/{{.Node.ID}}',
     nodeId: 'b',
     from: 'a',
-    stamp: { atMs: 0, hasFiles: true },
+    marker: { atMs: 0, hasFiles: true },
   })
   const id = await start()
   assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data', 'wal', 'dumps'])
@@ -393,13 +393,13 @@ test('a move does not replace the files of another replica, whether it runs or n
   await start({ replace: true })
 })
 
-test('a move takes the stamp along, and marks the source as an old copy', async (t) => {
+test('a move takes the marker along, and marks the source as an old copy', async (t) => {
   const { store, move } = await setUp(t)
-  const stamp = { id: 'folder', atMs: 7, hasFiles: true }
+  const marker = { id: 'folder', atMs: 7, hasFiles: true }
   const copyOf = (nodeId: string) => copyOn(store.view, { type: 'volume', source: 'data' }, nodeId)
-  await store.update((tx) => tx.update('localVolumes', copyOf('a')?.id ?? '', { stamp }))
+  await store.update((tx) => tx.update('localVolumes', copyOf('a')?.id ?? '', { marker }))
   await move()
-  assert.deepEqual([copyOf('b')?.stamp, copyOf('b')?.oldSinceMs], [stamp, undefined])
+  assert.deepEqual([copyOf('b')?.marker, copyOf('b')?.oldSinceMs], [marker, undefined])
   assert.ok(copyOf('a')?.oldSinceMs)
 })
 

@@ -4,42 +4,42 @@ import { mismatchText, replacementId, type DataFacts } from '../../../../src/mod
 import type { ExpectedData } from '../../../../src/model/objects.js'
 
 const day = 86_400_000
-const stamp = { id: 'a', atMs: 7 * day, hasFiles: true }
-const same: DataFacts = { isLocal: true, exists: true, hasFiles: true, stamp: { id: 'a', atMs: 7 * day } }
-const withStamp = (id: string, atMs: number): DataFacts => ({ ...same, stamp: { id, atMs } })
-const retired: DataFacts = { ...same, stamp: { id: 'a', atMs: 7 * day, retiredAtMs: 8 * day } }
-const unstamped: DataFacts = { isLocal: true, exists: true, hasFiles: true }
+const marker = { id: 'a', atMs: 7 * day, hasFiles: true }
+const same: DataFacts = { isLocal: true, exists: true, hasFiles: true, marker: { id: 'a', atMs: 7 * day } }
+const withMarker = (id: string, atMs: number): DataFacts => ({ ...same, marker: { id, atMs } })
+const retired: DataFacts = { ...same, marker: { id: 'a', atMs: 7 * day, retiredAtMs: 8 * day } }
+const unmarked: DataFacts = { isLocal: true, exists: true, hasFiles: true }
 const missing: DataFacts = { isLocal: true, exists: false }
 
 const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]>> = {
-  'the recorded data': [same, { stamp }],
-  'data that is newer than the record': [withStamp('a', 8 * day), { stamp }],
+  'the recorded data': [same, { marker }],
+  'data that is newer than the record': [withMarker('a', 8 * day), { marker }],
   'a new volume': [missing, {}],
-  'a path that has moved to NFS': [{ isLocal: false, exists: true }, { stamp }],
-  'a folder that could not be stamped': [unstamped, { stamp: { atMs: day, hasFiles: true } }],
-  'a pruned volume': [missing, { stamp: { atMs: 0 } }, /no longer exists/],
+  'a path that has moved to NFS': [{ isLocal: false, exists: true }, { marker }],
+  'a folder that could not get a marker': [unmarked, { marker: { atMs: day, hasFiles: true } }],
+  'a pruned volume': [missing, { marker: { atMs: 0 } }, /no longer exists/],
   "last week's snapshot": [
-    withStamp('a', 1500),
-    { stamp },
+    withMarker('a', 1500),
+    { marker },
     /has data from 1970-01-01T00:00:01Z, but was in use until 1970-01-08T00:00:00Z/,
   ],
-  'a fresh clone, or an unpacked archive': [{ ...unstamped, isBlank: false }, { stamp }],
-  'a clone that another task has just stamped': [withStamp(replacementId('a'), 8 * day), { stamp }],
-  'a clone from before the recorded use': [withStamp(replacementId('a'), day), { stamp }, /has data from/],
+  'a fresh clone, or an unpacked archive': [{ ...unmarked, isBlank: false }, { marker }],
+  'a clone that another task has just given a marker': [withMarker(replacementId('a'), 8 * day), { marker }],
+  'a clone from before the recorded use': [withMarker(replacementId('a'), day), { marker }, /has data from/],
   'a clone with only .gitkeep': [
-    { ...unstamped, isBlank: true },
-    { stamp },
+    { ...unmarked, isBlank: true },
+    { marker },
     /is not the folder that was used/,
   ],
-  'a folder that skepd cannot see': [{ isLocal: true, exists: true }, { stamp }, /is not the folder/],
-  'a pruned volume that had no files': [missing, { stamp: { ...stamp, hasFiles: false } }],
-  "another task's folder": [withStamp('b', 9 * day), { stamp }, /is not the folder/],
-  'an emptied folder with the right stamp': [{ ...same, hasFiles: false }, { stamp }],
-  'a copy that says it is old': [retired, { stamp }, /is an old copy from 1970-01-09/],
-  'an old copy that the user has chosen': [retired, { stamp: { ...stamp, retiredAtMs: 8 * day } }],
+  'a folder that skepd cannot see': [{ isLocal: true, exists: true }, { marker }, /is not the folder/],
+  'a pruned volume that had no files': [missing, { marker: { ...marker, hasFiles: false } }],
+  "another task's folder": [withMarker('b', 9 * day), { marker }, /is not the folder/],
+  'an emptied folder with the right marker': [{ ...same, hasFiles: false }, { marker }],
+  'a copy that says it is old': [retired, { marker }, /is an old copy from 1970-01-09/],
+  'an old copy that the user has chosen': [retired, { marker: { ...marker, retiredAtMs: 8 * day } }],
   'the mount point of a missing disk': [
-    { ...unstamped, hasFiles: false },
-    { stamp },
+    { ...unmarked, hasFiles: false },
+    { marker },
     /is empty, but had files/,
   ],
   'an old copy': [

@@ -13,18 +13,18 @@ import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const node = { id: 'n1', hostname: 'h', platform: { Architecture: 'x86_64', OS: 'linux' } }
 const recorded = { id: 'a', atMs: 100 }
-const right: InspectedData = { isLocal: true, exists: true, hasFiles: true, stamp: recorded }
+const right: InspectedData = { isLocal: true, exists: true, hasFiles: true, marker: recorded }
 const unmounted: InspectedData = { isLocal: false, exists: true, medium: 'unmounted share' }
 const missing: InspectedData = { isLocal: true, exists: false }
 
-/** A task that mounts a path on NFS, and a volume with the facts in `disk.data`. Each stamp adds 1 to `disk.atMs`. */
+/** A task that mounts a path on NFS, and a volume with the facts in `disk.data`. Each marker adds 1 to `disk.atMs`. */
 function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Behaviour = {}) {
   const env = new SimulatedEnv(1)
   const executor = new FakeExecutor(env)
   executor.behaviours.set('db', ofDb)
   const fingerprint = (): Promise<string | undefined> => Promise.resolve('before')
   const disk = { data, atMs: recorded.atMs, asked: '', fingerprint }
-  const stamp = () => Promise.resolve({ id: 'a', atMs: ++disk.atMs })
+  const mark = () => Promise.resolve({ id: 'a', atMs: ++disk.atMs })
   const inspector: Inspector = {
     inspect(names) {
       disk.asked = names.map(({ source }) => source).join()
@@ -35,8 +35,8 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
     },
     isBlank: () => Promise.resolve(disk.data.hasFiles === false),
     fingerprint: () => disk.fingerprint(),
-    stamp,
-    renew: stamp,
+    mark,
+    renew: mark,
   }
   const Mounts = [
     { Type: 'bind', Source: '/nfs' },
@@ -52,7 +52,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
       spec: { ContainerSpec: { Image: 'busybox', Mounts } },
     }),
     networks: [],
-    data: { expected: [{ index: 1, stamp: recorded }] },
+    data: { expected: [{ index: 1, marker: recorded }] },
     ...fields,
   }
   const stored: TaskStatus[] = []
@@ -77,32 +77,32 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
     task,
     manager,
     stored,
-    lastStamp: () => manager.status.data?.stamps?.[0]?.stamp.atMs,
+    lastMarkerTime: () => manager.status.data?.markers?.[0]?.marker.atMs,
   }
 }
 
-test('a task stores its local mounts and stamps before it starts, and stamps again at its end', async () => {
-  const { env, disk, task, manager, stored, lastStamp } = setUp(right)
+test('a task stores its local mounts and markers before it starts, and renews the markers at its end', async () => {
+  const { env, disk, task, manager, stored, lastMarkerTime } = setUp(right)
   await runFor(env, 1000)
   const [first] = stored
   assert.deepEqual(
-    [first?.state, first?.data?.localMounts, first?.data?.stamps, disk.asked],
-    [TaskState.Starting, [1], [{ index: 1, stamp: { id: 'a', atMs: 101 } }], '/nfs,db-h'],
+    [first?.state, first?.data?.localMounts, first?.data?.markers, disk.asked],
+    [TaskState.Starting, [1], [{ index: 1, marker: { id: 'a', atMs: 101 } }], '/nfs,db-h'],
   )
   manager.update({ ...task, desiredState: TaskState.Shutdown })
   await runFor(env, 600_000)
-  assert.deepEqual([manager.status.state, lastStamp(), disk.atMs], [TaskState.Shutdown, 102, 102])
+  assert.deepEqual([manager.status.state, lastMarkerTime(), disk.atMs], [TaskState.Shutdown, 102, 102])
 })
 
-test('a running task stamps often at first, and then every five minutes', async () => {
-  const { env, manager, lastStamp } = setUp(right)
+test('a running task renews its marker often at first, and then every five minutes', async () => {
+  const { env, manager, lastMarkerTime } = setUp(right)
   await runFor(env, 21_000)
   const { timestampMs } = manager.status
-  assert.equal(lastStamp(), 105)
+  assert.equal(lastMarkerTime(), 105)
   await runFor(env, 3_600_000)
-  const before = lastStamp() ?? 0
+  const before = lastMarkerTime() ?? 0
   await runFor(env, 3_600_000)
-  assert.deepEqual([(lastStamp() ?? 0) - before, manager.status.timestampMs], [12, timestampMs])
+  assert.deepEqual([(lastMarkerTime() ?? 0) - before, manager.status.timestampMs], [12, timestampMs])
   await manager.close()
 })
 
@@ -121,7 +121,7 @@ for (const [name, wrong, dataFault, fields] of [
   ['an earlier task of the slot', { ...right, writers: ['box', earlier] }, { index: 1, writer: earlier }, {}],
   [
     'an old copy without a record',
-    { ...right, stamp: { ...recorded, retiredAtMs: 1 } },
+    { ...right, marker: { ...recorded, retiredAtMs: 1 } },
     { index: 1 },
     firstStart,
   ],
@@ -145,43 +145,43 @@ test('another writer never keeps a restart waiting', async () => {
   await manager.close()
 })
 
-test('scratch is neither checked nor stamped, until it becomes data', async () => {
-  const { env, disk, task, manager, lastStamp } = setUp(
+test('scratch gets neither a check nor a marker, until it becomes data', async () => {
+  const { env, disk, task, manager, lastMarkerTime } = setUp(
     { ...right, writers: [earlier] },
     { data: { expected: [] } },
   )
   await runFor(env, 600_000)
   assert.deepEqual(
-    [manager.status.state, manager.status.data?.fault, lastStamp()],
+    [manager.status.state, manager.status.data?.fault, lastMarkerTime()],
     [TaskState.Running, undefined, undefined],
   )
   disk.data = right
   manager.update({ ...task, data: { expected: [{ index: 1 }] } })
   await runFor(env, 100)
-  assert.equal(lastStamp(), 101)
+  assert.equal(lastMarkerTime(), 101)
   await manager.close()
 })
 
-test('a folder that the engine would create has a stamp before the first start', async () => {
+test('a folder that the engine would create has a marker before the first start', async () => {
   const bind = (Source: string) => ({ Type: 'bind', Source, BindOptions: { CreateMountpoint: true } })
   const spec = { ContainerSpec: { Image: 'busybox', Mounts: [bind('/nfs'), bind('/srv/uploads')] } }
   const { env, manager, stored } = setUp(missing, { spec, ...firstStart })
   await runFor(env, 1000)
-  assert.deepEqual([stored[0]?.state, stored[0]?.data?.stamps?.length], [TaskState.Starting, 1])
+  assert.deepEqual([stored[0]?.state, stored[0]?.data?.markers?.length], [TaskState.Starting, 1])
   await manager.close()
 })
 
 test('a task checks its data again after it has waited to start', async () => {
   const { env, disk, task, manager } = setUp(right, { desiredState: TaskState.Ready })
   await runFor(env, 1000)
-  disk.data = { ...right, stamp: { id: 'a', atMs: 1 } }
+  disk.data = { ...right, marker: { id: 'a', atMs: 1 } }
   manager.update({ ...task, desiredState: TaskState.Running })
   await runFor(env, 1000)
   assert.match(manager.status.err ?? '', /has data from/)
   await manager.close()
 })
 
-test('files without a stamp start a task, unless the engine may have copied them from the image', async () => {
+test('files without a marker start a task, unless the engine may have copied them from the image', async () => {
   const unpacked = { isLocal: true, exists: true, hasFiles: true, isBlank: false }
   for (const [beforeCreation, state] of [
     [unpacked, TaskState.Running],
@@ -197,15 +197,15 @@ test('files without a stamp start a task, unless the engine may have copied them
   }
 })
 
-test('a volume that the engine has refilled gets a stamp of its own, so that no later task starts on it', async () => {
+test('a volume that the engine has refilled gets a marker of its own, so that no later task starts on it', async () => {
   const { env, disk, task, manager, inspector } = setUp(right, { desiredState: TaskState.Ready })
-  const stamp = mock.method(inspector, 'stamp')
+  const mark = mock.method(inspector, 'mark')
   await runFor(env, 1000)
   disk.data = { isLocal: true, exists: true, hasFiles: true, isBlank: false }
   manager.update({ ...task, desiredState: TaskState.Running })
   await runFor(env, 1000)
-  // With the recorded stamp as its second argument, the folder would count as the replacement.
-  assert.deepEqual(stamp.mock.calls[0]?.arguments, [disk.data])
+  // With the recorded marker as its second argument, the folder would count as the replacement.
+  assert.deepEqual(mark.mock.calls[0]?.arguments, [disk.data])
   await manager.close()
 })
 
@@ -221,13 +221,13 @@ test('a running task reports a writer that starts later, for as long as it runs'
   await manager.close()
 })
 
-test('a host that was restored from a snapshot does not stamp its old data as new', async () => {
-  const stamps = [{ index: 1, stamp: recorded }]
+test('a host that was restored from a snapshot does not renew the marker of its old data', async () => {
+  const markers = [{ index: 1, marker: recorded }]
   const status = {
     state: TaskState.Running,
     timestampMs: 5,
     message: 'started',
-    data: { localMounts: [1], stamps },
+    data: { localMounts: [1], markers },
   }
   const { env, disk, manager } = setUp(right, { status })
   await runFor(env, 60_000)
@@ -235,17 +235,17 @@ test('a host that was restored from a snapshot does not stamp its old data as ne
   await manager.close()
 })
 
-test('a task that expects new data refuses a copy with an earlier stamp, but not that of a task beside it', async () => {
+test('a task that expects new data refuses a copy with an earlier marker, but not that of a task beside it', async () => {
   const { env, disk, manager } = setUp(right, { data: { expected: [{ index: 1, mustBeNew: true }] } })
   await runFor(env, 1000)
   assert.match(manager.status.err ?? '', /is an old copy from/)
-  disk.data = { ...right, stamp: { id: 'a', atMs: env.nowMs() } }
+  disk.data = { ...right, marker: { id: 'a', atMs: env.nowMs() } }
   await runFor(env, 5000)
   assert.equal(manager.status.state, TaskState.Running)
   await manager.close()
 })
 
-test('a running task has an error while its container is paused, whatever its stamps do', async () => {
+test('a running task has an error while its container is paused, whatever its markers do', async () => {
   const { env, executor, manager } = setUp(right)
   await runFor(env, 1000)
   const { timestampMs } = manager.status
@@ -286,7 +286,7 @@ test('an init has failed only if the task has written the first files, and has f
     disk.data = { ...right, hasFiles }
     await runFor(env, afterMs)
     assert.equal(manager.status.state, TaskState.Failed)
-    return manager.status.data?.stamps?.[0]?.init
+    return manager.status.data?.markers?.[0]?.init
   }
   assert.equal(await initAfter({}), 'failed')
   assert.equal(await initAfter({ hadFiles: true }), undefined)
@@ -300,7 +300,7 @@ test('a folder on a tmpfs ties its task to the node, but does not hold it back a
   const { env, manager } = setUp({ isLocal: false, exists: false, medium: 'memory' })
   await runFor(env, 1000)
   const { state, data } = manager.status
-  assert.deepEqual([state, data?.localMounts, data?.stamps], [TaskState.Running, [1], []])
+  assert.deepEqual([state, data?.localMounts, data?.markers], [TaskState.Running, [1], []])
   await manager.close()
 })
 
@@ -343,13 +343,13 @@ test('a reboot fails an init only if the task had written files, and did not lis
       timestampMs: 5,
       message: 'started',
       ...(isStarting && { portWait: { kind: 'starting' } }),
-      data: { localMounts: [1], stamps: [{ index: 1, stamp: recorded, init: 'begun' }] },
+      data: { localMounts: [1], markers: [{ index: 1, marker: recorded, init: 'begun' }] },
     }
     const networks = [{ network: aNetwork({ id: 'n' }), addresses: ['10.0.0.2/24'], aliases: [] }]
     const spec = { ContainerSpec: { Image: 'db', Mounts: [{ Source: '/nfs' }, { Source: '/srv/db' }] } }
     const { env, manager } = setUp({ ...right, hasFiles }, { spec, status, networks }, { listenMs: 1e9 })
     await runFor(env, 60_000)
-    assert.deepEqual(manager.status.data?.stamps, [{ index: 1, stamp: recorded, init }])
+    assert.deepEqual(manager.status.data?.markers, [{ index: 1, marker: recorded, init }])
     await manager.close()
   }
 })
@@ -366,11 +366,11 @@ test('a database that has served for a day with a broken health check has no fai
       timestampMs: env.nowMs() - ageMs,
       message: 'starting',
       failure: 'unhealthy',
-      data: { localMounts: [1], stamps: [{ index: 1, stamp: recorded, init: 'begun' }] },
+      data: { localMounts: [1], markers: [{ index: 1, marker: recorded, init: 'begun' }] },
     }
     const guard = new DataGuard(env, inspector, node, task, () => false)
-    const { stamps } = await guard.finish(status, { hasFailed: true })
-    assert.equal(stamps?.[0]?.init, init)
+    const { markers } = await guard.finish(status, { hasFailed: true })
+    assert.equal(markers?.[0]?.init, init)
   }
 })
 
@@ -388,12 +388,12 @@ test('a first start that a user ends is no failed init', async () => {
   manager.update({ ...task, desiredState: TaskState.Shutdown })
   await runFor(env, 1000)
   assert.deepEqual(
-    [manager.status.state, manager.status.data?.stamps?.[0]?.init],
+    [manager.status.state, manager.status.data?.markers?.[0]?.init],
     [TaskState.Shutdown, 'begun'],
   )
 })
 
-const withNewImage = { data: { expected: [{ index: 1, stamp: recorded }], hasNewImage: true } } as const
+const withNewImage = { data: { expected: [{ index: 1, marker: recorded }], hasNewImage: true } } as const
 
 for (const [state, fingerprint] of [
   ['unchanged', () => Promise.resolve('before')],

@@ -170,13 +170,13 @@ test('a running container counts as a writer under any name of the folder, unles
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
 })
 
-test('a link that replaces an inspected folder leads the stamp nowhere', async (t) => {
+test('a link that replaces an inspected folder leads the marker nowhere', async (t) => {
   const { folder, inspect, inspector } = setUp(t)
   const [own, foreign] = [join(folder, 'db'), join(folder, 'foreign')]
   for (const path of [own, foreign]) mkdirSync(path, { recursive: true })
   const [data = assert.fail()] = await inspect(own)
   rmSync(own, { recursive: true })
   symlinkSync(foreign, own)
-  await inspector.stamp(data)
-  assert.equal((await inspect(foreign))[0]?.stamp, undefined)
+  await inspector.mark(data)
+  assert.equal((await inspect(foreign))[0]?.marker, undefined)
 })

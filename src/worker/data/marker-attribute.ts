@@ -4,14 +4,14 @@ import { lastTimeMs } from '../../model/text/time.js'
 import { cFunctionInPool } from '../../env/libc.js'
 
 /**
- * Keeps a stamp in an extended attribute of a folder. It is part of the data, so snapshots, `cp -a` and volume moves take
+ * Keeps a marker in an extended attribute of a folder. It is part of the data, so snapshots, `cp -a` and volume moves take
  * it along. It adds no file, which would stop PostgreSQL's `initdb`. Containers can neither see nor change a `trusted`
  * attribute, because that needs CAP_SYS_ADMIN.
  */
 
-export type FolderStamp = NonNullable<DataFacts['stamp']>
+export type StoredMarker = NonNullable<DataFacts['marker']>
 
-const name = 'trusted.skep.stamp'
+const name = 'trusted.skep.marker'
 const maxBytes = 256
 
 const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: retired=(\d+))?$/
@@ -19,8 +19,8 @@ const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: retired=(\d+))?$/
 const getxattr = cFunctionInPool('long', 'getxattr', 'const char *, const char *, void *, size_t')
 const setxattr = cFunctionInPool('int', 'setxattr', 'const char *, const char *, void *, size_t, int')
 
-/** Returns undefined if the folder has no stamp, or if the host has no such attributes. */
-export async function readStamp(folder: string): Promise<FolderStamp | undefined> {
+/** Returns undefined if the folder has no marker, or if the host has no such attributes. */
+export async function readMarker(folder: string): Promise<StoredMarker | undefined> {
   if (process.platform !== 'linux') return undefined
   const value = Buffer.alloc(maxBytes)
   const length = await getxattr(folder, name, value, maxBytes)
@@ -36,10 +36,10 @@ export async function readStamp(folder: string): Promise<FolderStamp | undefined
   }
 }
 
-/** Resolves when the stamp is on disk. @throws {Error} without root, or if the file system refuses the attribute. */
-export async function writeStamp(
+/** Resolves when the marker is on disk. @throws {Error} without root, or if the file system refuses the attribute. */
+export async function writeMarker(
   folder: string,
-  { id, atMs, nodeId, retiredAtMs }: FolderStamp,
+  { id, atMs, nodeId, retiredAtMs }: StoredMarker,
 ): Promise<void> {
   const old = retiredAtMs === undefined ? '' : ` retired=${Math.floor(retiredAtMs)}`
   const value = Buffer.from(`${id} ${atMs}${nodeId === undefined ? '' : ` node=${nodeId}`}${old}`)
