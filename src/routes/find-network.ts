@@ -86,13 +86,13 @@ function swarmNetwork(view: View | undefined, term: string, byName: boolean): Ne
  */
 export function union(local: readonly LocalNetwork[], view: View | undefined): readonly Found[] {
   // If the engine has both a fallback bridge and its successor, the later one wins.
-  const carriers = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))
+  const backingNetworks = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))
   const shared = visibleNetworks(view).map((network): Found => {
-    const engineId = carriers.get(network.id)
+    const engineId = backingNetworks.get(network.id)
     return { network: toNetworkInspect(network), owner: 'swarm', ...(engineId !== undefined && { engineId }) }
   })
   const others = local
-    .filter(({ network, engineId }) => carriers.get(network.Id) === engineId)
+    .filter(({ network, engineId }) => backingNetworks.get(network.Id) === engineId)
     .map((found) => ({ ...found, owner: found.network.Scope === 'swarm' ? 'swarm' : 'engine' }) as const)
   return [...shared, ...others.filter(({ owner }) => owner === 'engine' || view === undefined)]
 }

@@ -42,7 +42,7 @@ export async function localNetwork(
 }
 
 /** The engine drivers that can back an overlay network: Skep's own, or `bridge` on nodes without overlay support. */
-const overlayCarriers = new Set([driverName, 'bridge'])
+const overlayBackingDrivers = new Set([driverName, 'bridge'])
 
 /**
  * Returns an engine network as API clients should see it. If it backs a swarm network, it takes on that network's ID,
@@ -51,16 +51,16 @@ const overlayCarriers = new Set([driverName, 'bridge'])
 function asSeen(network: NetworkInspect): LocalNetwork {
   const { [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: name, ...labels } = network.Labels ?? {}
   if (id === undefined || name === undefined) return { network, engineId: network.Id }
-  const carried = {
+  const swarmNetwork = {
     ...network,
     ...overlaySettings(network),
     Id: id,
     Name: name,
     Scope: 'swarm',
-    Driver: overlayCarriers.has(network.Driver) ? 'overlay' : network.Driver,
+    Driver: overlayBackingDrivers.has(network.Driver) ? 'overlay' : network.Driver,
     Labels: labels,
   }
-  return { network: carried, engineId: network.Id }
+  return { network: swarmNetwork, engineId: network.Id }
 }
 
 /**

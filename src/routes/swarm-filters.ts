@@ -58,10 +58,10 @@ export async function withEngineNetworks(
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   const selection = filters.get('network')
   if (selection.length === 0) return filters.all
-  const carriers = (await localNetworks(env, engine)).filter(
+  const backingNetworks = (await localNetworks(env, engine)).filter(
     ({ network, engineId }) =>
       network.Id !== engineId &&
       selection.some((value) => value === network.Name || network.Id.startsWith(value)),
   )
-  return { ...filters.all, network: [...selection, ...carriers.map(({ engineId }) => engineId)] }
+  return { ...filters.all, network: [...selection, ...backingNetworks.map(({ engineId }) => engineId)] }
 }

@@ -20,7 +20,7 @@ type Labels = ListedContainer['Labels']
  * they recreate a container.
  */
 export function networkRewriter({ env, backend: { engine, swarm } }: RouteContext): ContainerRewriter {
-  const carriers = async () =>
+  const backingNetworks = async () =>
     (await localNetworks(env, engine)).filter(({ network, engineId }) => network.Id !== engineId)
 
   const withNetworks = <C extends ListedContainer | InspectedContainer>(
@@ -49,7 +49,7 @@ export function networkRewriter({ env, backend: { engine, swarm } }: RouteContex
     async inspect(container) {
       const { Config, HostConfig } = container
       const request = containerRequestOf(Config?.Labels)
-      const shown = withNetworks(container, request, await carriers())
+      const shown = withNetworks(container, request, await backingNetworks())
       if (request === undefined) return shown
       return {
         ...shown,
@@ -58,7 +58,7 @@ export function networkRewriter({ env, backend: { engine, swarm } }: RouteContex
       }
     },
     async list(containers) {
-      const known = await carriers()
+      const known = await backingNetworks()
       return containers.map((container) => {
         const request = containerRequestOf(container.Labels)
         const shown = withNetworks(container, request, known)
@@ -73,13 +73,16 @@ export function networkRewriter({ env, backend: { engine, swarm } }: RouteContex
 function shownEndpoint(
   name: string,
   endpoint: ShownEndpoint,
-  carriers: readonly LocalNetwork[],
+  backingNetworks: readonly LocalNetwork[],
 ): readonly [string, ShownEndpoint] {
-  const carried = carriers.find(({ engineId }) => engineId === endpoint.NetworkID)?.network
+  const swarmNetwork = backingNetworks.find(({ engineId }) => engineId === endpoint.NetworkID)?.network
   const request = endpointRequestOf(endpoint)
   if (request === undefined) {
-    if (carried === undefined) return [name, endpoint]
-    return [carried.Name, { ...endpoint, NetworkID: carried.Id, DriverOpts: chosenOptions(endpoint) }]
+    if (swarmNetwork === undefined) return [name, endpoint]
+    return [
+      swarmNetwork.Name,
+      { ...endpoint, NetworkID: swarmNetwork.Id, DriverOpts: chosenOptions(endpoint) },
+    ]
   }
   const { IPAMConfig = null, Aliases = null } = request.settings
   const [ownName, ...otherNames] = endpoint.DNSNames ?? []

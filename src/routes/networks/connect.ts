@@ -15,7 +15,7 @@ import { intercept, type RequestOf } from '../serve.js'
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
 export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
   /** Returns the IDs of the engine's networks that back the swarm network `ref`. Any other network has none. */
-  const carriersOf = async (ref: string): Promise<readonly string[]> => {
+  const listBackingNetworks = async (ref: string): Promise<readonly string[]> => {
     if (swarm.attachments === undefined) return []
     try {
       const local = await localNetworks(env, engine)
@@ -31,12 +31,15 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
    * Finds which of these engine networks the container is on. There are several while a fallback bridge is still in
    * use.
    */
-  const carrierOf = async (container: string, carriers: readonly string[]): Promise<string | undefined> => {
-    if (carriers.length === 1) return undefined
+  const findBackingNetwork = async (
+    container: string,
+    backingNetworks: readonly string[],
+  ): Promise<string | undefined> => {
+    if (backingNetworks.length === 1) return undefined
     const api = new EngineApi(engine)
     const joined = (await api.findContainer(container))?.NetworkSettings.Networks ?? {}
     return (await api.listNetworks()).find(
-      ({ Id, Name }) => carriers.includes(Id) && Object.hasOwn(joined, Name),
+      ({ Id, Name }) => backingNetworks.includes(Id) && Object.hasOwn(joined, Name),
     )?.Id
   }
 
@@ -50,12 +53,13 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
   }
 
   const disconnect = async (request: RequestOf<typeof networkOperations.disconnect>, reply: FastifyReply) => {
-    const carriers = await carriersOf(request.params.id)
-    if (carriers.length === 0) return forwardToEngine(engine, request, reply)
+    const backingNetworks = await listBackingNetworks(request.params.id)
+    if (backingNetworks.length === 0) return forwardToEngine(engine, request, reply)
     const body = parseForEngine(await readBody(env, request.raw, request.routeOptions.bodyLimit))
     const container = connectBodyShape.validate(body) ? body.Container : undefined
-    const carrier = (container && (await carrierOf(container, carriers))) || carriers.at(-1)
-    const call = () => engine.call({ method: 'POST', path: `/networks/${carrier}/disconnect`, body })
+    const backingNetwork =
+      (container && (await findBackingNetwork(container, backingNetworks))) || backingNetworks.at(-1)
+    const call = () => engine.call({ method: 'POST', path: `/networks/${backingNetwork}/disconnect`, body })
     const response = container === undefined ? undefined : await swarm.attachments?.update(container, call)
     return relay(reply, response ?? (await call()))
   }

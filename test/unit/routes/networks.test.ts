@@ -230,10 +230,10 @@ describe('networks of the cluster and of the host', () => {
       await create({ Name: 'new', ...sent })
       assert.deepEqual(app.engine.calls.at(-1)?.body, { Name: 'new', CheckDuplicate: true })
     }
-    const carrier = local(localId('7'), 'web.net1', {
+    const backingNetwork = local(localId('7'), 'web.net1', {
       Labels: { 'skep.network.id': 'net1', 'skep.network.name': 'web' },
     })
-    app.engine.respond = () => ({ status: 200, json: [bridge, carrier] })
+    app.engine.respond = () => ({ status: 200, json: [bridge, backingNetwork] })
     app.swarm.refusal = new SwarmError('Unavailable', 'This node is not a swarm manager.')
     assert.equal(await create({ Name: 'web' }), '409 network with name web already exists')
   })
@@ -289,8 +289,8 @@ describe('networks of the cluster and of the host', () => {
       ['host1', 'ingr', 'net1'],
     )
     await app.app.inject({ method: 'POST', url: '/networks/prune' })
-    const carriers = encodeURIComponent('{"label!":["skep.network.id"]}')
-    assert.equal(app.engine.calls.at(-1)?.path, `/networks/prune?filters=${carriers}`)
+    const backingNetworks = encodeURIComponent('{"label!":["skep.network.id"]}')
+    assert.equal(app.engine.calls.at(-1)?.path, `/networks/prune?filters=${backingNetworks}`)
     assert.match(
       await outcome(app, 'POST', '/networks/prune?filters=%7B%22until%22%3A%5B%22zz%22%5D%7D'),
       /^400 /,
@@ -299,13 +299,13 @@ describe('networks of the cluster and of the host', () => {
 
   test('an engine network that implements a cluster network is shown as that cluster network', async (t) => {
     const app = await networkApp(t)
-    const carrier = (digit: string, id: string, name: string) =>
+    const backingNetwork = (digit: string, id: string, name: string) =>
       local(localId(digit), name, {
         Labels: { 'skep.network.id': id, 'skep.network.name': name, tier: 'x' },
         Containers: { c1: { Name: 'web.1' } },
       })
-    const web = carrier('7', 'net1', 'web')
-    const networks = [bridge, web, carrier('8', 'gone', 'former')]
+    const web = backingNetwork('7', 'net1', 'web')
+    const networks = [bridge, web, backingNetwork('8', 'gone', 'former')]
     app.engine.respond = ({ path }) => {
       if (path === '/networks') return { status: 200, json: networks }
       return path === `/networks/${web.Id}` ? { status: 200, json: web } : undefined
@@ -369,10 +369,10 @@ describe('networks of the cluster and of the host', () => {
     const told = attachTo(app)
     const id = 'q3n8v0s5k7m2x9c4b6z1a8d5f'
     const Labels = { 'skep.network.id': id, 'skep.network.name': 'web' }
-    const carrier = local(localId('7'), 'web.7', { Labels })
+    const backingNetwork = local(localId('7'), 'web.7', { Labels })
     app.engine.respond = ({ method }) => ({
       status: 200,
-      json: method === 'GET' ? [bridge, carrier] : undefined,
+      json: method === 'GET' ? [bridge, backingNetwork] : undefined,
     })
     for (const ref of ['web', id, id.slice(0, 12)]) {
       app.engine.calls.length = 0
@@ -382,7 +382,7 @@ describe('networks of the cluster and of the host', () => {
         ref,
       )
       const { path, body } = app.engine.calls.at(-1) ?? {}
-      assert.deepEqual([path, body], [`/networks/${carrier.Id}/disconnect`, { Container: 'box' }], ref)
+      assert.deepEqual([path, body], [`/networks/${backingNetwork.Id}/disconnect`, { Container: 'box' }], ref)
     }
     assert.deepEqual(told, ['update box', 'update box', 'update box'])
   })
@@ -391,11 +391,11 @@ describe('networks of the cluster and of the host', () => {
     const app = await networkApp(t)
     attachTo(app)
     const Labels = { 'skep.network.id': 'net1', 'skep.network.name': 'web' }
-    const carriers = [
+    const backingNetworks = [
       local(localId('7'), 'web', { Labels }),
       local(localId('8'), 'web.net1', { Labels, Driver: driverName }),
     ]
-    for (const { Id, Name } of carriers) {
+    for (const { Id, Name } of backingNetworks) {
       const container = {
         Id: 'box',
         State: { Status: 'running', Running: true, Pid: 7, ExitCode: 0, Error: '', StartedAt: '' },
@@ -404,7 +404,12 @@ describe('networks of the cluster and of the host', () => {
       }
       app.engine.respond = ({ method, path }) => ({
         status: 200,
-        json: method !== 'GET' ? undefined : path.startsWith('/networks') ? [bridge, ...carriers] : container,
+        json:
+          method !== 'GET'
+            ? undefined
+            : path.startsWith('/networks')
+              ? [bridge, ...backingNetworks]
+              : container,
       })
       assert.equal(await outcome(app, 'POST', '/networks/web/disconnect', { Container: 'box' }), '200')
       assert.equal(app.engine.calls.at(-1)?.path, `/networks/${Id}/disconnect`)

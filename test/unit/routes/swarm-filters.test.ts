@@ -9,7 +9,7 @@ const containers = [
   { Id: 'c2', Labels: {} },
   { Id: 'c3', Labels: null },
 ]
-const carrier = {
+const backingNetwork = {
   Id: '7'.repeat(64),
   Name: 'web.net1',
   Labels: { 'skep.network.id': 'net1', 'skep.network.name': 'web' },
@@ -20,7 +20,7 @@ function setUp(t: TestContext) {
   t.after(() => app.close())
   engine.respond = ({ path }) => ({
     status: 200,
-    json: path.startsWith('/networks') ? [carrier] : containers,
+    json: path.startsWith('/networks') ? [backingNetwork] : containers,
   })
   const query = (filters: object, more = '') =>
     `?filters=${encodeURIComponent(JSON.stringify(filters))}${more}`
@@ -56,7 +56,7 @@ test('docker ps can select containers of tasks', async (t) => {
 test('containers and events are found by the name and the ID of a network of the swarm', async (t) => {
   const { app, engine, query, asked } = setUp(t)
   for (const network of ['web', 'net1']) {
-    const filters = { network: [network, carrier.Id] }
+    const filters = { network: [network, backingNetwork.Id] }
     await app.inject(`/containers/json${query({ network: [network] })}`)
     assert.deepEqual(asked(engine.passed.at(-1)?.path), { filters })
     const before = engine.calls.length
@@ -76,7 +76,7 @@ test('a network of the swarm is not dangling if containers of this node use it',
   await control.createNetwork({ spec: { Name: 'idle', Driver: 'overlay' } })
   const { id } = await control.createNetwork({ spec: { Name: 'used', Driver: 'overlay' } })
   assert.equal(store.view.networks.size, 2)
-  const used = { ...carrier, Labels: { 'skep.network.id': id, 'skep.network.name': 'used' } }
+  const used = { ...backingNetwork, Labels: { 'skep.network.id': id, 'skep.network.name': 'used' } }
   engine.respond = () => ({ status: 200, json: [used] })
   const response = await app.inject(`/networks${query({ dangling: ['false'] })}`)
   assert.deepEqual(

@@ -136,7 +136,7 @@ export class NetworkDriver {
     if (purpose?.kind !== 'overlay') return {}
     const { id } = purpose.network
     await this.#openings.get(id)
-    if (!this.#records.carries(id)) await this.#dataPath.closeNetwork(id)
+    if (!this.#records.backs(id)) await this.#dataPath.closeNetwork(id)
     return {}
   }
 

@@ -84,7 +84,7 @@ export class NetworkRecords {
   }
 
   /** Whether any of the engine's networks implements the swarm network with this ID. */
-  carries(networkId: string): boolean {
+  backs(networkId: string): boolean {
     return [...this.#records.values()].some(
       (purpose) => purpose.kind === 'overlay' && purpose.network.id === networkId,
     )

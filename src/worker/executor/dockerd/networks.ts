@@ -46,7 +46,7 @@ type Network = AssignedNetwork['network']
 /** The networks that each task uses, by task ID. */
 type NetworkUsers = Map<string, readonly string[]>
 
-interface CarriedNetwork extends AssignedNetwork {
+interface NeededNetwork extends AssignedNetwork {
   /** Set if no other task may share the engine network on the data path. It is then the name of that network. */
   readonly privateName?: string
   /** See `unlistedNetwork`. */
@@ -54,15 +54,15 @@ interface CarriedNetwork extends AssignedNetwork {
 }
 
 /** The network in the local container engine that implements a swarm network, and the driver it uses. */
-interface Carrier {
+interface BackingNetwork {
   readonly name: string
   readonly driver: OverlayDriver
 }
 
 /** The engine networks that back a task's swarm networks. */
-interface TaskCarriers {
+interface TaskBackingNetworks {
   /** One engine network for each of the task's networks, in the same order. */
-  readonly carriers: readonly Carrier[]
+  readonly backingNetworks: readonly BackingNetwork[]
   readonly driver: OverlayDriver
   /** Names of the local bridges that this node created in place of these networks while it lacked overlay support. */
   readonly earlier: readonly string[]
@@ -70,9 +70,9 @@ interface TaskCarriers {
 
 /** A task's request for networks that the engine lacks. */
 interface CreationRequest {
-  readonly networks: readonly CarriedNetwork[]
+  readonly networks: readonly NeededNetwork[]
   readonly signal: AbortSignal
-  readonly resolve: (outcome: Promise<TaskCarriers>) => void
+  readonly resolve: (outcome: Promise<TaskBackingNetworks>) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -142,7 +142,7 @@ export class EngineNetworks implements Attacher {
     const [first] = endpoints
     // True if the task also uses a predefined network such as `bridge`. In that case, the container is created on the
     // predefined network, and `join` connects it to the others afterwards.
-    const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
+    const begins = task.networks.filter(isNotIngress).length > listNeededNetworks(task).length
     if (first === undefined || begins) return {}
     const takesAll = compareVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
     return {
@@ -231,10 +231,10 @@ export class EngineNetworks implements Attacher {
     return this.#changes.run(async () => {
       await Promise.all(this.#creations.keys())
       const networks = await this.#api.listNetworks()
-      const own = networks.filter((one) => isCarrier(one) || one.Driver === dataPathDriver.name)
-      await this.#disconnectAll(own.filter(isCarrier))
+      const own = networks.filter((one) => isBackingNetwork(one) || one.Driver === dataPathDriver.name)
+      await this.#disconnectAll(own.filter(isBackingNetwork))
       // The gateway network comes last, because the engine keeps it for a container that is in an overlay network.
-      await this.#disconnectAll(own.filter((one) => !isCarrier(one)))
+      await this.#disconnectAll(own.filter((one) => !isBackingNetwork(one)))
       for (const network of own) await this.#remove(network)
       await this.#gateway?.restore(networks)
     })
@@ -263,7 +263,7 @@ export class EngineNetworks implements Attacher {
 
   /** Returns the name and endpoint settings of each engine network that the task's container must join. */
   async #endpoints(task: AssignedTask, signal: AbortSignal) {
-    const networks = carriedNetworks(task)
+    const networks = listNeededNetworks(task)
     // The engine adds the gateway network by itself only if an overlay network leaves the container without a route.
     const isAutomatic = overlayNetworks(task).length > 0 && !hasEngineRoute(task)
     const needsGateway = isPublished(task) && !isAutomatic && this.#dataPath !== undefined
@@ -272,13 +272,13 @@ export class EngineNetworks implements Attacher {
       task.id,
       networks.flatMap(({ network, privateName = [] }) => [network.id, privateName].flat()),
     )
-    const { carriers, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
+    const { backingNetworks, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
     if (this.#dataPath !== undefined && driver === bridgeDriver) this.#onFallback.set(task.id, task)
     const endpoints = networks.flatMap((attachment, index) => {
-      const carrier = carriers[index]
-      return carrier === undefined
+      const backingNetwork = backingNetworks[index]
+      return backingNetwork === undefined
         ? []
-        : [[carrier.name, endpointSettings(task, attachment, carrier.driver)] as const]
+        : [[backingNetwork.name, endpointSettings(task, attachment, backingNetwork.driver)] as const]
     })
     if (needsGateway && driver.gatewayNetwork !== undefined)
       endpoints.push([driver.gatewayNetwork, driver.endpoint(task)])
@@ -289,7 +289,7 @@ export class EngineNetworks implements Attacher {
    * Creates any of these networks that the engine lacks. If they all exist, the call does not queue behind other tasks
    * that are creating networks.
    */
-  async #ensure(networks: readonly CarriedNetwork[], signal: AbortSignal): Promise<TaskCarriers> {
+  async #ensure(networks: readonly NeededNetwork[], signal: AbortSignal): Promise<TaskBackingNetworks> {
     // Wait for any network removal in progress. A removal that starts later will skip these networks, because the
     // caller has already marked them as in use.
     await this.#removal
@@ -309,7 +309,7 @@ export class EngineNetworks implements Attacher {
    * True if containers are attached to each of these networks and to `docker_gwbridge`. A network that is in use cannot
    * be removed, so there is then no need to ask the engine whether they still exist.
    */
-  #areOccupied(networks: readonly CarriedNetwork[]): boolean {
+  #areOccupied(networks: readonly NeededNetwork[]): boolean {
     const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
     return (
       occupied.has(gatewayNetworkId) &&
@@ -322,13 +322,13 @@ export class EngineNetworks implements Attacher {
   }
 
   /** Finds the engine networks for `networks` in `all`. Returns undefined if any is missing. */
-  #find(networks: readonly CarriedNetwork[], all: readonly NetworkSummary[]): TaskCarriers | undefined {
+  #find(networks: readonly NeededNetwork[], all: readonly NetworkSummary[]): TaskBackingNetworks | undefined {
     if (this.#gateway?.isAmong(all) === false) return undefined
     const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
-    const found = networks.map((attachment) => carrierOf(attachment, driver, all))
-    const carriers = found.flatMap(({ current }) => current ?? [])
-    if (carriers.length < networks.length) return undefined
-    return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
+    const found = networks.map((attachment) => findBackingNetwork(attachment, driver, all))
+    const backingNetworks = found.flatMap(({ current }) => current ?? [])
+    if (backingNetworks.length < networks.length) return undefined
+    return { backingNetworks, driver, earlier: found.flatMap(({ earlier }) => earlier) }
   }
 
   /**
@@ -345,7 +345,7 @@ export class EngineNetworks implements Attacher {
       for (const request of requests) {
         if (!this.#admit(request)) continue
         const { networks, signal, resolve } = request
-        const missing = networks.filter((one) => carrierOf(one, driver, all).current === undefined)
+        const missing = networks.filter((one) => findBackingNetwork(one, driver, all).current === undefined)
         const outcome = this.#create(networks, driver, all, signal)
         const ended: Promise<unknown> = Promise.allSettled([outcome]).then(() =>
           this.#creations.delete(ended),
@@ -369,15 +369,15 @@ export class EngineNetworks implements Attacher {
   }
 
   async #create(
-    networks: readonly CarriedNetwork[],
+    networks: readonly NeededNetwork[],
     driver: OverlayDriver,
     all: readonly NetworkSummary[],
     signal: AbortSignal,
-  ): Promise<TaskCarriers> {
-    const carriers: Carrier[] = []
+  ): Promise<TaskBackingNetworks> {
+    const backingNetworks: BackingNetwork[] = []
     const earlier: string[] = []
     for (const attachment of networks) {
-      const { current, earlier: names } = carrierOf(attachment, driver, all)
+      const { current, earlier: names } = findBackingNetwork(attachment, driver, all)
       // Docker 28 writes a hidden address into `/etc/hosts` as `::ffff:10.0.0.2`, but it can share a subnet instead.
       const isPrivateOne = driver === dataPathDriver && attachment.privateName !== undefined
       const sharesSubnets = () => compareVersions(this.#api.engine.apiVersion, sharedSubnetsSince) >= 0
@@ -386,11 +386,11 @@ export class EngineNetworks implements Attacher {
       const next = isSubnetTaken ? subnetHidingDriver : isNodeLocal(attachment) ? bridgeDriver : driver
       this.#hasStrays ||= names.length > 0
       earlier.push(...names)
-      carriers.push(
-        current ?? { name: await this.#createCarrier(attachment, next, all, signal), driver: next },
+      backingNetworks.push(
+        current ?? { name: await this.#createBackingNetwork(attachment, next, all, signal), driver: next },
       )
     }
-    return { carriers, driver, earlier }
+    return { backingNetworks, driver, earlier }
   }
 
   /** Chooses the driver for overlay networks. Also creates `docker_gwbridge` if it is missing, as after a prune. */
@@ -405,8 +405,8 @@ export class EngineNetworks implements Attacher {
   }
 
   /** Creates the engine network for a swarm network. @returns its name on the engine. */
-  async #createCarrier(
-    attachment: CarriedNetwork,
+  async #createBackingNetwork(
+    attachment: NeededNetwork,
     driver: OverlayDriver,
     all: readonly NetworkSummary[],
     signal: AbortSignal,
@@ -414,8 +414,8 @@ export class EngineNetworks implements Attacher {
     const { network } = attachment
     const name = network.spec.Name
     const namesake = all.find(({ Name }) => Name === name)
-    const carried = namesake?.Labels?.[swarmNetworkIdLabel]
-    if (carried !== undefined && carried !== network.id) {
+    const swarmNetworkId = namesake?.Labels?.[swarmNetworkIdLabel]
+    if (swarmNetworkId !== undefined && swarmNetworkId !== network.id) {
       throw new TaskError(`an earlier network ${name} is still in use on this node`, { temporary: true })
     }
     this.#checkSubnets(network, driver, all)
@@ -462,8 +462,8 @@ export class EngineNetworks implements Attacher {
       (other.IPAM?.Config ?? []).map(({ Subnet: subnet = '' }) => ({
         subnet,
         // The users of this task's stack read the error.
-        what: isCarrier(other) ? 'another network of the swarm' : `network ${other.Name}`,
-        temporary: isCarrier(other),
+        what: isBackingNetwork(other) ? 'another network of the swarm' : `network ${other.Name}`,
+        temporary: isBackingNetwork(other),
       })),
     )
     const ofHost = (driver.sharesRoutes ? this.#hostSubnets() : []).map((holder) => ({
@@ -531,11 +531,11 @@ export class EngineNetworks implements Attacher {
  * overlay networking.
  * @param driver the driver that this node uses for overlay networks.
  */
-function carrierOf(
-  attachment: CarriedNetwork,
+function findBackingNetwork(
+  attachment: NeededNetwork,
   driver: OverlayDriver,
   all: readonly NetworkSummary[],
-): { readonly current: Carrier | undefined; readonly earlier: readonly string[] } {
+): { readonly current: BackingNetwork | undefined; readonly earlier: readonly string[] } {
   const made = all
     .filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === attachment.network.id)
     .filter((network) => !isPrivate(network) || network.Name === attachment.privateName)
@@ -553,7 +553,7 @@ function carrierOf(
  * a container for all others in its network, and no setting turns that off. All stacks share the proxy network, so each
  * task joins it through an engine network of its own.
  */
-const carriedNetworks = (task: AssignedTask): readonly CarriedNetwork[] => [
+const listNeededNetworks = (task: AssignedTask): readonly NeededNetwork[] => [
   ...overlayNetworks(task).map((one) =>
     one.network.id === proxyNetwork.id
       ? { ...one, privateName: `${proxyNetwork.name}.${task.id}`, isUnlisted: one === unlistedNetwork(task) }
@@ -571,7 +571,7 @@ function driverOf({ Driver, IPAM }: NetworkSummary): OverlayDriver {
   return IPAM?.Driver === 'null' ? subnetHidingDriver : dataPathDriver
 }
 
-const isCarrier = ({ Labels }: NetworkSummary): boolean => Labels?.[swarmNetworkIdLabel] !== undefined
+const isBackingNetwork = ({ Labels }: NetworkSummary): boolean => Labels?.[swarmNetworkIdLabel] !== undefined
 
 const isNotIngress = ({ network }: AssignedNetwork): boolean => network.spec.Ingress !== true
 

@@ -11,7 +11,7 @@ export function joinNetworks(world: SimWorld, task: AssignedTask): NetworkPlan {
   const endpoints = overlayNetworks(task).map((attachment) => {
     const { network } = attachment
     const { name } =
-      carriersIn(world).find(({ labels }) => labels[swarmNetworkIdLabel] === network.id) ??
+      listBackingNetworks(world).find(({ labels }) => labels[swarmNetworkIdLabel] === network.id) ??
       create(world, network)
     return [name, endpointSettings(task, attachment, bridgeDriver)] as const
   })
@@ -39,12 +39,12 @@ function create(world: SimWorld, network: AssignedTask['networks'][number]['netw
 export function leaveNetworks(world: SimWorld, names: readonly string[]): void {
   // Fast path for large simulated fleets, in which most containers use no swarm network.
   if (names.every((name) => name === 'bridge')) return
-  for (const network of carriersIn(world)) {
+  for (const network of listBackingNetworks(world)) {
     const isLeft = names.includes(network.name) && world.usersOfNetwork(network).length === 0
     if (isLeft) world.networks.remove(network)
   }
 }
 
-function carriersIn({ networks }: SimWorld) {
+function listBackingNetworks({ networks }: SimWorld) {
   return networks.list().filter(({ labels }) => labels[swarmNetworkIdLabel] !== undefined)
 }

@@ -226,14 +226,14 @@ describe('networks of the swarm on an engine', () => {
     const withPlugin = new ApiWithPlugin(engine)
     const { made } = withPlugin
     t.mock.method(withPlugin, 'listNetworks', (label?: string) => {
-      const carriers = made.map(({ Name, Driver, Labels, IPAM }) => ({
+      const backingNetworks = made.map(({ Name, Driver, Labels, IPAM }) => ({
         Id: Name,
         Name,
         Driver,
         Labels,
         IPAM,
       }))
-      return Promise.resolve([(label === undefined && withPlugin.gateway) || [], carriers].flat())
+      return Promise.resolve([(label === undefined && withPlugin.gateway) || [], backingNetworks].flat())
     })
     const dataPath = new MemoryDataPath()
     const gateway = new GatewayNetwork(env, withPlugin, dataPath, isLocal)
@@ -530,7 +530,7 @@ describe('networks of the swarm on an engine', () => {
   })
 
   it('keep the name of an attachable fallback bridge as long as its successor', async (t) => {
-    const carriers = (id: string, Attachable: boolean) =>
+    const backingNetworks = (id: string, Attachable: boolean) =>
       [
         [id, 'bridge'],
         [`${id}.new`, 'skep'],
@@ -542,7 +542,7 @@ describe('networks of the swarm on an engine', () => {
         Labels: { 'skep.network.id': id },
       }))
     t.mock.method(api, 'listNetworks', () =>
-      Promise.resolve([...carriers('open', true), ...carriers('closed', false)]),
+      Promise.resolve([...backingNetworks('open', true), ...backingNetworks('closed', false)]),
     )
     const removals = t.mock.method(api, 'removeNetwork', () => Promise.resolve())
     const removedWhile = async (State: string) => {

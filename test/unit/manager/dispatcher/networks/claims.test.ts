@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { aCluster, newObject } from '../../../../lib/fakes/builders.js'
 import { buildIndex, completeTables } from '../../../../lib/fakes/told-tables.js'
 import { Fixture } from '../fixture.js'
-import { balanced, carrier, overlay, runs } from './objects.js'
+import { balanced, nodeWithDataPath, overlay, runs } from './objects.js'
 
 const aKey = (name: string) => `${name.padEnd(43, 'A')}=`
 
@@ -12,7 +12,7 @@ async function cluster() {
   const fixture = await Fixture.start()
   await fixture.store.update((tx) => {
     for (const id of ['n1', 'n2']) tx.update('nodes', id, { index: Number(id.slice(1)) })
-    tx.create('nodes', newObject(carrier('n3', 3)))
+    tx.create('nodes', newObject(nodeWithDataPath('n3', 3)))
     tx.create('networks', newObject(overlay('ingress', 0, { Ingress: true })))
     tx.create('services', newObject(balanced('web', ['ingress'])))
     tx.create('tasks', newObject(runs('t3', 'n3', ['ingress'])))
@@ -67,7 +67,7 @@ test("a node cannot take another node's key, even after the owner replaces it", 
 test('a reinstalled host gets its address as soon as its former node is down', async () => {
   const { fixture, others } = await cluster()
   const former = await fixture.open('n2', { addr: '10.1.2.4' })
-  await fixture.store.update((tx) => void tx.create('nodes', newObject(carrier('a2', 4))))
+  await fixture.store.update((tx) => void tx.create('nodes', newObject(nodeWithDataPath('a2', 4))))
   former.link.cut()
   // The fixture gives both nodes the same address.
   await fixture.run(12_000)

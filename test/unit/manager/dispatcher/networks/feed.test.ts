@@ -7,7 +7,7 @@ import { newObject } from '../../../../lib/fakes/builders.js'
 import { instantStore } from '../../../../lib/fakes/instant-store.js'
 import { settle, SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { Fixture, type FakeAgent } from '../fixture.js'
-import { balanced, carrier, overlay, runs } from './objects.js'
+import { balanced, nodeWithDataPath, overlay, runs } from './objects.js'
 
 const dataPath = { addr: '' }
 
@@ -20,7 +20,7 @@ async function cluster(labels: NonNullable<Service['spec']['Labels']> = {}) {
   const web = balanced('web', ['front'])
   await fixture.store.update((tx) => {
     for (const id of ['n1', 'n2']) tx.update('nodes', id, { index: Number(id.slice(1)) })
-    tx.create('nodes', newObject(carrier('n3', 3)))
+    tx.create('nodes', newObject(nodeWithDataPath('n3', 3)))
     tx.create('networks', newObject(overlay('ingress', 0, { Ingress: true })))
     tx.create('networks', newObject(overlay('front', 1)))
     tx.create('networks', newObject(overlay('back', 2)))
@@ -281,7 +281,8 @@ test('containers that end while a new leader reads the cluster are not held back
   await store.update((tx) => {
     tx.create('networks', newObject(overlay('front', 1)))
     tx.create('services', newObject(balanced('web', ['front'])))
-    for (const id of ['n1', 'n2', 'n3']) tx.create('nodes', newObject(carrier(id, Number(id.slice(1)))))
+    for (const id of ['n1', 'n2', 'n3'])
+      tx.create('nodes', newObject(nodeWithDataPath(id, Number(id.slice(1)))))
     for (const task of tasks) tx.create('tasks', newObject(task))
   })
   const feed = new NetworkFeed(env, store, {

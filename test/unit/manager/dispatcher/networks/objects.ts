@@ -18,7 +18,7 @@ export function overlay(id: string, number: number, spec: NetworkSpec = {}): Net
   })
 }
 
-export function carrier(id: string, index: number, fields: Partial<Node> = {}): Node {
+export function nodeWithDataPath(id: string, index: number, fields: Partial<Node> = {}): Node {
   const status = { state: 'ready' as const, message: '', addr: `192.0.2.${index}` }
   return aNode({ id, index, status, dataPath: { addr: '' }, ...fields })
 }

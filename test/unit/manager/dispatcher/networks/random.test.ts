@@ -8,7 +8,7 @@ import { instantStore } from '../../../../lib/fakes/instant-store.js'
 import { after, buildIndex, completeTables, nothing, sorted } from '../../../../lib/fakes/told-tables.js'
 import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { seeds } from '../../../../sim/seeds.js'
-import { balanced, carrier, overlay, runs } from './objects.js'
+import { balanced, nodeWithDataPath, overlay, runs } from './objects.js'
 
 const networkIds = ['ingress', 'a', 'b', 'c']
 const nodeIds = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']
@@ -36,7 +36,7 @@ function change(tx: Tx, env: SimulatedEnv): void {
       break
     case 2: {
       const index = nodeIds.indexOf(nodeId) + 1
-      if (tx.nodes.get(nodeId) === undefined) tx.create('nodes', newObject(carrier(nodeId, index)))
+      if (tx.nodes.get(nodeId) === undefined) tx.create('nodes', newObject(nodeWithDataPath(nodeId, index)))
       else if (env.randomInt(4) === 0) tx.remove('nodes', nodeId)
       else if (env.randomInt(2) === 0)
         tx.update('nodes', nodeId, { status: { state: 'down', message: '', addr: '192.0.2.3' } })

@@ -11,7 +11,7 @@ import { proxyNetwork } from '../../../../../src/model/services/sites.js'
 import { TaskState } from '../../../../../src/model/tasks/task-state.js'
 import { proxyNetworkRules } from '../../../../../src/worker/dataplane/plan/proxy-network.js'
 import { aNetwork, aNode } from '../../../../lib/fakes/builders.js'
-import { balanced, carrier, overlay, runs } from './objects.js'
+import { balanced, nodeWithDataPath, overlay, runs } from './objects.js'
 
 test('an overlay network has a row once it has its addresses', () => {
   const Options = { encrypted: '', 'com.docker.network.driver.mtu': '1400' }
@@ -32,7 +32,7 @@ test('an overlay network has a row once it has its addresses', () => {
 })
 
 test("a node's row has its reported address, or else the address that managers see", () => {
-  const addr = (fields: Partial<Node>) => nodeRow(carrier('n1', 1, fields))?.addr
+  const addr = (fields: Partial<Node>) => nodeRow(nodeWithDataPath('n1', 1, fields))?.addr
   assert.equal(addr({}), '192.0.2.1')
   assert.equal(addr({ dataPath: { addr: '198.51.100.1' } }), '198.51.100.1')
   const status = { state: 'ready' as const, message: '', addr: '127.0.0.1' }
@@ -45,22 +45,28 @@ test("a node's row has its reported address, or else the address that managers s
 
 test('a node that cannot carry traffic has no row', () => {
   assert.equal(nodeRow(aNode({ id: 'old', index: 1 })), undefined)
-  assert.equal(nodeRow(carrier('n1', 1, { dataPath: { addr: '', problem: 'no nft' } })), undefined)
-  const { index: _none, ...unnumbered } = carrier('n1', 1)
+  assert.equal(nodeRow(nodeWithDataPath('n1', 1, { dataPath: { addr: '', problem: 'no nft' } })), undefined)
+  const { index: _none, ...unnumbered } = nodeWithDataPath('n1', 1)
   assert.equal(nodeRow(unnumbered), undefined)
-  assert.equal(nodeRow(carrier('n1', 1, { witness: true })), undefined)
-  assert.equal(nodeRow(carrier('n1', 1, { status: { state: 'ready', message: '', addr: '' } })), undefined)
+  assert.equal(nodeRow(nodeWithDataPath('n1', 1, { witness: true })), undefined)
+  assert.equal(
+    nodeRow(nodeWithDataPath('n1', 1, { status: { state: 'ready', message: '', addr: '' } })),
+    undefined,
+  )
 })
 
 test("a node's row includes its keys and additional addresses", () => {
   const known = { id: 'n1', index: 1, addr: '192.0.2.1' }
-  assert.deepEqual(nodeRow(carrier('n1', 1)), known)
+  assert.deepEqual(nodeRow(nodeWithDataPath('n1', 1)), known)
   const more = {
     ipv6: true as const,
     publicKey: `${'k'.padEnd(43, 'A')}=`,
     simulated: true as const,
   }
-  assert.deepEqual(nodeRow(carrier('n1', 1, { dataPath: { addr: '', ...more } })), { ...known, ...more })
+  assert.deepEqual(nodeRow(nodeWithDataPath('n1', 1, { dataPath: { addr: '', ...more } })), {
+    ...known,
+    ...more,
+  })
 })
 
 const [attachment] = runs('t', 'n1', ['net']).networks
@@ -79,11 +85,23 @@ test('a container serves while it runs, listens and is meant to run, and its nod
   assert.equal(serving({ status: { ...running, isolated: true } }), false)
   assert.equal(serving({ status: { ...running, proxy: { frozen: true } } }), false)
   assert.equal(serving({ status: { ...running, state: TaskState.Starting } }), false)
-  assert.equal(serving({}, carrier('n1', 1, { status: { state: 'unknown', message: '', addr: '' } })), true)
-  assert.equal(serving({}, carrier('n1', 1, { status: { state: 'down', message: '', addr: '' } })), false)
+  assert.equal(
+    serving({}, nodeWithDataPath('n1', 1, { status: { state: 'unknown', message: '', addr: '' } })),
+    true,
+  )
+  assert.equal(
+    serving({}, nodeWithDataPath('n1', 1, { status: { state: 'down', message: '', addr: '' } })),
+    false,
+  )
   const away = { state: 'disconnected', message: '', addr: '' } as const
-  assert.equal(serving({}, carrier('n1', 1, { status: { ...away, evidence: 'daemon-stopped' } })), true)
-  assert.equal(serving({}, carrier('n1', 1, { status: { ...away, evidence: 'engine-stopped' } })), false)
+  assert.equal(
+    serving({}, nodeWithDataPath('n1', 1, { status: { ...away, evidence: 'daemon-stopped' } })),
+    true,
+  )
+  assert.equal(
+    serving({}, nodeWithDataPath('n1', 1, { status: { ...away, evidence: 'engine-stopped' } })),
+    false,
+  )
   assert.equal(serving({ status: { ...running, state: TaskState.Failed } }), undefined)
   assert.equal(serving({ status: { ...running, state: TaskState.Pending } }), undefined)
 })
@@ -94,7 +112,7 @@ test("a container's DNS names are its name, its ID and its hostname", () => {
   const status = { state: TaskState.Running, timestampMs: 0, message: '', container }
   const spec = { ContainerSpec: { Hostname: '{{.Service.Name}}-{{.Task.Slot}}.{{.Node.Hostname}}' } }
   const task = runs('t', 'n1', ['net'], { status, spec, slot: 3 })
-  const { names } = endpointRow(task, attachment, carrier('n1', 1)) ?? {}
+  const { names } = endpointRow(task, attachment, nodeWithDataPath('n1', 1)) ?? {}
   assert.deepEqual(names, ['web.3.t', 'abcdef012345', 'web-3.n1'])
 })
 
@@ -108,9 +126,10 @@ test('a standalone container supplies its own DNS names', () => {
 test('a hostname template that cannot be expanded yields no DNS name', () => {
   assert.ok(attachment !== undefined)
   const spec = { ContainerSpec: { Hostname: '{{.Nonsense}}' } }
-  assert.deepEqual(endpointRow(runs('t', 'n1', ['net'], { spec }), attachment, carrier('n1', 1))?.names, [
-    'web.1.t',
-  ])
+  assert.deepEqual(
+    endpointRow(runs('t', 'n1', ['net'], { spec }), attachment, nodeWithDataPath('n1', 1))?.names,
+    ['web.1.t'],
+  )
 })
 
 test('a service has its ports in the ingress network, and its aliases in the others', () => {
