@@ -6,7 +6,7 @@ import { declaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manag
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
-import { administrators } from '../model/access/audience.js'
+import { fullVisibility } from '../model/access/visibility.js'
 import { SwarmError, wrongState } from '../model/errors.js'
 import {
   localMountsOf,
@@ -243,7 +243,7 @@ export class DrainPlanner {
     const isMovable = runsAsDesired(task) && !isTiedToNode(this.#view, task)
     const { nodes, localData } = await explainTask(this.#env, this.#store, task, this.#signal, {
       assumed: this.#assumed,
-      audience: administrators,
+      visibility: fullVisibility,
     })
     const data = (localData.length > 0 ? localData : reported).join(', ')
     const others = nodes.filter(({ fits, nodeId }) => fits && nodeId !== this.#node.id)

@@ -15,9 +15,9 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { view, wholeView, clock } = await access.manager()
     const task = findTask(view, params.id)
     const { explainTask } = await import('../manager/scheduler/index.js')
-    const { audience } = access
+    const { visibility } = access
     const explanation = await explainTask(env, { view: wholeView, clock }, task, closing, {
-      audience,
+      visibility,
     })
     return sendJson(reply, {
       taskId: task.id,

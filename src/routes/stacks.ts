@@ -379,7 +379,7 @@ async function findUnplaced(
   for (const { name, after } of changes) {
     if (after === undefined) continue
     const { nodes } = await explainTask(env, store, nextTask(store.view, name, after), closing, {
-      audience: access.audience,
+      visibility: access.visibility,
     })
     if (nodes.some(({ fits }) => fits)) continue
     unplaced.push({

@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { administrators, type Audience } from '../model/access/audience.js'
+import { fullVisibility, type Visibility } from '../model/access/visibility.js'
 import { features, requireFeature } from '../model/cluster/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import { fieldGroup } from '../model/field-group.js'
@@ -26,7 +26,7 @@ export interface Tx extends View {
   /** The changes that this transaction has made so far. */
   readonly changes: readonly Change[]
   /** The reader of this transaction's error or result. Access control narrows it for a deployer's write. */
-  audience: Audience
+  visibility: Visibility
   /** Whether a deployer has asked for this write. Access control sets it. */
   byDeployer: boolean
   /**
@@ -70,7 +70,7 @@ export class Draft {
   readonly clusterMs: number
   readonly actions: Action[] = []
   readonly changes: Change[] = []
-  audience = administrators
+  visibility = fullVisibility
   byDeployer = false
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>

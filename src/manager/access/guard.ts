@@ -10,7 +10,7 @@ import { checkChanges, checkNewStacks } from './changes.js'
 import { describeWrite } from './describe.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RequestKey } from '../../model/access/request-key.js'
-import { audienceOf } from './restricted-view.js'
+import { getUserVisibility } from './restricted-view.js'
 
 /** The arguments that matter here, in the writes that have them. */
 interface CommonArgs {
@@ -49,7 +49,7 @@ export function guardedControl(
       store.update((tx) => {
         const user = userOf(tx, caller, tx.nowMs)
         if (user !== undefined && user.role !== 'admin') {
-          tx.audience = audienceOf(user)
+          tx.visibility = getUserVisibility(user)
           tx.byDeployer = true
         }
         // This catches a request that has raced with the first one. Its route then answers it as a repeat.

@@ -2,7 +2,7 @@ import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { memoize } from '../../env/memoize.js'
 import type { ApiCaller } from '../../model/access/access.js'
-import type { Audience } from '../../model/access/audience.js'
+import type { Visibility } from '../../model/access/visibility.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
 import { auditText } from '../../model/access/audit.js'
@@ -14,7 +14,7 @@ import { controlOf, writeOf } from '../forwarding-control.js'
 import { mustAllowExec, mustDeploy, userOf } from '../deployer-rules/admission.js'
 import { describeWrite } from './describe.js'
 import { confineRequest } from './requests.js'
-import { audienceOf, restrictedView, seesName, seesEvent } from './restricted-view.js'
+import { getUserVisibility, restrictedView, seesName, seesEvent } from './restricted-view.js'
 
 export { guardedControl } from './guard.js'
 
@@ -25,7 +25,7 @@ export interface Restriction {
   readonly view: View
   readonly seesLocalVolume: (name: string) => boolean
   readonly seesEvent: (event: SwarmEvent) => boolean
-  readonly audience: Audience
+  readonly visibility: Visibility
   /** @throws {SwarmError} PermissionDenied. */
   readonly mustDeploy: (stack: string) => void
   /** @throws {SwarmError} PermissionDenied. */
@@ -145,7 +145,7 @@ const restrictionOf = memoize((user: User, whole: View): Restriction => {
     view,
     seesLocalVolume: (name) => seesName(whole, user, 'volume', name),
     seesEvent: (event) => seesEvent(whole, user, event),
-    audience: audienceOf(user),
+    visibility: getUserVisibility(user),
     mustDeploy: (stack) => void mustDeploy(user, 'stack', stack, stack),
     mustAllowExec: (task) => mustAllowExec(user, whole, task),
   }

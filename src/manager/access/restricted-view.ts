@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/access.js'
-import { hidden, type Audience } from '../../model/access/audience.js'
+import { hidden, type Visibility } from '../../model/access/visibility.js'
 import type { Config, Meta, Service, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stacks/stack.js'
@@ -12,14 +12,15 @@ import type { SwarmEvent } from '../events/event.js'
 type Show<T> = (object: T) => T | undefined
 
 /** Says which stacks a user sees. A viewer without stacks sees all, and the objects of none. */
-export function audienceOf({ role, stacks }: User): Audience {
-  return (stack) => (stacks.length === 0 ? role !== 'deploy' : stack !== undefined && stacks.includes(stack))
+export function getUserVisibility({ role, stacks }: User): Visibility {
+  if (stacks.length === 0) return { includes: () => role !== 'deploy' }
+  return { includes: (stack) => stack !== undefined && stacks.includes(stack) }
 }
 
 /** Whether a user sees what has only a name: a local volume, or an object that has been removed. */
 export function seesName(view: View, user: User, kind: GrantKind | undefined, name: string): boolean {
   return (
-    audienceOf(user)(undefined) ||
+    getUserVisibility(user).includes(undefined) ||
     user.stacks.some((stack) => isNamedAfter(stack, name)) ||
     (kind !== undefined && isGranted(view, user, kind, name))
   )
@@ -45,7 +46,7 @@ function isGranted(view: View, { stacks }: User, kind: GrantKind, name = ''): bo
  * absent from every list, filter, look-up and status, as if they did not exist.
  */
 export const restrictedView = memoize((user: User, view: View): View => {
-  const sees = audienceOf(user)
+  const visibility = getUserVisibility(user)
   const isNamed = (name: string) => seesName(view, user, undefined, name)
   const hidesValues = user.role === 'view'
   const table = <T extends Meta, I extends string>(source: ReadTable<T, I>, show: Show<T>) =>
@@ -58,7 +59,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     const shown = redact !== undefined && hidesValues ? memoize(redact) : (object: T) => object
     return table(source, (object) => (isVisible(object) ? shown(object) : undefined))
   }
-  const isOwn = (object: Parameters<typeof stackOf>[0]) => sees(stackOf(object))
+  const isOwn = (object: Parameters<typeof stackOf>[0]) => visibility.includes(stackOf(object))
   const isUsable = (kind: GrantKind) => (object: Pick<Config, 'spec'>) =>
     isOwn(object) || isGranted(view, user, kind, object.spec.Name)
   const withSpec = <T extends { readonly spec: WithName<ServiceSpec> }>(object: T) => ({
@@ -100,7 +101,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     })),
     volumes: where(
       view.volumes,
-      ({ spec }) => sees(undefined) || isGranted(view, user, 'volume', spec.Name),
+      ({ spec }) => visibility.includes(undefined) || isGranted(view, user, 'volume', spec.Name),
       (one) => ({ ...one, spec: { ...one.spec, Driver: { ...one.spec.Driver, Options: {} } } }),
     ),
     localVolumes: table(view.localVolumes, (copy) => {
@@ -136,20 +137,23 @@ export const restrictedView = memoize((user: User, view: View): View => {
     })),
     revisions: where(view.revisions, isOwn, withSpec),
     removedServices: where(view.removedServices, isOwn, withSpec),
-    removedStacks: where(view.removedStacks, ({ id }) => sees(id)),
+    removedStacks: where(view.removedStacks, ({ id }) => visibility.includes(id)),
     deployments: where(
       view.deployments,
-      ({ stack }) => sees(stack),
+      ({ stack }) => visibility.includes(stack),
       ({ model: _model, ...one }) => ({ ...one, services: one.services.map(redactService) }),
     ),
     tasks: where(
       view.tasks,
-      ({ serviceAnnotations }) => sees(serviceAnnotations.labels[stackLabel]),
+      ({ serviceAnnotations }) => visibility.includes(serviceAnnotations.labels[stackLabel]),
       (task) => ({ ...task, spec: redactTask(task.spec) }),
     ),
     users: where(view.users, ({ id }) => id === user.id),
-    stacks: where(view.stacks, ({ id }) => sees(id)),
-    audit: where(view.audit, ({ stack, concernsAllStacks }) => concernsAllStacks ?? sees(stack)),
+    stacks: where(view.stacks, ({ id }) => visibility.includes(id)),
+    audit: where(
+      view.audit,
+      ({ stack, concernsAllStacks }) => concernsAllStacks ?? visibility.includes(stack),
+    ),
   }
 })
 

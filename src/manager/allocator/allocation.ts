@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { readersOfStack } from '../../model/access/audience.js'
+import { getStackVisibility } from '../../model/access/visibility.js'
 import { withoutPrefix } from '../../model/networks/ip.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import type {
@@ -300,7 +300,7 @@ export function endpointFor(task: NewObject<Task>, service: Service | undefined)
 
 /** The text becomes the error of the tasks of `service`. */
 function portTaken(service: NewObject<Service>, port: number, holder: Service | undefined): string {
-  const isShown = holder !== undefined && readersOfStack(stackOf(service))(stackOf(holder))
+  const isShown = holder !== undefined && getStackVisibility(stackOf(service)).includes(stackOf(holder))
   const user = isShown ? `service '${holder.spec.Name}' (${holder.id})` : 'another service'
   return `port '${port}' is already in use by ${user} as an ingress port`
 }

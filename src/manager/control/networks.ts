@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { foreignService, foreignTask, seesTask } from '../../model/access/audience.js'
+import { foreignService, foreignTask, seesTask } from '../../model/access/visibility.js'
 import { SwarmError, clusterError, badRequest } from '../../model/errors.js'
 import { predefinedNetworks } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, type Network, type Service } from '../../model/objects.js'
@@ -81,8 +81,13 @@ export function removeNetwork(tx: Tx, { id: ref }: { readonly id: string }): voi
 }
 
 /** Returns Docker's error text if the network cannot be removed, otherwise undefined. */
-export function obstacleToRemoval(tx: Tx, { id, spec }: Network, audience = tx.audience): string | undefined {
-  const nameOf = (service: Service) => (audience(stackOf(service)) ? `service ${service.id}` : foreignService)
+export function obstacleToRemoval(
+  tx: Tx,
+  { id, spec }: Network,
+  visibility = tx.visibility,
+): string | undefined {
+  const nameOf = (service: Service) =>
+    visibility.includes(stackOf(service)) ? `service ${service.id}` : foreignService
   if (spec.Ingress === true) {
     const service = tx.services.list().find((one) => specsInUse(tx, one).some(needsIngress))
     return service && `ingress network cannot be removed because ${nameOf(service)} depends on it`
@@ -101,5 +106,5 @@ export function obstacleToRemoval(tx: Tx, { id, spec }: Network, audience = tx.a
         !isDead(user) &&
         (user.serviceId === undefined || tx.services.get(user.serviceId) !== undefined),
     )
-  return task && `network ${id} is in use by ${seesTask(audience, task) ? `task ${task.id}` : foreignTask}`
+  return task && `network ${id} is in use by ${seesTask(visibility, task) ? `task ${task.id}` : foreignTask}`
 }

@@ -1,5 +1,5 @@
 import { newId } from '../../env/id.js'
-import { hidden } from '../../model/access/audience.js'
+import { hidden } from '../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../model/errors.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { checkSecretOrConfigName } from '../../model/validation/names.js'
@@ -110,7 +110,7 @@ export function obstacleToFileRemoval(
 ): string | undefined {
   const others = kind === 'secret' ? parts.flatMap((part) => part.secretUsers?.(tx, Name) ?? []) : []
   const names = [...new Set([...servicesNeeding(tx, kind, id), ...others])].map((one) =>
-    tx.audience(stackOf(one)) ? one.spec.Name : hidden,
+    tx.visibility.includes(stackOf(one)) ? one.spec.Name : hidden,
   )
   if (names.length > 0)
     return `${kind} '${Name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`
@@ -118,6 +118,6 @@ export function obstacleToFileRemoval(
   const volume = tx.volumes.list().find(({ spec }) => spec.Secrets?.some(({ Secret }) => Secret === id))
   return (
     volume &&
-    `secret '${Name}' is in use by the cluster volume ${tx.audience(undefined) ? volume.spec.Name : hidden}`
+    `secret '${Name}' is in use by the cluster volume ${tx.visibility.includes(undefined) ? volume.spec.Name : hidden}`
   )
 }

@@ -1,4 +1,4 @@
-import { readersOfTask, taskNameFor } from '../../model/access/audience.js'
+import { getTaskVisibility, taskNameFor } from '../../model/access/visibility.js'
 import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
 import { fieldGroup } from '../../model/field-group.js'
 import {
@@ -376,7 +376,7 @@ function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext)
  */
 function awaitRecords(view: View, task: Task, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((one) => isUnrecorded(view, one))
-  return other && wait({ kind: 'unrecorded', taskName: taskNameFor(readersOfTask(task), other) })
+  return other && wait({ kind: 'unrecorded', taskName: taskNameFor(getTaskVisibility(task), other) })
 }
 
 /** Picks the first node that has a copy of the volume and can run the task, now or soon. */
@@ -405,7 +405,11 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   )
   const predecessors = [...present(replicaName(task)), ...removed]
   const waitFor = (other: Task) =>
-    wait({ kind: 'occupied', copy: copyName(view, copy), taskName: taskNameFor(readersOfTask(task), other) })
+    wait({
+      kind: 'occupied',
+      copy: copyName(view, copy),
+      taskName: taskNameFor(getTaskVisibility(task), other),
+    })
   // Only a start-first update lets a task of the service overlap with its successor.
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
   const running = roommateOf(view, task)

@@ -1,5 +1,5 @@
 // Puts a `DataWait` into words. A task's error and the advice of `skep status` both come from `describeWait`.
-import { administrators, foreignService } from '../../model/access/audience.js'
+import { fullVisibility, foreignService } from '../../model/access/visibility.js'
 import { secondOf } from '../../model/volumes/data-check.js'
 import { holdText } from '../../model/volumes/hold.js'
 import { isTemplate, volumeKey } from '../../model/volumes/local-volumes.js'
@@ -20,8 +20,8 @@ export interface WayOut {
 }
 
 /** Returns a task's error: `volume db_data is on node-2, which is down: bring the node back, or run …`. */
-export function waitText(view: View, wait: DataWait, audience = administrators): string {
-  const [cause, ...ways] = describeWait(view, wait, audience)
+export function waitText(view: View, wait: DataWait, visibility = fullVisibility): string {
+  const [cause, ...ways] = describeWait(view, wait, visibility)
   return ways.length === 0 ? cause : `${cause}: ${ways.map(wayText).join(', or ')}`
 }
 
@@ -33,14 +33,14 @@ export function wayText({ goal, command }: WayOut): string {
 export function describeWait(
   view: View,
   wait: DataWait,
-  audience = administrators,
+  visibility = fullVisibility,
 ): readonly [cause: string, ...ways: WayOut[]] {
   const location = 'copy' in wait ? locationText(view, wait.copy) : ''
   switch (wait.kind) {
     case 'held': {
       const { volume, hold } = wait
       // A node's error may name the containers of any stack.
-      const isHidden = hold.kind === 'undo' && hold.obstacle !== undefined && !audience(undefined)
+      const isHidden = hold.kind === 'undo' && hold.obstacle !== undefined && !visibility.includes(undefined)
       const obstacle = "'skep explain' shows the error to administrators"
       return [holdText(volumeKey(volume), isHidden ? { ...hold, obstacle } : hold)]
     }
@@ -69,7 +69,7 @@ export function describeWait(
       const { serviceName, volume } = wait
       const cause = `runs the same program on ${volumeKey(volume)}`
       const twin = serviceOfReplica(view, serviceName)
-      if (twin === undefined || !audience(stackOf(twin)))
+      if (twin === undefined || !visibility.includes(stackOf(twin)))
         return [
           `${foreignService} ${cause}`,
           { goal: "stop that service, which 'skep status' shows to administrators" },

@@ -1,7 +1,7 @@
 // Brings back the services that a failed deployment has removed first, as for a rename that keeps its port.
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
-import { readersOfStack } from '../../model/access/audience.js'
+import { getStackVisibility } from '../../model/access/visibility.js'
 import { SwarmError, wrongState } from '../../model/errors.js'
 import { repositoryOfImage } from '../../model/images/image-reference.js'
 import type { Deployment, Service } from '../../model/objects.js'
@@ -59,7 +59,7 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
     good.services.every(({ Name }) => Name !== spec.Name)
   const deployed = deployedServices(tx, deployment)
   // The features' checks must not take this write for an administrator's.
-  if (byDeployer) tx.audience = readersOfStack(good.stack)
+  if (byDeployer) tx.visibility = getStackVisibility(good.stack)
   for (const stored of good.services.filter(({ Name }) => displaced.includes(Name))) {
     const spec = withNetworkIds(tx, stored)
     const successors = deployed.filter((one) => neededOf(tx, { spec }, one.spec))

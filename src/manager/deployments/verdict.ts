@@ -1,5 +1,5 @@
 import { groupBy } from '../../env/group-by.js'
-import { foreignService } from '../../model/access/audience.js'
+import { foreignService } from '../../model/access/visibility.js'
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import { createdClusterMs, type Service, type Task } from '../../model/objects.js'
 import { stackLabel } from '../../model/stacks/stack.js'

@@ -31,7 +31,7 @@ export function specsInUse(view: View, service: Service): readonly Service['spec
  */
 export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean): void {
   for (const service of tx.services.unsorted()) {
-    if (isHeldBack(service) || !tx.audience(stackOf(service))) continue
+    if (isHeldBack(service) || !tx.visibility.includes(stackOf(service))) continue
     if (earlierReleases(service).some(({ spec }) => uses(spec)))
       tx.update('services', service.id, { good: undefined, held: undefined })
   }

@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
-import { readersOfTask, type Audience } from '../../model/access/audience.js'
+import { getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
 import { createdClusterMs, type Service, type Task } from '../../model/objects.js'
 import type { Strategy } from '../policy/placement.js'
 import { dependencyWaitOf } from '../../model/services/releases.js'
@@ -32,7 +32,7 @@ interface ExplainOptions {
   /** Tasks to count instead of the stored ones with the same IDs, for a plan that moves several tasks. */
   readonly assumed?: readonly Task[]
   /** Default: everyone who may see the task. */
-  readonly audience?: Audience
+  readonly visibility?: Visibility
 }
 
 /**
@@ -44,7 +44,7 @@ export async function explainTask(
   { view, clock }: TimedView,
   stored: Task,
   signal: AbortSignal,
-  { assumed = [], audience = readersOfTask(stored) }: ExplainOptions = {},
+  { assumed = [], visibility = getTaskVisibility(stored) }: ExplainOptions = {},
 ): Promise<TaskExplanation> {
   const task = withCurrentPlacement(view, stored)
   const service = view.services.get(task.serviceId)
@@ -62,8 +62,8 @@ export async function explainTask(
     count,
     signal,
   )
-  const requirements = requirementsOf(task, facts, audience)
-  const nameOf = (taskId: string) => taskNameIn(view, taskId, audience)
+  const requirements = requirementsOf(task, facts, visibility)
+  const nameOf = (taskId: string) => taskNameIn(view, taskId, visibility)
   const homes = homesOf(view, task)
   const withData = (verdict: NodeVerdict): NodeVerdict => {
     const missing = missingOn(homes, verdict.nodeId)
@@ -81,7 +81,7 @@ export async function explainTask(
     signal,
   )
   return {
-    summary: summaryOf(task, view, env.nowMs(), audience),
+    summary: summaryOf(task, view, env.nowMs(), visibility),
     strategy: requirements.strategy ?? 'swarm',
     localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
     nodes: verdicts.sort(byName),
@@ -124,7 +124,7 @@ function byName(a: NodeVerdict, b: NodeVerdict): number {
   return a.nodeId < b.nodeId ? -1 : 1
 }
 
-function summaryOf(task: Task, view: View, nowMs: number, audience: Audience): string {
+function summaryOf(task: Task, view: View, nowMs: number, visibility: Visibility): string {
   const { status, desiredState, nodeId } = task
   const node = view.nodes.get(nodeId)
   const where = nodeId === undefined ? '' : ` on ${node?.description?.Hostname || nodeId}`
@@ -135,7 +135,7 @@ function summaryOf(task: Task, view: View, nowMs: number, audience: Audience): s
   if (status.state === TaskState.Pending) {
     if (!isDesired(task)) return 'is not to run any more'
     // This reader may see more than the stored error says.
-    const reason = status.dataWait ? waitText(view, status.dataWait, audience) : why
+    const reason = status.dataWait ? waitText(view, status.dataWait, visibility) : why
     return dependencyWaitOf(service, task) ?? `waits for a node${reason && `: ${reason}`}`
   }
   const what = isRunning(task) ? 'runs' : `is ${taskStateName(status.state)}`

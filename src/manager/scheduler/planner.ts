@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { readersOfTask } from '../../model/access/audience.js'
+import { getTaskVisibility } from '../../model/access/visibility.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
@@ -384,14 +384,14 @@ export class Planner {
     const requirements = requirementsOf(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const { view } = this.#facts
-    const audience = readersOfTask(task)
+    const visibility = getTaskVisibility(task)
     const choice = chooseByData(task, {
       view,
       placed: (key) => this.#dataTasks.placed(key),
       objections: (nodeId) => {
         const state = this.nodes.get(nodeId)
         if (state === undefined) return [`node ${nodeId} not found`]
-        return verdictOf(state, requirements, (id) => taskNameIn(view, id, audience)).reasons.map(
+        return verdictOf(state, requirements, (id) => taskNameIn(view, id, visibility)).reasons.map(
           ({ text }) => text,
         )
       },
@@ -403,7 +403,7 @@ export class Planner {
         : {
             kind: 'explain',
             taskId: task.id,
-            reason: waitText(view, choice.reason, audience),
+            reason: waitText(view, choice.reason, visibility),
             dataWait: choice.reason,
           }
     if (choice.kind === 'node') {

@@ -1,5 +1,5 @@
 import { memoize } from '../../env/memoize.js'
-import { foreignService, readersOfTask, type Audience } from '../../model/access/audience.js'
+import { foreignService, getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
 import { featuresOfLabels, type FeatureGate } from '../../model/cluster/cluster-version.js'
 import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
 import { publishedText } from '../../model/networks/host-ports.js'
@@ -101,7 +101,7 @@ export function ranksByReservation(strategy: Strategy | undefined): boolean {
 export function requirementsOf(
   task: Task,
   facts: ClusterFacts,
-  audience = readersOfTask(task),
+  visibility = getTaskVisibility(task),
 ): Requirements {
   const { Resources, Placement } = task.spec
   const reservations = Resources?.Reservations
@@ -128,7 +128,7 @@ export function requirementsOf(
     allowedFullNodes: allowedFullNodesOf(task, constraints, facts),
     cutOffNodes: cutOffNodesOf(task, constraints, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
-    ...affinityOf(task, facts, audience),
+    ...affinityOf(task, facts, visibility),
     preferredNodes: preparedNodesOf(task, facts),
     mounts: clusterMountsOf(task),
     volumes: facts.volumes,
@@ -206,7 +206,7 @@ type AffinityRequirements = Pick<
 /**
  * Reads the affinity rules and placement strategy from the service's labels. The task's copy of them may be outdated.
  */
-function affinityOf(task: Task, facts: ClusterFacts, audience: Audience): AffinityRequirements {
+function affinityOf(task: Task, facts: ClusterFacts, visibility: Visibility): AffinityRequirements {
   const service = facts.view.services.get(task.serviceId)
   const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
   const targets = (terms: readonly AffinityTerm[], preferred: boolean) =>
@@ -218,7 +218,7 @@ function affinityOf(task: Task, facts: ClusterFacts, audience: Audience): Affini
   const unnamed = excludedBy.filter((id) => !named.some(({ services }) => services.has(id)))
   const others = unnamed.map((id) => {
     const other = facts.view.services.get(id)
-    const name = other && audience(stackOf(other)) ? other.spec.Name : foreignService
+    const name = other && visibility.includes(stackOf(other)) ? other.spec.Name : foreignService
     return { services: new Set([id]), text: `${name}, which keeps others away` }
   })
   return {

@@ -1,4 +1,4 @@
-import { taskNameFor, type Audience } from '../../model/access/audience.js'
+import { taskNameFor, type Visibility } from '../../model/access/visibility.js'
 import type { View } from '../../store/schema.js'
 import { failingFilters, failingFilter, filters, type Filter } from './filters/index.js'
 import { volumes } from './filters/load.js'
@@ -51,9 +51,9 @@ export function verdictOf(
 }
 
 /** Names a task, which the store may not have yet. */
-export function taskNameIn(view: Pick<View, 'tasks'>, taskId: string, audience: Audience): string {
+export function taskNameIn(view: Pick<View, 'tasks'>, taskId: string, visibility: Visibility): string {
   const task = view.tasks.get(taskId)
-  return task === undefined ? 'another task' : taskNameFor(audience, task)
+  return task === undefined ? 'another task' : taskNameFor(visibility, task)
 }
 
 /**

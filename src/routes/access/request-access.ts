@@ -3,7 +3,7 @@ import type { Restriction } from '../../manager/access/index.js'
 import type { Control } from '../../manager/control/interface.js'
 import { controlOf, writeOf } from '../../manager/forwarding-control.js'
 import type { ApiCaller } from '../../model/access/access.js'
-import { administrators, type Audience } from '../../model/access/audience.js'
+import { fullVisibility, type Visibility } from '../../model/access/visibility.js'
 import { SwarmError } from '../../model/errors.js'
 import type { AuditRecord } from '../../model/objects.js'
 import type { RequestKey } from '../../model/access/request-key.js'
@@ -18,7 +18,7 @@ import type { ApiRole } from '../schema/operation.js'
 export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs'> {
   /** Writes as the caller, with its checks and audit records. */
   readonly control: Control
-  /** The whole store, for the scheduler. A text from it may name only what `RequestAccess.audience` sees. */
+  /** The whole store, for the scheduler. A text from it may name only what `RequestAccess.visibility` includes. */
   readonly wholeView: View
 }
 
@@ -77,8 +77,8 @@ export class RequestAccess {
     return this.restriction && userBodyBound
   }
 
-  get audience(): Audience {
-    return this.restriction?.audience ?? administrators
+  get visibility(): Visibility {
+    return this.restriction?.visibility ?? fullVisibility
   }
 
   /** Like `manager`, for the routes that tasks may call too. A task gets the node's copy of the redacted objects. */

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { deploymentsOf } from '../../manager/policy/deployments.js'
-import { hidden } from '../../model/access/audience.js'
+import { hidden } from '../../model/access/visibility.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'

@@ -7,7 +7,7 @@ import { waitText } from '../../../src/manager/data/waits.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
-import { readersOfStack } from '../../../src/model/access/audience.js'
+import { getStackVisibility } from '../../../src/model/access/visibility.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { aNode, newObject } from '../../lib/fakes/builders.js'
 import { unreachableCallee } from '../../lib/fakes/calls.js'
@@ -141,7 +141,7 @@ test('only administrators read who else uses the data for which a task waits', a
     { kind: 'held', volume, hold },
   ] as const) {
     assert.match(waitText(view, wait), /zebra_web/)
-    assert.doesNotMatch(waitText(view, wait, readersOfStack('shop')), /zebra/)
+    assert.doesNotMatch(waitText(view, wait, getStackVisibility('shop')), /zebra/)
   }
 })
 

@@ -3,7 +3,7 @@ import { normaliseNetworkSpec } from '../../../manager/control/network-spec.js'
 import { hasUnfinishedUpdate } from '../../../manager/orchestrator/dirty.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { usersInSecret } from '../../../manager/policy/password-secret.js'
-import { hidden } from '../../../model/access/audience.js'
+import { hidden } from '../../../model/access/visibility.js'
 import { defaultSubnetSize } from '../../../model/cluster/cluster-defaults.js'
 import { clusterOf } from '../../../model/cluster/cluster-of.js'
 import { badRequest } from '../../../model/errors.js'
@@ -133,8 +133,8 @@ function checkClaims(tx: Tx, service: Service, before: ServiceSpec, other: Servi
     sitePrefixes(Labels),
   )
   if (claimed.length === 0) return
-  const name = tx.audience(stackOf(other)) ? other.spec.Name : hidden
-  const isAdministrator = tx.audience(undefined)
+  const name = tx.visibility.includes(stackOf(other)) ? other.spec.Name : hidden
+  const isAdministrator = tx.visibility.includes(undefined)
   const earlier = sitePrefixes(before.Labels)
   for (const route of sitePrefixes(service.spec.Labels)) {
     const { host, path } = route

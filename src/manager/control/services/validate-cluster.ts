@@ -1,4 +1,4 @@
-import { foreignService } from '../../../model/access/audience.js'
+import { foreignService } from '../../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../../model/errors.js'
 import { heldPorts } from '../../policy/held-ports.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
@@ -66,8 +66,10 @@ function published(ports: readonly PortConfig[] | undefined): readonly PortConfi
   return (ports ?? []).filter(({ PublishedPort: number }) => (number ?? 0) !== 0)
 }
 
-function portConflict({ audience }: Tx, service: Service, port: PortConfig, as: string) {
-  const user = audience(stackOf(service)) ? `service '${service.spec.Name}' (${service.id})` : foreignService
+function portConflict({ visibility }: Tx, service: Service, port: PortConfig, as: string) {
+  const user = visibility.includes(stackOf(service))
+    ? `service '${service.spec.Name}' (${service.id})`
+    : foreignService
   return clusterError(
     'InvalidArgument',
     `port '${port.PublishedPort}' is already in use by ${user} as ${as}`,

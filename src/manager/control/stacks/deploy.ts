@@ -193,7 +193,7 @@ function checkVolumes(tx: Tx, stack: string, services: readonly ServiceSpec[]): 
     const own = same.filter((volume) => volume.stack === stack)
     const rival = same.find((volume) => isNamedAfter(volume.stack, name))
     if (own.length === 0 && rival !== undefined && isNamedAfter(stack, name)) {
-      throw nameConflict(tx.audience, 'volume', name, rival.stack)
+      throw nameConflict(tx.visibility, 'volume', name, rival.stack)
     }
     if (own.length === 0 || own.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
     // The options may hold a password, so the text does not show them.

@@ -81,7 +81,7 @@ function checkNameIsFree(
 ): void {
   if (existing === undefined) return
   const { Name: name } = existing.spec
-  if (stackOf(existing) !== stack) throw nameConflict(tx.audience, kind, name, stackOf(existing))
+  if (stackOf(existing) !== stack) throw nameConflict(tx.visibility, kind, name, stackOf(existing))
   throw new SwarmError(
     'AlreadyExists',
     `${kind} ${name} already exists with other data, which cannot change: give it a new \`name\`, or remove that key`,

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access/access.js'
-import { readersOfStack } from '../../../model/access/audience.js'
+import { getStackVisibility } from '../../../model/access/visibility.js'
 import { wrongState } from '../../../model/errors.js'
 import type { Network } from '../../../model/objects.js'
 import type { NetworkSpec } from '../../../model/spec/index.js'
@@ -34,12 +34,12 @@ export function applyNetwork(
     return { kind: 'network', name, action: 'create' }
   }
   const owner = stackOf(existing)
-  if (owner !== stack && isNamedAfter(stack, name)) throw nameConflict(tx.audience, 'network', name, owner)
+  if (owner !== stack && isNamedAfter(stack, name)) throw nameConflict(tx.visibility, 'network', name, owner)
   checkSameSettings(existing, spec)
   const { Labels = {}, Attachable = false } = spec
   const isAttachable = existing.spec.Attachable ?? false
   if (owner !== stack) {
-    const shared = `shared: it belongs to ${ownerText(tx.audience, owner)}`
+    const shared = `shared: it belongs to ${ownerText(tx.visibility, owner)}`
     const note = Attachable && !isAttachable ? `${shared}, and only services can join it` : shared
     return { kind: 'network', name, action: 'keep', note }
   }
@@ -91,7 +91,7 @@ export function* dropNetworks(
   for (const network of tx.networks.list().filter((one) => stackOf(one) === stack)) {
     const { Name: name } = network.spec
     if (names.has(name)) continue
-    const obstacle = prune ? obstacleToRemoval(tx, network, readersOfStack(stack)) : undefined
+    const obstacle = prune ? obstacleToRemoval(tx, network, getStackVisibility(stack)) : undefined
     if (!prune || obstacle !== undefined) {
       yield {
         kind: 'network',

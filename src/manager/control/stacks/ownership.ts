@@ -1,4 +1,4 @@
-import type { Audience } from '../../../model/access/audience.js'
+import type { Visibility } from '../../../model/access/visibility.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
@@ -22,7 +22,7 @@ export function checkLabelled(stack: string, { networks, configs, secrets, servi
  * @param owner the stack that uses the name, if any.
  */
 export function nameConflict(
-  audience: Audience,
+  visibility: Visibility,
   kind: StackChange['kind'] | 'volume',
   name: string,
   owner: string | undefined,
@@ -30,14 +30,14 @@ export function nameConflict(
   const wayOut = kind === 'service' ? 'remove the other one' : 'set `external: true` to share it'
   return new SwarmError(
     'AlreadyExists',
-    `${kind} ${name} already exists and belongs to ${ownerText(audience, owner)}: choose another name, or ${wayOut}`,
+    `${kind} ${name} already exists and belongs to ${ownerText(visibility, owner)}: choose another name, or ${wayOut}`,
     { details: { kind, name } },
   )
 }
 
-export function ownerText(audience: Audience, stack: string | undefined): string {
+export function ownerText(visibility: Visibility, stack: string | undefined): string {
   if (stack === undefined) return 'no stack'
-  return audience(stack) ? `stack ${stack}` : 'another stack'
+  return visibility.includes(stack) ? `stack ${stack}` : 'another stack'
 }
 
 /** Whether a deployer's transaction must leave a service as it is, because it has an administrator's settings. */

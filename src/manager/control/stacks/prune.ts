@@ -1,6 +1,6 @@
 // Pruning comes last, so that a failed deployment leaves the old services running.
 import { byText } from '../../../env/order.js'
-import { readersOfStack } from '../../../model/access/audience.js'
+import { getStackVisibility } from '../../../model/access/visibility.js'
 import type { Pruned } from '../../../model/stacks/deployment.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
@@ -117,7 +117,7 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
     const obstacle =
       network === undefined
         ? obstacleToPruning(tx, deployment, object.id)
-        : obstacleToRemoval(tx, network, readersOfStack(stackOf(network)))
+        : obstacleToRemoval(tx, network, getStackVisibility(stackOf(network)))
     if (obstacle !== undefined) return { ...object, obstacle }
     if (network !== undefined) tx.remove('networks', network.id)
     return object

@@ -121,7 +121,7 @@ function naming<T>(name: string, action: () => T): T {
 function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   const [existing] = tx.services.by('name', (sent.Name ?? '').toLowerCase())
   if (existing !== undefined && stackOf(existing) !== stack)
-    throw nameConflict(tx.audience, 'service', sent.Name ?? '', stackOf(existing))
+    throw nameConflict(tx.visibility, 'service', sent.Name ?? '', stackOf(existing))
   const spec =
     existing === undefined
       ? normaliseServiceSpec(sent)

@@ -130,7 +130,7 @@ export class NetworkIndex {
   /** Returns the IDs of the nodes that receive updates about this task's network endpoints. */
   nodesThatKnow(taskId: string): ReadonlySet<string> {
     const nodeIds = new Set<string>()
-    for (const networkId of this.#networksOf.get(taskId) ?? []) this.#addAudience(networkId, nodeIds)
+    for (const networkId of this.#networksOf.get(taskId) ?? []) this.#addSubscribers(networkId, nodeIds)
     return nodeIds
   }
 
@@ -312,10 +312,10 @@ export class NetworkIndex {
   /** Marks every node that receives this network's state as needing an update. */
   #markAffected(networkId: string): void {
     // Skip this while the index is first being built, because every node gets an update afterwards anyway.
-    if (this.isBuilt) this.#addAudience(networkId, this.#effect.nodeIds)
+    if (this.isBuilt) this.#addSubscribers(networkId, this.#effect.nodeIds)
   }
 
-  #addAudience(networkId: string, nodeIds: Set<string>): void {
+  #addSubscribers(networkId: string, nodeIds: Set<string>): void {
     const table = this.#tables.get(networkId)
     if (table === undefined) return
     const ofIngress = table.hasServices ? this.#nodes : this.#networksOfNode

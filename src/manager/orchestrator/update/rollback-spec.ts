@@ -1,6 +1,6 @@
 // A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
 import { confinedLabel } from '../../../model/access/access.js'
-import { foreignService } from '../../../model/access/audience.js'
+import { foreignService } from '../../../model/access/visibility.js'
 import { wrongState } from '../../../model/errors.js'
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'

@@ -1,0 +1,39 @@
+// Viewers and deployers must not learn the names in other stacks. Nothing edits a text for them later, so code that
+// finds an object in the whole store checks the readers' visibility before it names that object.
+import { taskName, type Task } from '../objects.js'
+import { stackLabel } from '../stacks/stack.js'
+
+/** The stacks that all readers of a text may see. */
+export interface Visibility {
+  /** @param stack undefined stands for the objects that belong to no stack. */
+  readonly includes: (stack: string | undefined) => boolean
+}
+
+/** Stands for a name or a value that the reader may not see. */
+export const hidden = '(hidden)'
+
+/** What administrators see. */
+export const fullVisibility: Visibility = { includes: () => true }
+
+/**
+ * Returns the visibility for a text that is stored with an object of this stack. The stack may get users later. Without
+ * a stack, only those who see everything see the object.
+ */
+export function getStackVisibility(own: string | undefined): Visibility {
+  return { includes: (stack) => own === undefined || stack === own }
+}
+
+const stackOfTask = ({ serviceAnnotations }: Task) => serviceAnnotations.labels[stackLabel]
+
+/** Returns the visibility for a task's status. */
+export const getTaskVisibility = (task: Task): Visibility => getStackVisibility(stackOfTask(task))
+
+export const seesTask = (visibility: Visibility, task: Task): boolean =>
+  visibility.includes(stackOfTask(task))
+
+export const foreignService = 'a service outside the stack'
+export const foreignTask = 'a task outside the stack'
+
+export function taskNameFor(visibility: Visibility, task: Task): string {
+  return seesTask(visibility, task) ? taskName(task) : foreignTask
+}
