@@ -287,7 +287,7 @@ async function createNode(
       network: hostNetwork(env, network, examiner),
       examine: () => doctor.examine(),
       ...(network && {
-        findHarms: () => doctor.findHarms(),
+        findConditions: () => doctor.findConditions(),
         findTakenPorts: (ports) => network.findTakenPorts(ports),
       }),
     },

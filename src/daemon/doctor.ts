@@ -43,7 +43,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     engine: () => engineState(env, engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
     network: async () => network && networkState(programs, network, node),
-    dataPathHarms: () => Promise.resolve(dataPath?.harms ?? []),
+    dataPathConditions: () => Promise.resolve(dataPath?.conditions ?? []),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
       const isManager = node.membership?.identity.role === 'manager'

@@ -1,7 +1,7 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { AssignedTask } from '../model/tasks/assigned-task.js'
 import type { DiskPressure } from '../model/nodes/disk.js'
-import { harmLimits, type Harm } from '../model/nodes/harm.js'
+import { conditionLimits, type NodeCondition } from '../model/nodes/node-condition.js'
 import { loopErrorLimits, type LoopError } from '../model/problems/loop-errors.js'
 import type { StopScope } from '../model/nodes/node-absence.js'
 import { DigestSchema } from '../model/images/local-images.js'
@@ -290,16 +290,16 @@ const DescriptionSchema = Type.Unsafe<NodeDescription>(
   bounded(NodeDescriptionSchema, { Hostname: Type.String({ maxLength: 255 }), TrustRoot: TrustRootSchema }),
 )
 
-const HarmsSchema = Type.Unsafe<readonly Harm[]>(
+const ConditionsSchema = Type.Unsafe<readonly NodeCondition[]>(
   Type.Array(
     Type.Object({
-      text: Lines(harmLimits.textLength),
+      text: Lines(conditionLimits.textLength),
       isFault: Type.Boolean(),
       port: Type.Optional(Type.String({ maxLength: 16 })),
-      network: Type.Optional(Type.String({ maxLength: harmLimits.textLength })),
+      network: Type.Optional(Type.String({ maxLength: conditionLimits.textLength })),
       limits: Type.Optional(Type.Array(Type.Enum(['MemoryBytes', 'NanoCPUs']), { maxItems: 2 })),
     }),
-    { maxItems: harmLimits.count },
+    { maxItems: conditionLimits.count },
   ),
 )
 
@@ -324,7 +324,7 @@ const nodeFacts = {
   /** Absent if the node takes no part in overlay networks. */
   dataPath: Type.Optional(DataPathDescriptionSchema),
   diskPressure: Type.Optional(DiskPressureSchema),
-  harms: Type.Optional(HarmsSchema),
+  conditions: Type.Optional(ConditionsSchema),
   loopErrors: Type.Optional(LoopErrorsSchema),
 }
 

@@ -190,7 +190,7 @@ test('silent peers get new connections only when all are silent', { skip }, asyn
   await lab.hosts[0]?.call('setSilentPeers', new Set())
 })
 
-const harm: Readonly<Record<string, (string | RegExp)[]>> = {
+const damage: Readonly<Record<string, (string | RegExp)[]>> = {
   [`nsenter --net=/run/netns/${namespace} nft flush ruleset`]: ['missing nftables table inet skep'],
   [`nsenter --net=/run/netns/${namespace} nft flush chain inet skep sk_svc-web`]: [
     /^missing nftables chain sk_svc-web: dnat ip /,
@@ -209,7 +209,7 @@ const harm: Readonly<Record<string, (string | RegExp)[]>> = {
   [`ip netns del ${namespace}`]: [`missing namespace ${namespace}`],
 }
 
-for (const [command, expected] of Object.entries(harm)) {
+for (const [command, expected] of Object.entries(damage)) {
   test(`\`${command}\` is repaired`, { skip }, async () => {
     await lab.setTables([caller, endpoint(2, 13)])
     const [host] = lab.hosts

@@ -219,7 +219,7 @@ export class NodeLiveness {
   }
 
   /** Builds the store update for what a node reported about itself. An undefined `dataPath` clears the stored one. */
-  #patchOf(node: Node, { description, dataPath, diskPressure, harms, loopErrors }: NodeFacts) {
+  #patchOf(node: Node, { description, dataPath, diskPressure, conditions, loopErrors }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
     // Records the log index at which the node first reported each data path address or WireGuard key. If two nodes
@@ -228,7 +228,7 @@ export class NodeLiveness {
       (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
     )
     const claimedSince = since.length > 0 ? Object.fromEntries(since) : undefined
-    return { description, dataPath, diskPressure, harms, loopErrors, claimedSince }
+    return { description, dataPath, diskPressure, conditions, loopErrors, claimedSince }
   }
 
   /**
@@ -339,9 +339,12 @@ export class NodeLiveness {
   }
 }
 
-function isKnown(node: Node, { description, dataPath, diskPressure, harms, loopErrors }: NodeFacts): boolean {
+function isKnown(
+  node: Node,
+  { description, dataPath, diskPressure, conditions, loopErrors }: NodeFacts,
+): boolean {
   return isDeepStrictEqual(
-    [node.description, node.dataPath, node.diskPressure, node.harms, node.loopErrors],
-    [description, dataPath, diskPressure, harms, loopErrors],
+    [node.description, node.dataPath, node.diskPressure, node.conditions, node.loopErrors],
+    [description, dataPath, diskPressure, conditions, loopErrors],
   )
 }

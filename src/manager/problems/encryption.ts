@@ -12,7 +12,7 @@ import {
   listNodesWithoutWireGuard,
 } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { examine } from './harms.js'
+import { examine } from './node-conditions.js'
 import { problemId, type Findings, type Problem, type ProblemFacts, type Warning } from './problem.js'
 
 /** How long a phase of the switch may take before it is a problem. A lost handshake is repeated after 5 s. */

@@ -16,7 +16,7 @@ import {
 } from './data.js'
 import { withDeployment } from './deployments.js'
 import { findEncryptionProblems } from './encryption.js'
-import { harmFindings } from './harms.js'
+import { findNodeConditions } from './node-conditions.js'
 import { keyProblems } from './keys.js'
 import { loopProblem, loopProblems } from './loop-errors.js'
 import {
@@ -73,7 +73,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     }
   }
   const findings: readonly Findings[] = [
-    ...[check(wholeCluster, () => harmFindings(view))].flat(),
+    ...[check(wholeCluster, () => findNodeConditions(view))].flat(),
     ...[check(wholeCluster, () => findEncryptionProblems(facts))].flat(),
     ...services.flatMap((service) => check(service.id, () => listeningProblems(view, service))),
     ...parts.flatMap((part) => check(wholeCluster, () => part.findInSwarm?.(facts))),

@@ -22,7 +22,7 @@ import { activeMoveOf } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { encryptCommand } from './encryption.js'
-import { examine } from './harms.js'
+import { examine } from './node-conditions.js'
 import {
   nodeProblemId,
   problemId,
@@ -154,7 +154,7 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
       text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
       advice: [...natAdvice(view, links), examine],
       // If no node has a data path, the networks work as they always have, within each node.
-      services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : harmedServices(facts, node),
+      services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : listOverlayServices(facts, node),
     }
   })
 }
@@ -179,8 +179,8 @@ function natAdvice(view: View, [link]: readonly LostLink[]): readonly Advice[] {
   ]
 }
 
-/** Names the services that have a task in an overlay network on the node. A proxy there harms all sites. */
-function harmedServices({ view, wholeView = view }: ProblemFacts, { id }: Node): readonly string[] {
+/** Names the services that have a task in an overlay network on the node. A proxy there affects all sites. */
+function listOverlayServices({ view, wholeView = view }: ProblemFacts, { id }: Node): readonly string[] {
   const tasks = wholeView.tasks
     .by('node', id)
     .filter(

@@ -1,6 +1,6 @@
 import type { DataPathDescription } from '../networks/data-path.js'
 import type { DiskPressure } from './disk.js'
-import type { Harm } from './harm.js'
+import type { NodeCondition } from './node-condition.js'
 import type { LoopError } from '../problems/loop-errors.js'
 import type { NodeDescription } from '../spec/index.js'
 
@@ -11,5 +11,5 @@ export interface NodeFacts {
   /** Absent if the node does not participate in overlay networks. */
   readonly dataPath?: DataPathDescription
   readonly diskPressure?: DiskPressure
-  readonly harms?: readonly Harm[]
+  readonly conditions?: readonly NodeCondition[]
 }

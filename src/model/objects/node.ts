@@ -1,6 +1,6 @@
 import type { DataPathDescription } from '../networks/data-path.js'
 import type { DiskPressure } from '../nodes/disk.js'
-import type { Harm } from '../nodes/harm.js'
+import type { NodeCondition } from '../nodes/node-condition.js'
 import type { LoopError } from '../problems/loop-errors.js'
 import type { NodeDescription, NodeSpec } from '../spec/index.js'
 import type { Meta } from './meta.js'
@@ -35,7 +35,7 @@ export interface Node extends Meta {
   /** Set while the node reports that one of its disks is nearly full. */
   readonly diskPressure?: DiskPressure
   /** The faults that the node has found on its host, and that affect services. Never empty. */
-  readonly harms?: readonly Harm[]
+  readonly conditions?: readonly NodeCondition[]
   /** The errors of the agent's loops. */
   readonly loopErrors?: readonly LoopError[]
   /**

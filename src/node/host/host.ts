@@ -1,4 +1,4 @@
-import type { Harm } from '../../model/nodes/harm.js'
+import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { TakenPort, WantedPort } from '../../model/networks/host-ports.js'
 import type { NetworkConsumer } from '../../worker/agent/index.js'
 import type { Finding } from '../../worker/doctor/index.js'
@@ -14,8 +14,8 @@ export interface Host {
   readonly isEngineQueued?: () => Promise<boolean>
   /** Checks this host for faults, when a manager asks. */
   readonly examine: () => Promise<readonly Finding[]>
-  /** See `Doctor.findHarms`. Absent on a simulated host, like `findTakenPorts`. */
-  readonly findHarms?: () => Promise<readonly Harm[]>
+  /** See `Doctor.findConditions`. Absent on a simulated host, like `findTakenPorts`. */
+  readonly findConditions?: () => Promise<readonly NodeCondition[]>
   readonly findTakenPorts?: (ports: readonly WantedPort[]) => Promise<readonly TakenPort[]>
   /** Looks up a node-local network in the engine by name or ID. Returns its name, or undefined if there is none. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>

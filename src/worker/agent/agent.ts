@@ -7,7 +7,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { LoopErrors } from '../../model/problems/loop-errors.js'
 import type { Executor } from '../executor/interface.js'
 import type { DataPathDescription } from '../../model/networks/data-path.js'
-import type { Harm } from '../../model/nodes/harm.js'
+import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/nodes/node-absence.js'
 import type { NodeFacts } from '../../model/nodes/node-facts.js'
@@ -50,8 +50,8 @@ export interface AgentOptions {
   readonly openStorage: () => Promise<TaskStorage>
   /** Sets up overlay networking from the state that the managers send. Absent if this node has no overlay support. */
   readonly network?: NetworkConsumer
-  /** See `Doctor.findHarms`. */
-  readonly findHarms?: () => Promise<readonly Harm[]>
+  /** See `Doctor.findConditions`. */
+  readonly findConditions?: () => Promise<readonly NodeCondition[]>
   /** Opens a new connection to any manager within the timeout. */
   readonly dial: (timeoutMs: number) => Promise<Connection>
   /** Adds labels, generic resources and `TLSInfo` to the executor's description of this node. */
@@ -333,7 +333,7 @@ export class Agent {
           else proxies.setTables(applied, acknowledge)
           // Reports changes at once, for example that a program on the host is using a published port.
           if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
-          else void this.#reportNewHarms()
+          else void this.#reportNewConditions()
         },
       })
     network?.watchHost?.(() => {
@@ -543,13 +543,13 @@ export class Agent {
     })
   }
 
-  async #reportNewHarms(): Promise<void> {
-    if (!isDeepStrictEqual((await this.#options.findHarms?.()) ?? [], this.#facts.harms ?? []))
+  async #reportNewConditions(): Promise<void> {
+    if (!isDeepStrictEqual((await this.#options.findConditions?.()) ?? [], this.#facts.conditions ?? []))
       this.redescribe()
   }
 
   async #describe(): Promise<NodeFacts> {
-    const { executor, hostname, describe, network, findHarms } = this.#options
+    const { executor, hostname, describe, network, findConditions } = this.#options
     const own = {
       ...(await executor.describe()),
       ...this.#helpers.clusterVolumes?.description,
@@ -559,12 +559,12 @@ export class Agent {
     // The first description must have the pressure too, or a restart would let new tasks onto a full disk.
     if (this.#running === undefined) this.disk?.check()
     const diskPressure = this.disk?.pressure
-    const harms = findHarms === undefined ? [] : await findHarms()
+    const conditions = findConditions === undefined ? [] : await findConditions()
     const loopErrors = this.#errors.list
     const facts = {
       description,
       ...(diskPressure && { diskPressure }),
-      ...(harms.length > 0 && { harms }),
+      ...(conditions.length > 0 && { conditions }),
       ...(loopErrors && { loopErrors }),
     }
     if (network === undefined) return facts

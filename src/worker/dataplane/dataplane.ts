@@ -13,7 +13,7 @@ import type {
 } from '../../model/networks/data-path.js'
 import { hasTunnels } from '../../model/networks/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
-import type { Harm } from '../../model/nodes/harm.js'
+import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import { peerAddress } from '../../model/networks/peer-checks.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import { tunnelDevice } from './addresses.js'
@@ -225,7 +225,7 @@ export class KernelDataPath implements DataPath {
 
   get description(): DataPathDescription {
     const { publicKey } = this.#tunnel
-    const warnings = this.harms.map(({ text }) => text)
+    const warnings = this.conditions.map(({ text }) => text)
     return {
       addr: this.#addr,
       ...(this.#isBehindNat && { localAddr: this.#underlay.address }),
@@ -252,8 +252,11 @@ export class KernelDataPath implements DataPath {
     this.#onHostRead = listener
   }
 
-  get harms(): readonly Harm[] {
-    return [...this.#ports.harms, ...(this.#dns?.warnings ?? []).map((text) => ({ text, isFault: false }))]
+  get conditions(): readonly NodeCondition[] {
+    return [
+      ...this.#ports.conditions,
+      ...(this.#dns?.warnings ?? []).map((text) => ({ text, isFault: false })),
+    ]
   }
 
   get publishedPorts(): readonly PublishedPort[] {
@@ -736,7 +739,7 @@ export class KernelDataPath implements DataPath {
     const isStale = !isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))
     if (isStale || this.#firewalld.problem !== undefined) this.#watch.invalidateHost()
     const lacksUplink = this.#parts.lacks(hostPart, this.gateway?.device ?? '')
-    const isDue = (await this.#proxy.hasDied()) || this.#ports.harms.length > 0
+    const isDue = (await this.#proxy.hasDied()) || this.#ports.conditions.length > 0
     if (isDue) this.#reservation = undefined
     if (isDue || lacksUplink) await this.#apply(sharedParts)
     else if (this.#tunnel.isNeeded) await this.#apply([hostPart])
@@ -808,7 +811,7 @@ export class KernelDataPath implements DataPath {
   #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
     const [last, gateway] = [this.#reservation, input?.gateway]
     const ports = input === undefined ? [] : portsOf(input)
-    const mustRetry = this.#hasSharedFailure || this.#ports.harms.length > 0
+    const mustRetry = this.#hasSharedFailure || this.#ports.conditions.length > 0
     if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))
       return last
     const reservation = { gateway, ports, held: this.#ports.hold(ports, isComplete) }

@@ -1,5 +1,5 @@
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/networks/data-path.js'
-import type { Harm } from '../../model/nodes/harm.js'
+import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { WantedPort } from '../../model/networks/host-ports.js'
 import type { Gateway, GatewaySettings } from './gateway.js'
 import type { LocalEndpoint } from './local-endpoint.js'
@@ -26,7 +26,7 @@ export interface DataPath {
   /** This node's network capabilities, as probed at startup. `warnings` can change later. */
   readonly description: DataPathDescription
   /** The published ports that this host cannot serve, and failures of its DNS server. */
-  readonly harms: readonly Harm[]
+  readonly conditions: readonly NodeCondition[]
   /** The ports that this node should publish. */
   readonly publishedPorts: readonly MappedPort[]
 

@@ -1,7 +1,7 @@
 import { abortable } from '../../env/abortable.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { harmLimits, type Harm } from '../../model/nodes/harm.js'
+import { conditionLimits, type NodeCondition } from '../../model/nodes/node-condition.js'
 import { printable } from '../../model/text/printable.js'
 import type { Measurements } from './checks/check.js'
 import { checks } from './checks/index.js'
@@ -13,7 +13,7 @@ export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
 /** Timeout for each measurement that the checks use. A timeout is itself reported as a problem. */
 const measureMs = 12_000
-/** How long `findHarms` reuses the measurements that cost a program or a call to the engine. */
+/** How long `findConditions` reuses the measurements that cost a program or a call to the engine. */
 const reuseMs = 60_000
 
 /** Runs all health checks on this node, for `skep doctor`, and the cheap ones for the status. */
@@ -37,9 +37,11 @@ export class Doctor {
     return this.#running
   }
 
-  /** Returns the findings that harm services, faults first. Cheap enough for each change of a network. Never rejects. */
-  async findHarms(): Promise<readonly Harm[]> {
-    const { engine, clashes, missedRules, dataPathHarms } = this.#gauges
+  /**
+   * Returns the findings that affect services, faults first. Cheap enough for each change of a network. Never rejects.
+   */
+  async findConditions(): Promise<readonly NodeCondition[]> {
+    const { engine, clashes, missedRules, dataPathConditions } = this.#gauges
     const key = [Math.floor(this.#env.monotonicMs() / reuseMs), ...this.#networkIds()].join()
     if (this.#recent?.key !== key)
       this.#recent = {
@@ -50,24 +52,27 @@ export class Doctor {
           missedRules: this.#inTime(missedRules),
         },
       }
-    const findings = await runChecks({ ...this.#recent.measurements, dataPathHarms: dataPathHarms() })
+    const findings = await runChecks({
+      ...this.#recent.measurements,
+      dataPathConditions: dataPathConditions(),
+    })
     return findings
-      .flatMap(({ harms, result, measured }) =>
-        harms
+      .flatMap(({ affects, result, measured }) =>
+        affects
           ? {
-              ...harms,
-              text: printable(measured).slice(0, harmLimits.textLength),
+              ...affects,
+              text: printable(measured).slice(0, conditionLimits.textLength),
               isFault: result === 'fail',
             }
           : [],
       )
       .sort((a, b) => Number(b.isFault) - Number(a.isFault))
-      .slice(0, harmLimits.count)
+      .slice(0, conditionLimits.count)
   }
 
   async #examine(): Promise<readonly Finding[]> {
     this.#recent = undefined
-    return (await runChecks(this.#measure())).map(({ harms: _scope, ...finding }) => finding)
+    return (await runChecks(this.#measure())).map(({ affects: _scope, ...finding }) => finding)
   }
 
   #measure(): Measurements {

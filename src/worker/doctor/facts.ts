@@ -1,5 +1,5 @@
 import type { MeasuredDisk } from '../../model/nodes/disk.js'
-import type { Harm } from '../../model/nodes/harm.js'
+import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import type { EngineInfo } from '../../client/responses.js'
 import type { PathProbeResult } from './packets/probe.js'
 import type { HostEngine } from '../engine/interface.js'
@@ -14,7 +14,7 @@ export interface Facts {
   readonly leftovers: ReadonlyMap<string, number>
   /** The state of overlay networking. Undefined if the node only simulates its containers. */
   readonly network: NetworkState | undefined
-  readonly dataPathHarms: readonly Harm[]
+  readonly dataPathConditions: readonly NodeCondition[]
   readonly clusterPort: PortState
   /** The state of the UDP port for overlay traffic. Undefined if the node only simulates its containers. */
   readonly dataPort: PortState | undefined

@@ -1,7 +1,7 @@
-import type { HarmScope } from '../../model/nodes/harm.js'
+import type { ConditionScope } from '../../model/nodes/node-condition.js'
 
 /** The result of one check on one node. */
-export interface Finding extends Omit<Verdict, 'harms'> {
+export interface Finding extends Omit<Verdict, 'affects'> {
   /** The name of the check, such as `disk latency`. */
   readonly check: string
 }
@@ -13,12 +13,15 @@ export interface Verdict {
   readonly measured: string
   /** The fix, with commands between backticks. Empty if the result is `ok` or `skip`. */
   readonly fix: string
-  /** Set if services suffer, and the managers would not know it otherwise. The node then reports it as a `Harm`. */
-  readonly harms?: HarmScope
+  /**
+   * Set if services suffer, and the managers would not know it otherwise. The node then reports it as a
+   * `NodeCondition`.
+   */
+  readonly affects?: ConditionScope
 }
 
 export const ok = (measured: string): Verdict => ({ result: 'ok', measured, fix: '' })
 export const skip = (measured: string): Verdict => ({ result: 'skip', measured, fix: '' })
 export const warn = (measured: string, fix: string): Verdict => ({ result: 'warn', measured, fix })
 export const fail = (measured: string, fix: string): Verdict => ({ result: 'fail', measured, fix })
-export const harming = (harms: HarmScope, verdict: Verdict): Verdict => ({ ...verdict, harms })
+export const affecting = (affects: ConditionScope, verdict: Verdict): Verdict => ({ ...verdict, affects })

@@ -5,7 +5,7 @@ import type { DataPathNetwork } from '../../../src/model/networks/data-path.js'
 
 /** A fake data path that only stores its tables, and does not touch the kernel. */
 export class MemoryDataPath implements DataPath {
-  readonly harms = []
+  readonly conditions = []
   readonly publishedPorts = []
   readonly description = { addr: '' }
   readonly failures = []

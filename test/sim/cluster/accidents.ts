@@ -10,7 +10,7 @@ const temptationMs = 15_000
 /** Long enough for a node to look for other writers, and to report them. */
 const reportMs = 15_000
 
-/** Harms the data, and returns the function with which the user repairs it. */
+/** Damages the data, and returns the function with which the user repairs it. */
 type Accident = (cluster: Cluster, invariants: Invariants) => Promise<() => Promise<void>>
 
 const accidents: Readonly<Record<string, Accident>> = {
@@ -60,10 +60,10 @@ export async function haveAccidents(
     })
     assert.ok(updated, 'a swarm at rest refuses to scale the database')
   }
-  for (const [name, harm] of Object.entries(accidents)) {
+  for (const [name, damage] of Object.entries(accidents)) {
     await scale(0)
     await converge()
-    const repair = await harm(cluster, invariants)
+    const repair = await damage(cluster, invariants)
     await scale(1)
     await pause(world, temptationMs)
     await repair()

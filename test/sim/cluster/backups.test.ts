@@ -188,7 +188,7 @@ class Shop {
   }
 
   /** Breaks the leader, the database's node or the bucket. @returns what repairs it. */
-  harm(victim: (typeof victims)[number]): () => unknown {
+  injectFault(victim: (typeof victims)[number]): () => unknown {
     const { cluster, bucket } = this
     if (victim === 'bucket') {
       bucket.isDown = true
@@ -222,7 +222,7 @@ history('a fault in any step ends the stop in time, and publishes no partial cop
         60_000,
         1,
       )
-      const repair = shop.harm(victim)
+      const repair = shop.injectFault(victim)
       await pause(cluster.world, maxStopMs + marginMs)
       const held = cluster.leader?.manager?.view.localVolumes.list().filter(({ hold }) => hold !== undefined)
       assert.deepEqual(
@@ -268,7 +268,7 @@ history('backups follow moves, and restores end under faults', async (shop) => {
     const home = chance.pick(cluster.machines)
     const id = await shop.restore(home.name)
     await pause(cluster.world, chance.below(3500))
-    const repair = shop.harm(victim)
+    const repair = shop.injectFault(victim)
     await pause(cluster.world, chance.below(20_000))
     await repair()
     await shop.settle()

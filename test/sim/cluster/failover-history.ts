@@ -28,6 +28,6 @@ export function history(name: string, play: Play): void {
 }
 
 /** @returns what repairs the fault. */
-export function harm({ cluster }: FailoverShop, name: string, victim: Machine): () => unknown {
+export function injectFault({ cluster }: FailoverShop, name: string, victim: Machine): () => unknown {
   return name === 'suspension' ? victim.suspend() : (faults[name] ?? assert.fail(name))(cluster, victim)
 }

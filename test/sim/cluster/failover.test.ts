@@ -3,7 +3,7 @@ import { mock, test } from 'node:test'
 import { TaskError } from '../../../src/worker/executor/interface.js'
 import { invented } from '../../lib/fakes/builds.js'
 import { loadBuild } from './builds.js'
-import { failureOf, harm, history, type Play } from './failover-history.js'
+import { failureOf, injectFault, history, type Play } from './failover-history.js'
 import { delayMs, image, type FailoverShop } from './failover-shop.js'
 
 /** No host answers probes in the simulation, so each of these faults leads to a failover. */
@@ -19,7 +19,7 @@ const outages = [
 async function failOver(shop: FailoverShop, fault: string): Promise<void> {
   await shop.backUp()
   const old = shop.home
-  const repair = harm(shop, fault, old)
+  const repair = injectFault(shop, fault, old)
   await shop.wait(delayMs)
   assert.equal(shop.home, old, `${fault}: it has failed over too early`)
   await shop.untilLeft(old)
@@ -76,7 +76,7 @@ history('a host that returns in any step keeps its data, unless the restore is d
   for (const [at, step] of steps.entries()) {
     await shop.backUp()
     const old = shop.home
-    const repair = harm(shop, shop.cluster.world.chance.pick(['power loss', 'kill']), old)
+    const repair = injectFault(shop, shop.cluster.world.chance.pick(['power loss', 'kill']), old)
     await shop.wait(delayMs)
     await shop.until(step, () => shop.moves.some(({ state }) => steps.indexOf(state) >= at), 1)
     // A slow target keeps the restore in its step.
@@ -96,7 +96,7 @@ history('a host that returns in any step keeps its data, unless the restore is d
 history('a lost quorum stops the database, which then starts on its own data', async (shop) => {
   const { home, cluster } = shop
   const others = cluster.machines.filter((machine) => machine !== home && machine.manager).slice(0, 2)
-  const repairs = others.map((machine) => harm(shop, 'power loss', machine))
+  const repairs = others.map((machine) => injectFault(shop, 'power loss', machine))
   await shop.wait(0.6 * delayMs)
   assert.equal(shop.writers.length, 0)
   await shop.wait(delayMs)
@@ -112,7 +112,7 @@ history(
     const { home, cluster } = shop
     for (const machine of cluster.machines) {
       const repairs = ['clock step', machine === home ? 'kill' : 'power loss'].map((fault) =>
-        harm(shop, fault, machine),
+        injectFault(shop, fault, machine),
       )
       await shop.wait(machine === home ? 2000 : 0.6 * delayMs)
       for (const repair of repairs) await repair()
@@ -120,7 +120,7 @@ history(
     }
     await shop.relabel({ 'skep.failover': '' })
     await shop.wait(10_000)
-    harm(shop, 'isolation', home)
+    injectFault(shop, 'isolation', home)
     await shop.wait(2 * delayMs)
     assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
   },
@@ -134,7 +134,7 @@ history('with two managers, a reboot of the other one does not stop the database
     await shop.settle()
   }
   await shop.wait(10_000)
-  const repair = harm(shop, 'power loss', other)
+  const repair = injectFault(shop, 'power loss', other)
   await shop.wait(2 * delayMs)
   assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
   await repair()
@@ -166,7 +166,7 @@ for (const [cause, play] of Object.entries(futile)) {
   history(`a database that is cut off keeps running if ${cause}`, async (shop) => {
     await play(shop)
     await shop.wait(10_000)
-    harm(shop, 'isolation', shop.home)
+    injectFault(shop, 'isolation', shop.home)
     await shop.wait(2 * delayMs)
     assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
   })
@@ -178,7 +178,7 @@ history('a node that cannot start the database does not get its data', async (sh
   const pulls = others.map(({ engine }) =>
     mock.method(engine.images, 'pull', () => Promise.reject(new TaskError('no image here'))),
   )
-  const repair = harm(shop, 'power loss', home)
+  const repair = injectFault(shop, 'power loss', home)
   await shop.until(
     'a trial of each node',
     () => shop.moves.filter(({ state }) => state === 'failed').length === 3,
@@ -196,7 +196,7 @@ history('a shorter delay that the node has not heard of does not count', async (
   await shop.relabel({ 'skep.failover': '4m' })
   await shop.wait(10_000)
   const old = shop.home
-  harm(shop, 'isolation', old)
+  injectFault(shop, 'isolation', old)
   await shop.wait(30_000)
   await shop.relabel({})
   await shop.untilLeft(old)
@@ -221,7 +221,7 @@ const refusals: Readonly<Record<string, Play>> = {
   'has not confirmed that it stops the tasks': async (shop) => {
     await shop.relabel({ 'skep.failover': '' })
     await shop.wait(10_000)
-    harm(shop, 'isolation', shop.home)
+    injectFault(shop, 'isolation', shop.home)
     await shop.wait(30_000)
     await shop.relabel({})
   },
@@ -241,7 +241,7 @@ const refusals: Readonly<Record<string, Play>> = {
   },
   'another service shares its data': async (shop) => {
     await shop.add('web', 'web:1', ['data', 'extra'])
-    harm(shop, 'isolation', shop.home)
+    injectFault(shop, 'isolation', shop.home)
     await shop.wait(delayMs)
     assert.equal(shop.writers.length, 1, 'it has stopped in vain')
   },
@@ -298,7 +298,7 @@ history('random faults never give the database two writers', async (shop) => {
       [outages, shop.home],
       [['clock step', 'split', 'one cut direction', 'kill', 'power loss'], chance.pick(machines)],
     ] as const) {
-      repairs.push(harm(shop, chance.pick(names), victim))
+      repairs.push(injectFault(shop, chance.pick(names), victim))
       await shop.wait(chance.below(1.5 * delayMs))
     }
     await Promise.all(repairs.map((repair) => repair()))
@@ -310,9 +310,9 @@ history('no fault leaves a database frozen, and a pause restarts nothing', async
   const { home, cluster, bucket } = shop
   const breaks: readonly (() => () => unknown)[] = [
     () => ((bucket.isDown = true), () => (bucket.isDown = false)),
-    () => harm(shop, 'isolation', cluster.leader ?? home),
-    () => harm(shop, 'kill', home),
-    () => harm(shop, 'suspension', home),
+    () => injectFault(shop, 'isolation', cluster.leader ?? home),
+    () => injectFault(shop, 'kill', home),
+    () => injectFault(shop, 'suspension', home),
     () => {
       home.tools.killWatchdog()
       home.kill()

@@ -13,7 +13,7 @@ const filesName = 'files'
 const heldImages = '/data/swarm/images/held'
 
 /** Something that is wrong in the simulated world. Without `service`, it concerns the whole swarm. */
-interface Harm {
+interface Outage {
   readonly text: string
   readonly service?: string
 }
@@ -24,7 +24,7 @@ interface Harm {
  */
 export class Honesty {
   readonly #cluster: Cluster
-  /** Since when the leader's status has hidden each harm, by its text. */
+  /** Since when the leader's status has hidden each outage, by its text. */
   #hiddenSinceMs = new Map<string, number>()
   /** When each running container was first seen, by name. */
   readonly #seenAtMs = new Map<string, number>()
@@ -36,7 +36,7 @@ export class Honesty {
     cluster.observers.push(() => this.#check())
   }
 
-  /** Causes harms that Skep cannot repair, and leaves them alone for longer than the status may hide them. */
+  /** Causes outages that Skep cannot repair, and leaves them alone for longer than the status may hide them. */
   async neglect(): Promise<void> {
     const cluster = this.#cluster
     const { world, machines, leader } = cluster
@@ -95,10 +95,10 @@ export class Honesty {
     this.#hiddenSinceMs = new Map()
     const view = leader?.manager?.view
     if (view === undefined) return
-    const harms = [...this.#deadHosts(), ...view.services.list().flatMap((one) => this.#harmsOf(one))]
-    if (harms.length === 0) return
+    const outages = [...this.#deadHosts(), ...view.services.list().flatMap((one) => this.#findOutages(one))]
+    if (outages.length === 0) return
     const open = this.#cluster.problems()
-    for (const { text, service } of harms) {
+    for (const { text, service } of outages) {
       // `skep status SERVICE` makes the same promise as `skep status`, so another service's problem is no excuse.
       if (
         open.some(({ services }) =>
@@ -112,7 +112,7 @@ export class Honesty {
     }
   }
 
-  #deadHosts(): readonly Harm[] {
+  #deadHosts(): readonly Outage[] {
     const { machines, network, leader } = this.#cluster
     return machines
       .filter(
@@ -121,7 +121,7 @@ export class Honesty {
       .map(({ name }) => ({ text: `${name} has no power` }))
   }
 
-  #harmsOf({ spec }: Service): readonly Harm[] {
+  #findOutages({ spec }: Service): readonly Outage[] {
     const { machines, world } = this.#cluster
     const { Name: service, Mode, Labels = {} } = spec
     const running = machines.flatMap((machine) =>

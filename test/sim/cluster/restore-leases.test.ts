@@ -5,7 +5,7 @@ import { SwarmError } from '../../../src/model/errors.js'
 import { moveResponse } from '../../../src/routes/local-volumes/index.js'
 import { invented } from '../../lib/fakes/builds.js'
 import { loadBuild, type Patch } from './builds.js'
-import { failureOf, harm, history } from './failover-history.js'
+import { failureOf, injectFault, history } from './failover-history.js'
 import { delayMs, type FailoverShop } from './failover-shop.js'
 import type { Machine } from './machine.js'
 
@@ -48,7 +48,7 @@ const advised = ({ cluster }: FailoverShop) =>
 /** With a suspended skepd, only the watchdog ends the old task, and that is the latest possible end. */
 async function cutOff(shop: FailoverShop, fault = 'suspension') {
   const old = shop.home
-  const repair = harm(shop, fault, old)
+  const repair = injectFault(shop, fault, old)
   await shop.untilDown(old)
   return { old, repair }
 }
@@ -56,7 +56,7 @@ async function cutOff(shop: FailoverShop, fault = 'suspension') {
 /** Returns the database's machine, once another one is the leader. */
 async function awayFromLeader(shop: FailoverShop): Promise<Machine> {
   while (shop.cluster.leader === shop.home) {
-    const repair = harm(shop, 'kill', shop.home)
+    const repair = injectFault(shop, 'kill', shop.home)
     await shop.until('another leader', () => shop.cluster.leader !== undefined)
     await repair()
     await shop.settle()
@@ -117,7 +117,7 @@ history(
     const { home: old, cluster } = shop
     await shop.restore({ node: cluster.machines.find((one) => one !== old)?.name ?? '' })
     await cutOff(shop)
-    await harm(shop, 'kill', cluster.leader ?? assert.fail())()
+    await injectFault(shop, 'kill', cluster.leader ?? assert.fail())()
     await shop.untilLeft(old)
   },
 )
@@ -125,10 +125,10 @@ history(
 for (const step of ['checking', 'copying', 'stopping'])
   history(`a restore in place whose node dies while ${step} does not block the failover`, async (shop) => {
     const old = await awayFromLeader(shop)
-    if (step === 'checking') harm(shop, 'power loss', old)
+    if (step === 'checking') injectFault(shop, 'power loss', old)
     await shop.restore()
     await shop.until(step, () => shop.moves[0]?.state === step, 1)
-    if (step !== 'checking') harm(shop, 'power loss', old)
+    if (step !== 'checking') injectFault(shop, 'power loss', old)
     await shop.untilLeft(old)
     assert.equal(shop.problems('move-failed') + shop.problems('move-stuck'), '')
   })
@@ -144,7 +144,7 @@ history('a target that dies while it installs does not block the next failover',
   const installing = () => shop.moves.find(({ state }) => state === 'installing')
   await shop.until('the installation', () => installing() !== undefined, 1)
   const target = machines.find(({ name }) => name === installing()?.to.hostname) ?? assert.fail()
-  const repair = harm(shop, 'power loss', target)
+  const repair = injectFault(shop, 'power loss', target)
   await shop.untilLeft(worker)
   assert.ok(shop.moves.some(({ needsUndo }) => needsUndo))
   await repair()
@@ -157,7 +157,7 @@ history('a restore in place on a dead node fails, and the next one takes another
   await shop.relabel({ 'skep.failover': '' })
   const old = await awayFromLeader(shop)
   await shop.wait(10_000)
-  harm(shop, 'power loss', old)
+  injectFault(shop, 'power loss', old)
   await shop.restore()
   await shop.until('the failure', () => shop.moves[0]?.state === 'failed')
   assert.match(shop.moves[0]?.error ?? '', /went down: restore again/)

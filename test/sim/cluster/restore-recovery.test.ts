@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { ContainerSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { moveResponse } from '../../../src/routes/local-volumes/index.js'
-import { harm, history } from './failover-history.js'
+import { injectFault, history } from './failover-history.js'
 import { image, labels, target, type FailoverShop } from './failover-shop.js'
 import type { Machine } from './machine.js'
 
@@ -124,7 +124,7 @@ for (const rerunsJobs of [false, true]) {
       const { id } = await shop.restore({ replica, rerunsJobs })
       assert.match(String(moveResponse(shop.manager.view, id).warnings), /lacks the work of shop_migrate/)
       await shop.until('a start', () => stack.starts.includes(rerunsJobs ? 'migrate:2' : image))
-      await harm(shop, 'kill', shop.cluster.leader ?? assert.fail())()
+      await injectFault(shop, 'kill', shop.cluster.leader ?? assert.fail())()
       const jobs = (await stack.recovery()).filter((one) => ![image, 'web:2'].includes(one))
       assert.deepEqual(jobs, rerunsJobs ? ['migrate:2', 'seed:2'] : [])
     },

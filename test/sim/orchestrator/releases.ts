@@ -204,13 +204,13 @@ export async function runReleases(
 
   const slots = () => new Set(h.live(id).map(({ slot, nodeId }) => slot || nodeId))
   // An update may still be under way, so all slots need not serve at the same moment.
-  let harmed = oracle.harmedSlots(h.tasks(id))
-  for (let second = 0; second < 90 && (second < 20 || harmed.length > 0); second++) {
+  let failing = oracle.listFailingSlots(h.tasks(id))
+  for (let second = 0; second < 90 && (second < 20 || failing.length > 0); second++) {
     await h.run(1000)
-    const now = oracle.harmedSlots(h.tasks(id))
-    harmed = second < 20 ? now : harmed.filter((slot) => now.includes(slot))
+    const now = oracle.listFailingSlots(h.tasks(id))
+    failing = second < 20 ? now : failing.filter((slot) => now.includes(slot))
   }
-  assert.deepEqual(harmed, [], `slots ${harmed.join()} do not serve in ${story()}`)
+  assert.deepEqual(failing, [], `slots ${failing.join()} do not serve in ${story()}`)
   const replicas = h.service(id).spec.Mode?.Replicated?.Replicas ?? nodes.length
   assert.equal(slots().size, replicas, `slots are missing in ${story()}`)
 

@@ -39,7 +39,7 @@ export class SlotOracle {
   })
 
   /** Lists the slots that do not serve, although the last program that has started in them is not broken. */
-  harmedSlots(tasks: readonly Task[]): readonly string[] {
+  listFailingSlots(tasks: readonly Task[]): readonly string[] {
     const serves = (task: Task) => works(task) && task.status.state === Running
     return [...groupBy(tasks.filter(isLive), slotOf)].flatMap(([slot, live]) => {
       const last = this.#starts.get(slot)?.at(-1)

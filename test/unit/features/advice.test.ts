@@ -58,7 +58,7 @@ function writeTroubles(tx: Tx, name: string): void {
 
   const up = addNode('up', {
     dataPath: { addr: '10.0.0.1', faults: [{ text: name }] },
-    harms: [
+    conditions: [
       { text: name, isFault: true, port: '80/tcp' },
       { text: name, isFault: true },
     ],

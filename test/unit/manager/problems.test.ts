@@ -186,7 +186,7 @@ test('a broken data plane is a problem, unless a dead peer explains it or no ser
   ])
 })
 
-test('a node that is cut off is the only one to be blamed, and its problem names the services that it harms', async () => {
+test('a node that is cut off is the only one to be blamed, and its problem names the services that it affects', async () => {
   const lost = (...peers: string[]) => ({
     dataPath: {
       addr: '',

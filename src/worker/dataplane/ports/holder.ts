@@ -5,7 +5,7 @@ import Type from 'typebox'
 import { sleep, type Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import type { Harm } from '../../../model/nodes/harm.js'
+import type { NodeCondition } from '../../../model/nodes/node-condition.js'
 import { portText } from '../../../model/networks/host-ports.js'
 import { isIpv6 } from '../addresses.js'
 import type { BootFile } from '../boot-file.js'
@@ -170,7 +170,7 @@ export class PortHolder {
   }
 
   /** One entry for each port that could not be reserved on some or all of this node's addresses. */
-  get harms(): readonly Harm[] {
+  get conditions(): readonly NodeCondition[] {
     return [...this.#reservations.values()].flatMap(({ claim, held, takenByOthers, problems }) => {
       const port = portText(claim)
       if (takenByOthers.length > 0)

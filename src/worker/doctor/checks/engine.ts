@@ -1,6 +1,6 @@
 import type { EngineInfo } from '../../../client/responses.js'
 import type { EngineState } from '../facts.js'
-import { fail, harming, ok, warn, type Verdict } from '../finding.js'
+import { fail, affecting, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 
 /** Wraps a check so that it is skipped if the engine does not respond. */
@@ -22,7 +22,7 @@ export const engineChecks = [
     if ('problem' in response && response.isInSwarmMode !== true) return []
     return !('problem' in response) && (response.Swarm?.LocalNodeState || 'inactive') === 'inactive'
       ? ok('off')
-      : harming(
+      : affecting(
           {},
           fail(
             'the engine itself is in a swarm, whose networks and ports conflict with those of Skep',
@@ -42,7 +42,7 @@ export const engineChecks = [
       const limits = missing.map((name) => (name === 'CPU' ? 'NanoCPUs' : 'MemoryBytes'))
       return missing.length === 0
         ? ok(measured)
-        : harming(
+        : affecting(
             { limits },
             warn(
               `${measured}: the engine cannot limit ${missing.join(' and ')}`,

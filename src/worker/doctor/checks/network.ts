@@ -2,7 +2,7 @@ import { portKeptMinutes } from '../../../model/networks/host-ports.js'
 import { argv, inline } from '../../../model/text/shell.js'
 import { gatewayNetworkName } from '../../dataplane/gateway.js'
 import type { PortState } from '../facts.js'
-import { fail, harming, ok, warn, type Verdict } from '../finding.js'
+import { fail, affecting, ok, warn, type Verdict } from '../finding.js'
 import { goalChecks } from '../packets/verdicts.js'
 import { check } from './check.js'
 
@@ -38,14 +38,14 @@ export const networkChecks = [
   ...goalChecks.map(({ name, judge }) =>
     check(name, 'packets', (results) => (results ? judge(results) : [])),
   ),
-  check('published ports', 'dataPathHarms', (harms) =>
-    harms.flatMap(({ port, text, isFault }) =>
-      port === undefined ? [] : harming({ port }, (isFault ? fail : warn)(text, portFix)),
+  check('published ports', 'dataPathConditions', (conditions) =>
+    conditions.flatMap(({ port, text, isFault }) =>
+      port === undefined ? [] : affecting({ port }, (isFault ? fail : warn)(text, portFix)),
     ),
   ),
   check('firewall', 'missedRules', (rules) =>
     rules.map(({ rule, port }) =>
-      harming(
+      affecting(
         { port },
         warn(
           `the rule "${rule}" of chain DOCKER-USER does not close the published port ${port}, because it names the container's port`,
@@ -54,16 +54,16 @@ export const networkChecks = [
       ),
     ),
   ),
-  check('DNS', 'dataPathHarms', (harms) =>
-    harms.flatMap(({ port, text }) =>
-      port === undefined ? harming({}, warn(text, 'See the log: `journalctl -u skepd`')) : [],
+  check('DNS', 'dataPathConditions', (conditions) =>
+    conditions.flatMap(({ port, text }) =>
+      port === undefined ? affecting({}, warn(text, 'See the log: `journalctl -u skepd`')) : [],
     ),
   ),
   check('subnets', 'clashes', (clashes) =>
     clashes.length === 0
       ? ok('no network has addresses that this host uses')
       : clashes.map(({ network, subnet, route, device }) =>
-          harming(
+          affecting(
             network === gatewayNetworkName ? {} : { network },
             warn(
               `network ${network} (${subnet}) overlaps with ${route} on ${device}, so its containers cannot reach addresses there`,

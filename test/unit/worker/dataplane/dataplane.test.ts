@@ -334,7 +334,7 @@ test("ports are reserved again after the host's addresses are read, and while on
   const { dataPath, hold, start } = await aPublishingHost(t)
   await dataPath.reconcile()
   assert.equal(hold.mock.callCount(), 1)
-  t.mock.getter(PortHolder.prototype, 'harms', () => [{ text: 'taken', isFault: true }])
+  t.mock.getter(PortHolder.prototype, 'conditions', () => [{ text: 'taken', isFault: true }])
   await start(1)
   assert.ok(hold.mock.callCount() > 1)
 })
@@ -622,7 +622,9 @@ test('each sweep plans the host again while it has a tunnel, a port that is take
   const { env, dataPath } = await aHost(t)
   const has = { tunnel: false, port: false, proxy: false }
   t.mock.getter(Tunnel.prototype, 'isNeeded', () => has.tunnel)
-  t.mock.getter(PortHolder.prototype, 'harms', () => (has.port ? [{ text: 'taken', isFault: true }] : []))
+  t.mock.getter(PortHolder.prototype, 'conditions', () =>
+    has.port ? [{ text: 'taken', isFault: true }] : [],
+  )
   t.mock.method(Ipv6Proxy.prototype, 'hasDied', async () => has.proxy)
   // Without notifications, the sweep would also compare all parts and read the host's addresses.
   t.mock.method(Parts.prototype, 'repair', async () => [])

@@ -75,7 +75,7 @@ function aHolder(t: TestContext, ...addresses: string[]) {
   }
 }
 
-const warningsOf = ({ harms }: PortHolder) => harms.map(({ text }) => text)
+const warningsOf = ({ conditions }: PortHolder) => conditions.map(({ text }) => text)
 
 const http: HostPortClaim = {
   protocol: 'tcp',
@@ -128,7 +128,7 @@ test('a port that another program has on one address is reserved on the others, 
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
   assert.deepEqual(warningsOf(holder), ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
   assert.deepEqual(
-    holder.harms.map(({ port, isFault }) => [port, isFault]),
+    holder.conditions.map(({ port, isFault }) => [port, isFault]),
     [['80/tcp', true]],
   )
   assert.equal(holder.problem(http), undefined)

@@ -43,7 +43,7 @@ const healthy: Facts = {
   engine: { ...engine, response: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
   leftovers: new Map(),
   network,
-  dataPathHarms: [],
+  dataPathConditions: [],
   clusterPort: { port: 2377, isNeeded: true },
   dataPort: { port: 4789, isNeeded: true },
   packets: [
@@ -228,7 +228,7 @@ const faults: Readonly<
   ],
   'a published port that is taken': [
     [
-      { dataPathHarms: [{ port: '22/tcp', text: 'port 22/tcp is taken', isFault: true }] },
+      { dataPathConditions: [{ port: '22/tcp', text: 'port 22/tcp is taken', isFault: true }] },
       [/^fail published ports: port 22\/tcp is taken -> /],
     ],
   ],
@@ -325,15 +325,15 @@ test('a fact that cannot be measured fails its check', async () => {
   assert.ok(findings.every(({ result, measured }) => result === 'fail' && measured.endsWith('EIO')))
 })
 
-test('the node reports only findings that harm services, faults first, and a repair within a minute', async () => {
+test('the node reports only findings that affect services, faults first, and a repair within a minute', async () => {
   const env = new SimulatedEnv(1)
   const response = { MemoryLimit: false }
-  const dataPathHarms = [{ port: '22/tcp', text: 'sshd has the port', isFault: true }]
-  let facts: Facts = { ...healthy, engine: { ...engine, response }, dataPathHarms, isPaused: true }
+  const dataPathConditions = [{ port: '22/tcp', text: 'sshd has the port', isFault: true }]
+  let facts: Facts = { ...healthy, engine: { ...engine, response }, dataPathConditions, isPaused: true }
   const gauges = new Proxy({} as Gauges, { get: (_, name: keyof Facts) => async () => facts[name] })
   const doctor = new Doctor(env, gauges, () => [])
   assert.deepEqual(
-    (await doctor.findHarms()).map(({ text: _text, ...harm }) => harm),
+    (await doctor.findConditions()).map(({ text: _text, ...condition }) => condition),
     [
       { port: '22/tcp', isFault: true },
       { limits: ['MemoryBytes'], isFault: false },
@@ -341,5 +341,5 @@ test('the node reports only findings that harm services, faults first, and a rep
   )
   facts = healthy
   await env.advanceAsync(60_000)
-  assert.deepEqual(await doctor.findHarms(), [])
+  assert.deepEqual(await doctor.findConditions(), [])
 })

@@ -1,5 +1,5 @@
 import { groupBy } from '../../env/group-by.js'
-import type { Harm } from '../../model/nodes/harm.js'
+import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import { portKeptMinutes, publishedText } from '../../model/networks/host-ports.js'
 import { hostnameOf, type Node, type Task } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
@@ -8,26 +8,30 @@ import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { problemId, type Advice, type Findings } from './problem.js'
 
-/** Shows what the nodes' doctors have found, if it harms a service. */
-export function harmFindings(view: View): Findings {
+/** Shows what the nodes' doctors have found, if it affects a service. */
+export function findNodeConditions(view: View): Findings {
   const found = view.nodes
     .unsorted()
     .filter(({ status }) => status.state === 'ready')
     .flatMap((node) =>
-      (node.harms ?? []).map((harm) => ({ node, harm, services: harmedBy(view, node, harm) })),
+      (node.conditions ?? []).map((condition) => ({
+        node,
+        condition,
+        services: listAffectedServices(view, node, condition),
+      })),
     )
     .filter(({ services }) => services.length > 0)
-  const faults = found.filter(({ harm }) => harm.isFault)
+  const faults = found.filter(({ condition }) => condition.isFault)
   const risks = groupBy(
-    found.filter(({ harm }) => !harm.isFault),
-    ({ harm }) => harm.text,
+    found.filter(({ condition }) => !condition.isFault),
+    ({ condition }) => condition.text,
   )
   return {
-    problems: faults.map(({ node, harm, services }) => ({
-      id: problemId('harm', node.id, harm.port ?? harm.text),
-      text: placed(harm.text, [node]),
+    problems: faults.map(({ node, condition, services }) => ({
+      id: problemId('condition', node.id, condition.port ?? condition.text),
+      text: placed(condition.text, [node]),
       services,
-      ...(harm.port === undefined
+      ...(condition.port === undefined
         ? { kind: 'node-fault', advice: [examine] }
         : { kind: 'port-taken', advice: portAdvice(nodeArgument(view, node), services[0] ?? '') }),
     })),
@@ -57,13 +61,17 @@ const portAdvice = (host: string, service: string): readonly Advice[] => [
   },
 ]
 
-/** Returns the sorted names of the services in a harm's scope. */
-function harmedBy(view: View, { id }: Node, { port, network, limits }: Harm): readonly string[] {
-  const isHarmed = ({ networks, spec }: Task) =>
+/** Returns the sorted names of the services in a condition's scope. */
+function listAffectedServices(
+  view: View,
+  { id }: Node,
+  { port, network, limits }: NodeCondition,
+): readonly string[] {
+  const isAffected = ({ networks, spec }: Task) =>
     (network === undefined ||
       networks.some(({ networkId }) => view.networks.get(networkId)?.spec.Name === network)) &&
     (limits === undefined || limits.some((limit) => (spec.Resources?.Limits?.[limit] ?? 0) > 0))
-  const tasks = view.tasks.by('node', id).filter((task) => isActiveTask(task) && isHarmed(task))
+  const tasks = view.tasks.by('node', id).filter((task) => isActiveTask(task) && isAffected(task))
   const local = new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
   const services =
     port === undefined

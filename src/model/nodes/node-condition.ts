@@ -1,5 +1,5 @@
 /** Selects the services that a node's fault affects. An empty scope means all services with a task on that node. */
-export interface HarmScope {
+export interface ConditionScope {
   /** The services that publish this port, such as `80/tcp`. */
   readonly port?: string
   /** The name of a network that their tasks have joined. */
@@ -8,12 +8,14 @@ export interface HarmScope {
   readonly limits?: readonly ('MemoryBytes' | 'NanoCPUs')[]
 }
 
-/** A finding of `skep doctor` that harms services. Each node reports its own, so the status and deployments show them. */
-export interface Harm extends HarmScope {
+/**
+ * A finding of `skep doctor` that affects services. Each node reports its own, so the status and deployments show them.
+ */
+export interface NodeCondition extends ConditionScope {
   readonly text: string
-  /** True if a person must act. Otherwise the harm is a warning. */
+  /** True if a person must act. Otherwise the condition is a warning. */
   readonly isFault: boolean
 }
 
 /** A node truncates its report to these sizes. */
-export const harmLimits = { count: 20, textLength: 512 }
+export const conditionLimits = { count: 20, textLength: 512 }
