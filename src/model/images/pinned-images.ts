@@ -14,7 +14,7 @@ export interface PinnedImage {
    * Identifies the image together with those who may share it: all services of administrators, or those of one
    * deployer's stack. It is a hash, in the form `sha256:…`.
    */
-  readonly pin: string
+  readonly cacheKey: string
   /** The digest of the registry's manifest or index. */
   readonly digest: string
   readonly name: string
@@ -36,7 +36,7 @@ export function pinnedImageOf({ Labels = {}, TaskTemplate }: ServiceSpec): Pinne
   if (digest?.startsWith('sha256:') !== true || usesLocalImage(Labels)) return undefined
   const isConfined = Labels[confinedLabel] !== undefined
   const owner = isConfined ? `stack ${Labels[stackLabel] ?? ''}` : 'administrators'
-  return { pin: hashOf(`${imageKey(name)} ${owner}`), digest, name, isConfined }
+  return { cacheKey: hashOf(`${imageKey(name)} ${owner}`), digest, name, isConfined }
 }
 
 export function pinnedImageOfTask(task: Pick<Task, 'spec' | 'serviceAnnotations'>): PinnedImage | undefined {

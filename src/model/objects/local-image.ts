@@ -20,8 +20,8 @@ export interface LocalImage extends Meta {
   readonly failures: Readonly<Record<string, string>>
   /** Set if `skep prune` has deleted a copy. The image then gets new holders only while a recent spec has it. */
   readonly wasPruned?: true
-  /** Set for a registry's image that the leader copied from a node: the verified references (see `PinnedImage`). */
-  readonly pins?: readonly string[]
+  /** Set for a registry's image that the leader copied from a node: the verified values of `PinnedImage.cacheKey`. */
+  readonly cacheKeys?: readonly string[]
   /** The IDs of the nodes that have asked for a copy, until it ends. */
   readonly requestedBy?: readonly string[]
 }

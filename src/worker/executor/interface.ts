@@ -85,8 +85,8 @@ export interface Dependencies {
   volumePath?(volumeId: string): string | undefined
   /**
    * Has the leader copy an image from another node into the engine. Resolves with false if no node has it.
-   * @param key the pin of a registry's image, which then has the tag `localImageTag(key, 'pinned')`, or the digest of a
-   * built image.
+   * @param key the cache key of a registry's image, which then has the tag `localImageTag(key, 'pinned')`, or the
+   * digest of a built image.
    * @param onProgress gets the number of bytes so far, as text.
    * @throws {SwarmError} with the reason why the copy has failed.
    */

@@ -161,7 +161,7 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
     return {
       name: 'local images',
       onChange(change) {
-        if (mayChangeUse(change, knownUse?.hasPins === true)) knownUse = undefined
+        if (mayChangeUse(change, knownUse?.hasCacheKeys === true)) knownUse = undefined
         if (!hasImages(store.view)) return
         if (
           change.table !== 'tasks' ||
@@ -191,10 +191,11 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
 }
 
 /** Whether a change may alter the set of images in use. Recomputing that set reads all services and revisions. */
-function mayChangeUse(change: Change, hasPins: boolean): boolean {
-  if (change.table === 'localImages') return change.before?.pins?.length !== change.after?.pins?.length
+function mayChangeUse(change: Change, hasCacheKeys: boolean): boolean {
+  if (change.table === 'localImages')
+    return change.before?.cacheKeys?.length !== change.after?.cacheKeys?.length
   if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
-  if (hasPins && change.before?.spec !== change.after?.spec) return true
+  if (hasCacheKeys && change.before?.spec !== change.after?.spec) return true
   return [change.before, change.after].some(
     (object) =>
       object !== undefined &&

@@ -40,8 +40,8 @@ export interface ImageUse {
    * them.
    */
   readonly standIns: ReadonlySet<string>
-  /** Whether any record has pins. */
-  readonly hasPins: boolean
+  /** Whether any record has cache keys. */
+  readonly hasCacheKeys: boolean
   readonly serviceIds: ReadonlySet<string>
   /** The owner of each image's copies, by digest. */
   readonly owners: ReadonlyMap<string, string>
@@ -65,11 +65,11 @@ export function imageUse(view: View): ImageUse {
     .filter(({ spec, isStopped }) => isStopped || isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
   const built = new Set(all.flatMap((spec) => localDigestOf(spec) ?? []))
   const recent = recentSpecs(view)
-  const withPins = view.localImages.unsorted().filter(({ pins }) => pins !== undefined)
-  const pinned = (withPins.length === 0 ? [] : recent).flatMap((spec) => {
-    const pin = pinnedImageOf(spec)?.pin ?? ''
-    return withPins.flatMap(({ id, pins }) =>
-      pins?.includes(pin) ? { id, owner: ownerOfService(spec) } : [],
+  const withCacheKeys = view.localImages.unsorted().filter(({ cacheKeys }) => cacheKeys !== undefined)
+  const pinned = (withCacheKeys.length === 0 ? [] : recent).flatMap((spec) => {
+    const cacheKey = pinnedImageOf(spec)?.cacheKey ?? ''
+    return withCacheKeys.flatMap(({ id, cacheKeys }) =>
+      cacheKeys?.includes(cacheKey) ? { id, owner: ownerOfService(spec) } : [],
     )
   })
   const pinnedIds = pinned.map(({ id }) => id)
@@ -78,7 +78,7 @@ export function imageUse(view: View): ImageUse {
     digests: new Set([...built, ...pinnedIds]),
     recent: new Set([...recent.flatMap((spec) => localDigestOf(spec) ?? []), ...pinnedIds]),
     standIns: new Set(pinnedIds.filter((id) => !built.has(id))),
-    hasPins: withPins.length > 0,
+    hasCacheKeys: withCacheKeys.length > 0,
     serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
     owners: new Map([
       ...pinned.map(({ id, owner }) => [id, owner] as const),
@@ -109,14 +109,14 @@ export function specsFor(view: View, nodeId: string): readonly ServiceSpec[] {
  */
 export function possibleSources(
   view: View,
-  { pin, name, isConfined }: PinnedImage,
+  { cacheKey, name, isConfined }: PinnedImage,
   target: Node,
 ): readonly Node[] {
   const users = new Set(
     view.tasks
       .unsorted()
       .filter(({ spec, status }) => spec.ContainerSpec?.Image === name && status.container !== undefined)
-      .flatMap((task) => (pinnedImageOfTask(task)?.pin === pin ? (task.nodeId ?? []) : [])),
+      .flatMap((task) => (pinnedImageOfTask(task)?.cacheKey === cacheKey ? (task.nodeId ?? []) : [])),
   )
   const rank = ({ id, role }: Node) => (users.has(id) ? 0 : role === 'manager' ? 1 : 2)
   return view.nodes

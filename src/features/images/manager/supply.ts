@@ -35,7 +35,7 @@ interface Import {
 export class ImageSupply {
   readonly #context: ImageContext
   readonly #own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'receivePinned'> }
-  /** The running imports, by pin and platform. */
+  /** The running imports, by cache key and platform. */
   readonly #imports = new Map<string, Import>()
 
   constructor(
@@ -48,14 +48,14 @@ export class ImageSupply {
 
   /**
    * Starts to bring an image to a node's engine, or waits a little for the work that runs.
-   * @param key the pin of a registry's image, or the digest of a built one.
+   * @param key the cache key of a registry's image, or the digest of a built one.
    * @throws {SwarmError} PermissionDenied unless the node needs the image; FailedPrecondition if the copy has failed.
    */
   async request(nodeId: string, key: string): Promise<RequestState> {
     const { env, store } = this.#context
     const node = store.view.nodes.get(nodeId)
     const spec = specsFor(store.view, nodeId).find(
-      (one) => (pinnedImageOf(one)?.pin ?? localDigestOf(one)) === key,
+      (one) => (pinnedImageOf(one)?.cacheKey ?? localDigestOf(one)) === key,
     )
     if (node === undefined || spec === undefined)
       throw new SwarmError('PermissionDenied', 'this node has no task with that image')
@@ -68,15 +68,17 @@ export class ImageSupply {
     return { state: 'running', ...progress, totalBytes: 0 }
   }
 
-  #held({ pin }: PinnedImage, node: Node): LocalImage | undefined {
+  #held({ cacheKey }: PinnedImage, node: Node): LocalImage | undefined {
     const { view } = this.#context.store
-    return this.#recordsOf(pin).find(
+    return this.#recordsOf(cacheKey).find(
       (image) => hasPlatform(node, [image.platform]) && holdersOf(view, image).some(acceptsImageCalls),
     )
   }
 
-  #recordsOf(pin: string): readonly LocalImage[] {
-    return this.#context.store.view.localImages.unsorted().filter(({ pins }) => pins?.includes(pin))
+  #recordsOf(cacheKey: string): readonly LocalImage[] {
+    return this.#context.store.view.localImages
+      .unsorted()
+      .filter(({ cacheKeys }) => cacheKeys?.includes(cacheKey))
   }
 
   async #copy(digest: string, nodeId: string): Promise<RequestState> {
@@ -97,7 +99,7 @@ export class ImageSupply {
   }
 
   #importOnce(pinned: PinnedImage, target: Node): Import {
-    const key = `${pinned.pin} ${JSON.stringify(target.description?.Platform)}`
+    const key = `${pinned.cacheKey} ${JSON.stringify(target.description?.Platform)}`
     const running = this.#imports.get(key)
     if (running !== undefined) return running
     const progress = { doneBytes: 0 }
@@ -109,7 +111,7 @@ export class ImageSupply {
   /** Asks all possible sources at once, and tries them in the order of their replies. So a silent node delays no copy. */
   async #import(pinned: PinnedImage, target: Node, progress: Import['progress']): Promise<boolean> {
     const { env, store, calleeOf } = this.#context
-    const query = { nameHash: nameHashOf(pinned.name), pin: pinned.pin }
+    const query = { nameHash: nameHashOf(pinned.name), cacheKey: pinned.cacheKey }
     const ask = async (node: Node) => {
       try {
         return { node, offer: await calleeOf(node.id).call(imageCalls.offer, query) }
@@ -138,14 +140,14 @@ export class ImageSupply {
   }
 
   async #take(
-    { pin, digest }: PinnedImage,
+    { cacheKey, digest }: PinnedImage,
     { node, offer }: { readonly node: Node; readonly offer: ImageOffer },
     target: Node,
     progress: Import['progress'],
   ): Promise<void> {
     const { env, store, calleeOf } = this.#context
     const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
-    const genuine = [...provenConfigs(digest, files), ...this.#recordsOf(pin).map(({ id }) => id)]
+    const genuine = [...provenConfigs(digest, files), ...this.#recordsOf(cacheKey).map(({ id }) => id)]
     // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has none.
     if (genuine.length === 0 && node.role !== 'manager')
       throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")
@@ -163,8 +165,9 @@ export class ImageSupply {
         .finally(() => output.destroy())
     })
     await store.update((tx) => {
-      const { pins = [] } = recordHolder(tx, { ...image, nodeId: this.#own.nodeId })
-      if (!pins.includes(pin)) tx.update('localImages', image.digest, { pins: [...pins, pin] })
+      const { cacheKeys = [] } = recordHolder(tx, { ...image, nodeId: this.#own.nodeId })
+      if (!cacheKeys.includes(cacheKey))
+        tx.update('localImages', image.digest, { cacheKeys: [...cacheKeys, cacheKey] })
     })
   }
 }

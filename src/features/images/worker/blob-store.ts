@@ -32,7 +32,7 @@ export class BlobStore {
   readonly #hashedAtMs = new Map<string, number>()
   #additions = 0
   /** The names of the files that each running `addWhole` has written. */
-  readonly #pins = new Set<Set<string>>()
+  readonly #filesOfAdds = new Set<Set<string>>()
 
   /** @param folder is created with the first image. */
   constructor(env: ImageEnv, folder: string) {
@@ -147,20 +147,23 @@ export class BlobStore {
   async addWhole(
     fill: (put: (content: Chunks) => Promise<BlobId>) => Promise<ManifestFile>,
   ): Promise<ManifestFile> {
-    const pins = new Set<string>()
-    this.#pins.add(pins)
+    const filesInUse = new Set<string>()
+    this.#filesOfAdds.add(filesInUse)
     try {
       this.#env.files.makeFolder(this.#blobs)
-      const manifest = await fill((content) => this.put(content, pins))
+      const manifest = await fill((content) => this.put(content, filesInUse))
       return await this.add(() => Promise.resolve(this.find(manifest.config.digest) ?? manifest))
     } finally {
-      this.#pins.delete(pins)
+      this.#filesOfAdds.delete(filesInUse)
       await this.#collect()
     }
   }
 
-  /** Stores a blob under the digest of its content. Call it only within `add`. @param pins gets its files' names. */
-  async put(content: Chunks, pins?: Set<string>): Promise<BlobId> {
+  /**
+   * Stores a blob under the digest of its content. Call it only within `add`.
+   * @param filesInUse gets its files' names.
+   */
+  async put(content: Chunks, filesInUse?: Set<string>): Promise<BlobId> {
     const { files } = this.#env
     const hash = createHash('sha256')
     let size = 0
@@ -175,10 +178,10 @@ export class BlobStore {
     }
     const name = `.${this.#env.randomBytes(8).toString('hex')}`
     const temporary = join(this.#blobs, name)
-    pins?.add(name)
+    filesInUse?.add(name)
     await files.write(temporary, observed(content, note), 0o600)
     const digest = `sha256:${hash.digest('hex')}`
-    pins?.add(hexOf(digest))
+    filesInUse?.add(hexOf(digest))
     // An unused blob of this name may be being deleted.
     await this.#changes.idle()
     await files.rename(temporary, this.#pathOf(digest))
@@ -199,9 +202,9 @@ export class BlobStore {
       const { files } = this.#env
       const used = this.#blobsOf(this.list())
       for (const digest of this.#hashedAtMs.keys()) if (!used.has(digest)) this.#hashedAtMs.delete(digest)
-      const isPinned = (name: string) => [...this.#pins].some((pins) => pins.has(name))
+      const isInUse = (name: string) => [...this.#filesOfAdds].some((filesInUse) => filesInUse.has(name))
       for (const name of files.list(this.#blobs))
-        if (!used.has(`sha256:${name}`) && !isPinned(name)) await files.remove(join(this.#blobs, name))
+        if (!used.has(`sha256:${name}`) && !isInUse(name)) await files.remove(join(this.#blobs, name))
     })
   }
 

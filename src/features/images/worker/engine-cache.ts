@@ -68,9 +68,9 @@ export class EngineCache {
     await this.#tagging.run(() => this.#images.tag(id, localImageTag(digest)))
   }
 
-  /** Tags a copy as the registry's image with this pin. */
-  pin(digest: string, pin: string): Promise<void> {
-    return this.#tagging.run(() => this.#images.tag(localImageTag(digest), localImageTag(pin, 'pinned')))
+  /** Tags a copy as the registry's image with this cache key. */
+  tagWithCacheKey(digest: string, cacheKey: string): Promise<void> {
+    return this.#tagging.run(() => this.#images.tag(localImageTag(digest), localImageTag(cacheKey, 'pinned')))
   }
 
   /** Has the engine pull an image. @throws {SwarmError} if a layer that it lacks would use the disk's reserve. */
@@ -204,16 +204,16 @@ function taggedDigest({ tags }: Pick<ListedImage, 'tags'>): string | undefined {
 function planRemoval(image: ListedImage): Removal | undefined {
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
-  const pins = image.tags.filter((tag) => tag.startsWith(localImageTag('', 'pinned')))
+  const cacheKeyTags = image.tags.filter((tag) => tag.startsWith(localImageTag('', 'pinned')))
   if (digest === undefined) {
     // The executor has tagged an image that had lost its name. The task's container may not exist yet.
-    if (pins.length > 0) return { graceMs: undeployedGraceMs, remove: pins }
+    if (cacheKeyTags.length > 0) return { graceMs: undeployedGraceMs, remove: cacheKeyTags }
     // An image with a name may belong to the user. The label `skep.built` survives a push, a pull and a `FROM`.
     const hasName = image.tags.length > 0 || image.digests.some(isFromRegistry)
     return isBuilt && !hasName ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
-  const ours = [...pins, localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
+  const ours = [...cacheKeyTags, localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }
   // A regular tag always stays, because the tag of a build looks like one that a user has added.

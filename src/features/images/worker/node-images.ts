@@ -157,7 +157,7 @@ export class NodeImages extends ImageSource {
     onProgress?: (text: string) => void,
   ): Promise<boolean> {
     const digest = await requestImage(this.#env, ask, signal, onProgress)
-    if (digest !== undefined && digest !== key) await this.#context.cache.pin(digest, key)
+    if (digest !== undefined && digest !== key) await this.#context.cache.tagWithCacheKey(digest, key)
     return digest !== undefined
   }
 

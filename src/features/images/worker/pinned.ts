@@ -42,7 +42,7 @@ export async function requestImage(
 export async function offerOf(
   files: Pick<Files, 'read' | 'size'>,
   images: Pick<EngineImages, 'list' | 'info'>,
-  { nameHash, pin }: { readonly nameHash: string; readonly pin: string },
+  { nameHash, cacheKey }: { readonly nameHash: string; readonly cacheKey: string },
 ): Promise<ImageOffer | null> {
   const all = await images.list()
   const isAsked = (name: string) => nameHashOf(name) === nameHash
@@ -50,7 +50,7 @@ export async function offerOf(
   const nameOf = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
   const image =
     all.find((one) => nameOf(one) !== undefined) ??
-    all.find(({ tags }) => tags.includes(localImageTag(pin, 'pinned')))
+    all.find(({ tags }) => tags.includes(localImageTag(cacheKey, 'pinned')))
   if (image === undefined) return null
   const info = await images.info()
   const read = (digest: string | undefined): Buffer[] =>

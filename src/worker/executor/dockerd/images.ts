@@ -59,10 +59,10 @@ export class Images {
     onProgress?: (message: string) => void,
   ): Promise<string> {
     const pull = () => this.ensure(image, task, signal, onProgress).then(() => image)
-    const pin = pinnedImageOfTask(task)?.pin
-    if (pin === undefined || requestImage === undefined) return pull()
+    const cacheKey = pinnedImageOfTask(task)?.cacheKey
+    if (cacheKey === undefined || requestImage === undefined) return pull()
     if (await this.#api.hasImage(image, signal)) return image
-    const copy = localImageTag(pin, 'pinned')
+    const copy = localImageTag(cacheKey, 'pinned')
     if (await this.#api.hasImage(copy, signal)) return copy
     try {
       return await pull()
@@ -71,7 +71,7 @@ export class Images {
       if (await this.#api.retag(image, copy, signal)) return copy
       let progress = ''
       const report = () => onProgress?.(`the pull failed; copying the image from another node: ${progress}`)
-      const request = requestImage(pin, signal, (text) => (progress = text))
+      const request = requestImage(cacheKey, signal, (text) => (progress = text))
       const isCopied = await reportingEvery(this.#env, progressEveryMs, report, request).catch(
         (cause: unknown) => {
           if (signal.aborted) throw cause

@@ -111,14 +111,15 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
         newObject(aTask({ id, serviceId: id, nodeId, spec: TaskTemplate, serviceAnnotations, status })),
       )
     })
-  const pinOf = (Labels: Record<string, string>) => pinnedImageOf({ Labels, TaskTemplate })?.pin ?? ''
+  const getCacheKey = (Labels: Record<string, string>) =>
+    pinnedImageOf({ Labels, TaskTemplate })?.cacheKey ?? ''
 
   /** Gives the target a task, and asks for its image. @returns the last state, or the error. */
   async function request(labels: Record<string, string> = {}): Promise<string> {
     await addTask('target', labels, TaskState.Preparing)
     let outcome: string | undefined
     const ask = async (): Promise<string> => {
-      const { state } = await supply.request('target', pinOf(labels))
+      const { state } = await supply.request('target', getCacheKey(labels))
       return state === 'running' ? ask() : state
     }
     void ask()
@@ -129,7 +130,7 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
       return outcome
     })
   }
-  return { env, store, files, target, supply, addTask, pinOf, request }
+  return { env, store, files, target, supply, addTask, getCacheKey, request }
 }
 
 test("a worker's image reaches the target through the leader, although others lie or are silent", async (t) => {
@@ -166,9 +167,9 @@ test('a manager needs no proof', async (t) => {
 })
 
 test('if no node has the image, the answer needs no time', async (t) => {
-  const { addTask, supply, pinOf } = await setUp(t, { worker: undefined })
+  const { addTask, supply, getCacheKey } = await setUp(t, { worker: undefined })
   await addTask('target', {}, TaskState.Preparing)
-  assert.equal((await supply.request('target', pinOf({}))).state, 'missing')
+  assert.equal((await supply.request('target', getCacheKey({}))).state, 'missing')
 })
 
 test('a failed copy is reported, and a later request tries again', async (t) => {
@@ -180,9 +181,9 @@ test('a failed copy is reported, and a later request tries again', async (t) => 
 })
 
 test('a node gets no image that none of its tasks needs', async (t) => {
-  const { supply, pinOf, request } = await setUp(t, { honest, other: undefined })
+  const { supply, getCacheKey, request } = await setUp(t, { honest, other: undefined })
   assert.equal(await request(), 'done')
-  await assert.rejects(supply.request('other', pinOf({})), { code: 'PermissionDenied' })
+  await assert.rejects(supply.request('other', getCacheKey({})), { code: 'PermissionDenied' })
 })
 
 test('a deployer gets an image only from a node that has run it for the same stack', async (t) => {
