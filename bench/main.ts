@@ -8,6 +8,7 @@ import { needs } from '../test/lib/needs.js'
 import { measureApi } from './api/suite.js'
 import { backupFlags, measureBackups } from './backups.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
+import { fullHostFlags, measureFullHost } from './daily/full-host.js'
 import { dailyFlags, measureDaily } from './daily/suite.js'
 import { downtimeFlags, measureDowntime } from './downtime/suite.js'
 import { hostFlags, measureHost } from './host/suite.js'
@@ -39,6 +40,7 @@ const { values } = parseArgs({
     ...rivalFlags,
     ...downtimeFlags,
     ...dailyFlags,
+    ...fullHostFlags,
     ...imageFlags,
     ...backupFlags,
   },
@@ -79,6 +81,9 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   daily: async () => {
     rows.push(...(await measureDaily(values)))
   },
+  'full-host': async () => {
+    rows.push(...(await measureFullHost(values)))
+  },
   host: async () => {
     rows.push(...(await measureHost(values)))
   },
@@ -110,7 +115,7 @@ const chosen = values.suite.split(',').map((name) => {
   if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(suites).join(', ')}`)
   return suite
 })
-if (!['host', 'rivals', 'downtime', 'daily'].includes(values.suite)) console.error(header())
+if (!['host', 'rivals', 'downtime', 'daily', 'full-host'].includes(values.suite)) console.error(header())
 for (const suite of chosen) await suite()
 const report = reportOf(env, rows)
 console.error(`\nreference work: ${report.referenceMs.toFixed(1)} ms; compare only runs with a similar value`)

@@ -19,7 +19,6 @@ import { packageBin } from '../lib/package.js'
 import { projectFiles, type Contender } from './project.js'
 
 export const roundTripMs = 40
-const contenders: readonly Contender[] = ['skep', 'compose', 'docker']
 
 /** Runs a line in the project's folder. @throws with the output unless it exits with 0. */
 export type Shell = (line: string) => Promise<void>
@@ -29,6 +28,8 @@ export interface Side {
   readonly contender: Contender
   readonly host: Host
   readonly cgroup: string
+  /** The project's directory, in which both shells start. */
+  readonly directory: string
   readonly local: Shell
   /** A shell on a distant machine, which reaches the host over SSH. */
   readonly laptop: Shell
@@ -40,7 +41,10 @@ export interface Lab {
 }
 
 /** Gives each contender a new host, on which the project's image is built, and removes them after `work`. */
-export async function inLab(work: (lab: Lab) => Promise<void>): Promise<void> {
+export async function inLab(
+  contenders: readonly Contender[],
+  work: (lab: Lab) => Promise<void>,
+): Promise<void> {
   const dir = mkdtempSync(join(tmpdir(), 'skep-daily-'))
   const hosts = await Hosts.create(contenders.map(() => ({ engine: 'docker-current' })))
   let cluster: TestCluster | undefined
@@ -66,7 +70,7 @@ export async function inLab(work: (lab: Lab) => Promise<void>): Promise<void> {
       const laptop = openShell(hosts.outside, folder, { PATH, HOME: dir, DOCKER_CONFIG, DOCKER_HOST })
       const cgroup = cgroupParent(host.dir)
       await gatherInCgroup(host, cgroup)
-      return { contender, host, cgroup, local, laptop }
+      return { contender, host, cgroup, directory: folder, local, laptop }
     })
     await work({ sides: await Promise.all(sides), outside: hosts.outside })
   } finally {

@@ -14,28 +14,38 @@ const migrated = {
   cache: { condition: 'service_started' },
 }
 
+/** @param application where the image of the three services with the project's own code comes from. */
+function describeProject(name: string, port: number, application: { build: string } | { image: string }) {
+  return JSON.stringify({
+    name,
+    services: {
+      web: {
+        ...application,
+        environment: { RELEASE: '${RELEASE}' },
+        ports: [`${port}:8080`],
+        healthcheck,
+        depends_on: migrated,
+      },
+      worker: { ...application, depends_on: migrated },
+      migrate: { ...application, command: ['true'], restart: 'no', depends_on: ready },
+      db: { image: 'site', volumes: ['data:/data'], healthcheck },
+      cache: { image: 'site' },
+    },
+    volumes: { data: {} },
+  })
+}
+
 /** The site shows the variable RELEASE and the built file `line`. All programs start and stop at once. */
 export const projectFiles = {
   Dockerfile: 'FROM site\nCOPY line /line\nCMD NAME="$RELEASE $(cat /line)" exec site\n',
   '.dockerignore': '*\n!line\n',
   line: '0',
-  'compose.yaml': JSON.stringify({
-    name: 'shop',
-    services: {
-      web: {
-        build: '.',
-        environment: { RELEASE: '${RELEASE}' },
-        ports: [`${sitePort}:8080`],
-        healthcheck,
-        depends_on: migrated,
-      },
-      worker: { build: '.', depends_on: migrated },
-      migrate: { build: '.', command: ['true'], restart: 'no', depends_on: ready },
-      db: { image: 'site', volumes: ['data:/data'], healthcheck },
-      cache: { image: 'site' },
-    },
-    volumes: { data: {} },
-  }),
+  'compose.yaml': describeProject('shop', sitePort, { build: '.' }),
+}
+
+/** Returns the Compose file of one of many such projects on a host. It builds nothing, and has its own port. */
+export function describeNumberedProject(number: number): string {
+  return describeProject(`shop${number}`, sitePort + number, { image: 'site' })
 }
 
 export type Verb =

@@ -1,15 +1,12 @@
-import { get } from 'node:http'
-import { text } from 'node:stream/consumers'
-import { connectInside } from '../../src/worker/dataplane/ports/namespace-sockets.js'
 import { cpuMsOfCgroup, limitCpu } from '../../test/lib/hosts/cgroups.js'
 import type { Machine } from '../../test/lib/hosts/machine.js'
 import { needs } from '../../test/lib/needs.js'
 import { memoryMb } from '../host/processes.js'
-import { until } from '../lib/processes.js'
 import { Samples, type Goal } from '../lib/samples.js'
 import type { Row } from '../lib/table.js'
 import { inLab, roundTripMs, type Lab, type Shell, type Side } from './lab.js'
 import { commands, sitePort, type Contender, type Verb } from './project.js'
+import { untilServed } from './site-client.js'
 
 interface Step {
   readonly verb: Verb
@@ -65,7 +62,7 @@ export async function measureDaily(flags: {
     throw new Error(`unknown setting "${name}": use ${dailyFlags.settings.default}`)
   })
   const rows: Row[] = []
-  await inLab(async (lab) => {
+  await inLab(['skep', 'compose', 'docker'], async (lab) => {
     for (const setting of chosen) rows.push(...(await measureSetting(lab, setting, Number(flags.rounds))))
   })
   return rows
@@ -101,7 +98,7 @@ async function playRound(outside: Machine, side: Side, setting: Setting, samples
     }
     const [endS, servesS] = await Promise.all([
       act().then(seconds),
-      release === undefined ? undefined : untilServed(outside, host.address, release).then(seconds),
+      release === undefined ? undefined : untilServed(outside, host.address, sitePort, release).then(seconds),
     ])
     if (servesS === undefined) note(`${name}, s`, endS, goal)
     else {
@@ -118,21 +115,4 @@ async function edit(shell: Shell, verb: Verb): Promise<string> {
   const word = `${verb}-${Date.now()}`
   await shell(verb === 'line' ? `echo ${word} >line` : `export RELEASE=${word}`)
   return word
-}
-
-/** Asks for the page until it has the word. No request waits for another one, because a lost packet costs a second. */
-async function untilServed(outside: Machine, address: string, word: string): Promise<void> {
-  const createConnection = () => connectInside(`/proc/${outside.initPid}/ns/net`, address, sitePort)
-  let isServed = false
-  // Requests fail until the site is up.
-  const ignore = () => undefined
-  const ask = () =>
-    get({ createConnection, signal: AbortSignal.timeout(5000) }, (response) => {
-      text(response).then((page) => (isServed ||= page.includes(word)), ignore)
-    }).on('error', ignore)
-  const poll = () => {
-    if (!isServed) ask()
-    return Promise.resolve(isServed)
-  }
-  await until(`the page with ${word}`, poll, 20)
 }
