@@ -19,9 +19,9 @@ const packages = { deb: buildDeb, rpm: buildRpm, tar: buildTar, cli: buildCli, i
 const builders = { ...packages, folder: copyTree }
 /** The program that builds a package, arguments that test it, and what to do if the test fails. */
 const tools = {
-  deb: { program: 'dpkg-shlibdeps', args: ['--version'], advice: 'install dpkg-dev' },
-  rpm: { program: 'rpmbuild', args: ['--version'], advice: 'install rpmbuild' },
-  image: { program: 'docker', args: ['version'], advice: 'start a Docker engine' },
+  deb: { program: 'dpkg-shlibdeps', args: ['--version'], remedy: 'install dpkg-dev' },
+  rpm: { program: 'rpmbuild', args: ['--version'], remedy: 'install rpmbuild' },
+  image: { program: 'docker', args: ['version'], remedy: 'start a Docker engine' },
 }
 
 const { values, positionals } = parseArgs({
@@ -70,7 +70,7 @@ try {
 function canBuild(name) {
   const tool = tools[name]
   if (tool === undefined || spawnSync(tool.program, tool.args).status === 0) return true
-  console.error(`cannot build the ${name}: ${tool.advice}`)
+  console.error(`cannot build the ${name}: ${tool.remedy}`)
   return false
 }
 

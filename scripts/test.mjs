@@ -124,13 +124,13 @@ function count({ data: { nesting, name, file, details, skip }, verdict }) {
 }
 
 function printOtherTiers() {
-  const advice = {
+  const hints = {
     quick: 'files of unit tests and simulations. Run `npm test`.',
     system:
       'files of system tests: slow ones, and those with real engines and networks. Run `npm run test:system` as root.',
     soak: 'files of long tests. Run `npm run soak` as root.',
   }
-  for (const [other, text] of Object.entries(advice)) {
+  for (const [other, text] of Object.entries(hints)) {
     if (other !== tier) console.log(`Not run: ${all.filter((file) => tierOf(file) === other).length} ${text}`)
   }
 }

@@ -8,14 +8,14 @@ import { rememberLine } from './cli/compose/flags.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-plugin.js'
 import { escapeOutput, handleOutputErrors } from './cli/output.js'
 import { expandHelp, findCommand, loadProgram, splitLine } from './cli/program.js'
-import { aimedText, repeatInAdvice, tryUseTarget } from './cli/target.js'
+import { aimedText, repeatInRemedies, tryUseTarget } from './cli/target.js'
 
 const features = Object.values(featuresByName)
 let commandName = 'skep'
 
 async function main(line: readonly string[]): Promise<void> {
   const { own, passed, words } = splitLine(line)
-  repeatInAdvice(own)
+  repeatInRemedies(own)
   rememberLine([...own, ...passed], words)
   const args = expandHelp(features, words)
   const [name = '', ...rest] = args

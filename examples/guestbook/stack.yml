@@ -39,7 +39,7 @@ services:
 
 networks:
   front:
-  # No way out, and none in but through the page.
+  # No access to the outside, and none from there except through the page.
   back:
     internal: true
 

@@ -9,7 +9,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The swarm has a problem of the kind {{ $labels.kind }}.'
-          action: '`skep status` names it, and the ways out.'
+          action: '`skep status` names it, and the remedies.'
 
       - alert: SwarmHasNoLeader
         expr: max(swarm_manager_leader) == 0

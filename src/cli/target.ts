@@ -134,8 +134,8 @@ export const targetFlags = (): TargetFlags => currentFlags()
 
 let leadingFlags: readonly string[] = []
 
-/** Repeats flags such as `-p staging` in advice, which would otherwise act on another project. */
-export function repeatInAdvice(flags: readonly string[]): void {
+/** Repeats flags such as `-p staging` in remedies, which would otherwise act on another project. */
+export function repeatInRemedies(flags: readonly string[]): void {
   leadingFlags = flags
 }
 

@@ -66,10 +66,10 @@ function refuseEngineOptions(options: RawOptions, engine: string): void {
     options.engineFlags?.[0]?.flag ?? (options['exec-root'] === undefined ? undefined : 'exec-root')
   const directive = Object.keys(options.engineDirectives ?? {})[0]
   if (flag === undefined && directive === undefined) return
-  const advice = `with --engine ${engine}, set it on that engine itself`
+  const remedy = `with --engine ${engine}, set it on that engine itself`
   throw new OptionError(
     flag === undefined
-      ? `"${directive}" in the configuration file is not a setting of skepd. A setting of the container engine needs --engine spawn: ${advice}`
-      : `--${flag} concerns the container engine and needs --engine spawn: ${advice}`,
+      ? `"${directive}" in the configuration file is not a setting of skepd. A setting of the container engine needs --engine spawn: ${remedy}`
+      : `--${flag} concerns the container engine and needs --engine spawn: ${remedy}`,
   )
 }

@@ -10,7 +10,7 @@ import { usesLocalImage } from '../model/images/local-images.js'
 import { mountAt, mountName } from '../model/volumes/service-data.js'
 import { isJob } from '../model/services/service-mode.js'
 import type { ServiceSpec } from '../model/spec/index.js'
-import { advising, option } from '../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../model/problems/remedies.js'
 import { imageOf } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { readRunningVolumes } from './running-volumes.js'
@@ -122,7 +122,7 @@ export async function keepVolumes(
       'leaveData',
       atRisk.map((target) => mountName(spec, target)),
     )
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
     )`${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'skep cp' first, and mount that. Then, or to go on without the data, add ${leave}`
   }

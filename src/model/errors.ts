@@ -33,8 +33,8 @@ export const errorReasons = [
 ] as const
 export type ErrorReason = (typeof errorReasons)[number]
 
-/** A way out of a refusal. It has either an `option` or a `command`. See `remedies.ts`. */
-export interface Remedy {
+/** A step that makes a refused request succeed. It has either an `option` or a `command`. See `remedies.ts`. */
+export interface ErrorRemedy {
   /** How the API's error message describes this remedy. */
   readonly text: string
   /** A parameter or member of the refused request. */
@@ -57,7 +57,7 @@ export interface ErrorDetails {
   readonly parameter?: string
   /** The message without the object's name, for a client that names the object in its own way. */
   readonly text?: string
-  readonly remedies?: readonly Remedy[]
+  readonly remedies?: readonly ErrorRemedy[]
 }
 
 export interface SwarmErrorOptions extends ErrorOptions {
@@ -83,7 +83,7 @@ export function editDetails(
   edit: (text: string) => string,
 ): ErrorDetails {
   const edited = Object.entries(texts).map(([key, text]) => [key, edit(text)] as const)
-  const editRemedy = ({ text, option, values, command }: Remedy): Remedy => ({
+  const editRemedy = ({ text, option, values, command }: ErrorRemedy): ErrorRemedy => ({
     text: edit(text),
     ...(option !== undefined && { option }),
     ...(values && { values: values.map(edit) }),
@@ -110,8 +110,13 @@ export function parseDetails(json: unknown): ErrorDetails {
 
 const maxRemedies = 8
 
-function isRemedy(json: unknown): json is Remedy {
-  const { text, option = '', values = [], command = [] }: Partial<Record<keyof Remedy, unknown>> = json ?? {}
+function isRemedy(json: unknown): json is ErrorRemedy {
+  const {
+    text,
+    option = '',
+    values = [],
+    command = [],
+  }: Partial<Record<keyof ErrorRemedy, unknown>> = json ?? {}
   return [[text, option], values, command].every(
     (list) => Array.isArray(list) && list.every((word) => typeof word === 'string'),
   )

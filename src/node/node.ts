@@ -47,7 +47,7 @@ import { leaveRoles, startRoles, stopRoles, type NodeParts, type Roles } from '.
 import { restartBackoff } from './roles/manager.js'
 import { SwarmDirectory, type SavedNodeState } from './membership/state-file.js'
 import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
-import { advising, option } from '../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../model/problems/remedies.js'
 
 export interface NodeOptions {
   readonly dataRoot: string
@@ -431,7 +431,7 @@ export class Node {
     const saved = this.#savedState()
     const known: SavedNodeState | undefined = saved === undefined ? addresses : { ...saved, ...addresses }
     if (known === undefined) {
-      throw advising(
+      throw errorWithRemedies(
         'FailedPrecondition',
       )`${this.#directory.path} has no node-state.json: set ${option('advertiseAddr')} and ${option('listenAddr')}`
     }

@@ -92,9 +92,9 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     if (problem === undefined) {
       throw notFound('problem', id, `problem ${id} not found: 'skep status' lists the current problems`)
     }
-    const { kind, text, advice, services } = problem
+    const { kind, text, remedies, services } = problem
     await manager.control.acknowledgeProblem({ id, services })
-    return sendJson(reply, { id, kind, text, advice, services })
+    return sendJson(reply, { id, kind, text, remedies, services })
   })
 }
 

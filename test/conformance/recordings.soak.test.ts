@@ -14,7 +14,7 @@ for (const version of dockerVersions) {
     const changes = compareRuns(recording.exchanges, now.exchanges).filter(
       ({ step }) => step !== 'events of nodes made',
     )
-    const advice = `The recording is of ${recording.engine}, and this is ${now.engine}. See record.ts.`
-    assert.equal(changes.length, 0, [...changes.map(formatDifference), advice].join('\n'))
+    const remedy = `The recording is of ${recording.engine}, and this is ${now.engine}. See record.ts.`
+    assert.equal(changes.length, 0, [...changes.map(formatDifference), remedy].join('\n'))
   })
 }

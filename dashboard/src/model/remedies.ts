@@ -3,7 +3,7 @@ import { labelInKey, parseConstraint, valueSatisfies } from '../../../src/model/
 import type { Explanation, Node, NodeVerdict, Service } from '../api/types.js'
 
 /** Changes that would let a waiting task run. */
-export type Remedy =
+export type PlacementRemedy =
   | { readonly kind: 'activate'; readonly nodeId: string }
   | { readonly kind: 'label'; readonly nodeId: string; readonly label: string; readonly value: string }
   | { readonly kind: 'reserve'; readonly nanoCpus: number; readonly memoryBytes: number }
@@ -18,12 +18,12 @@ export function remedies(
   service: Pick<Service, 'Spec'>,
   nodeOf: (id: string) => Node | undefined,
   waiting: number,
-): readonly Remedy[] {
+): readonly PlacementRemedy[] {
   if (nodes.some(({ fits }) => fits)) return []
   const only = (filter: string) =>
     nodes.filter(({ reasons }) => reasons.every((reason) => reason.filter === filter))
   return [
-    ...only('ready').flatMap(({ nodeId }): readonly Remedy[] => {
+    ...only('ready').flatMap(({ nodeId }): readonly PlacementRemedy[] => {
       const node = nodeOf(nodeId)
       const isOff = node?.Status.State === 'ready' && node.Spec.Availability !== 'active'
       return isOff ? [{ kind: 'activate', nodeId }] : []
@@ -37,7 +37,7 @@ function missingLabel(
   { nodeId }: NodeVerdict,
   { Spec }: Pick<Service, 'Spec'>,
   nodeOf: (id: string) => Node | undefined,
-): readonly Remedy[] {
+): readonly PlacementRemedy[] {
   const labels = nodeOf(nodeId)?.Spec.Labels ?? {}
   const constraints = Spec.TaskTemplate?.Placement?.Constraints ?? []
   const unmet = constraints.map(parseConstraint).flatMap((constraint) => {
@@ -62,7 +62,7 @@ function smallerReservation(
   nodes: readonly NodeVerdict[],
   { Spec }: Pick<Service, 'Spec'>,
   waiting: number,
-): readonly Remedy[] {
+): readonly PlacementRemedy[] {
   const { NanoCPUs = 0, MemoryBytes = 0 } = Spec.TaskTemplate?.Resources?.Reservations ?? {}
   const now = { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes }
   const fit = (reservation: Reservation) =>

@@ -16,10 +16,10 @@ import { LastLines } from './last-lines.js'
 import { Ago, First, StackLink } from './layout.js'
 import { State } from './mark.js'
 
-type Advice = Problem['advice'][number]
+type Remedy = Problem['remedies'][number]
 type Finding = Pick<Problem, 'services'> & Partial<Pick<Problem, 'kind'>>
 
-/** Lists the swarm's problems that match, each with its ways out. Acknowledged ones and warnings come last. */
+/** Lists the swarm's problems that match, each with its remedies. Acknowledged ones and warnings come last. */
 export function Problems({ matches = () => true }: { readonly matches?: (finding: Finding) => boolean }) {
   const { problems = [], acknowledged = [], warnings = [] } = swarm.value ?? {}
   const open = problems.filter(matches)
@@ -69,18 +69,18 @@ export function ServiceMark(service: ServiceState) {
 
 /** For a service, the page shows or does what these commands would. */
 const inPlace = [argv('skep logs'), argv('skep history'), argv('docker service rollback')]
-const runs = ({ command = [] }: Advice, words: readonly string[]) =>
+const runs = ({ command = [] }: Remedy, words: readonly string[]) =>
   words.every((word, at) => command[at] === word)
-const needsTerminal = (way: Advice) => !inPlace.some((words) => runs(way, words))
-/** Advice to examine a service means that Skep knows no cause outside it, such as a node that has its data. */
-const suspectsChange = (way: Advice) =>
-  [...inPlace, argv('skep explain'), argv('skep ps')].some((words) => runs(way, words))
+const needsTerminal = (remedy: Remedy) => !inPlace.some((words) => runs(remedy, words))
+/** A remedy that examines a service means that Skep knows no cause outside it, such as a node that has its data. */
+const suspectsChange = (remedy: Remedy) =>
+  [...inPlace, argv('skep explain'), argv('skep ps')].some((words) => runs(remedy, words))
 
 function Open({ problem, blocked }: { readonly problem: Problem; readonly blocked: readonly Problem[] }) {
   const {
     kind,
     text,
-    advice,
+    remedies,
     blockedBy,
     services: [name = ''],
   } = problem
@@ -95,8 +95,8 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
     kind === 'deployment' ? stateOf.value.get(serviceNamed.value.get(name)?.ID ?? '') : undefined
   const service = kind === 'service' ? serviceNamed.value.get(name) : undefined
   const state = service && stateOf.value.get(service.ID)
-  const ways = state || culprit ? advice.filter(needsTerminal) : advice
-  const nextStep = pickNextStep(ways)
+  const shown = state || culprit ? remedies.filter(needsTerminal) : remedies
+  const nextStep = pickNextStep(shown)
   const hasLeader = swarm.value?.hasLeader === true
   return (
     <li>
@@ -117,11 +117,11 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
           </ul>
         )}
         {culprit && <LastLines {...culprit} />}
-        <AdviceList advice={nextStep} />
-        {ways.length > nextStep.length && (
-          <details class="advice">
-            <summary>Other ways</summary>
-            <AdviceList advice={ways.slice(nextStep.length)} />
+        <RemedyList remedies={nextStep} />
+        {shown.length > nextStep.length && (
+          <details class="remedy">
+            <summary>Other remedies</summary>
+            <RemedyList remedies={shown.slice(nextStep.length)} />
           </details>
         )}
         <div class="buttons">
@@ -129,13 +129,13 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
           {culprit && <LogsButton service={culprit.serviceId} />}
           {mayAct &&
             blockedBy === undefined &&
-            (state?.state === 'updating' || advice.some(suspectsChange)) &&
+            (state?.state === 'updating' || remedies.some(suspectsChange)) &&
             service &&
             state?.lastChange?.cause === 'update' &&
             !isBookkeeping(state.lastChange.changes ?? []) && (
               <ActionButton action={rollBack(service, state.revision - 1)}>Undo this change</ActionButton>
             )}
-          {mayAdminister && ways.some((way) => runs(way, argv('skep volume restore'))) && (
+          {mayAdminister && shown.some((remedy) => runs(remedy, argv('skep volume restore'))) && (
             <a href="/ui/backups">Restore from a backup…</a>
           )}
           {mayAdminister &&
@@ -150,11 +150,11 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
   )
 }
 
-function AdviceList({ advice }: { readonly advice: readonly Advice[] }) {
+function RemedyList({ remedies }: { readonly remedies: readonly Remedy[] }) {
   return (
     <>
-      {advice.map(({ text, command }) => (
-        <div key={text} class="advice">
+      {remedies.map(({ text, command }) => (
+        <div key={text} class="remedy">
           {aimedText(text)}
           {command !== undefined && <Command words={command} />}
         </div>

@@ -6,7 +6,7 @@ import { tables } from '../api/live.js'
 import type { NodeVerdict, ResourceUse, Revision, Service, ServiceState, Task } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { ago, bytes, cpus } from '../model/format.js'
-import { remedies, type Remedy } from '../model/remedies.js'
+import { remedies, type PlacementRemedy } from '../model/remedies.js'
 import { lastDeath, type Slot } from '../model/slots.js'
 import { Changes } from './changes.js'
 import { ask, mayAct, mayAdminister, type Action } from './dialog.js'
@@ -126,7 +126,7 @@ function verdictColumns({ Spec }: Service): readonly Column<NodeVerdict>[] {
   ]
 }
 
-function Help({ remedy, service }: { readonly remedy: Remedy; readonly service: Service }) {
+function Help({ remedy, service }: { readonly remedy: PlacementRemedy; readonly service: Service }) {
   const { text, action } = describe(remedy, service)
   if (!(remedy.kind === 'reserve' ? mayAct : mayAdminister) || action === undefined) return <>{text}</>
   return (
@@ -137,7 +137,7 @@ function Help({ remedy, service }: { readonly remedy: Remedy; readonly service: 
 }
 
 function describe(
-  remedy: Remedy,
+  remedy: PlacementRemedy,
   service: Service,
 ): { readonly text: string; readonly action?: Action | undefined } {
   if (remedy.kind === 'reserve') {

@@ -35,9 +35,9 @@ function addFlags(command: CommandUnknownOpts, verb: string): void {
     command.addOption(option).on(`option:${option.name()}`, (value = '') => {
       if (plainFlags.includes(`${option.long} ${value}`.trim())) usePlainOutput()
     })
-  for (const [list, wayOut] of Object.entries(row.refused ?? {}))
+  for (const [list, remedy] of Object.entries(row.refused ?? {}))
     for (const option of lacking(list))
       command
         .addOption(option)
-        .on(`option:${option.name()}`, () => command.error(`error: Skep has no ${option.long}: ${wayOut}`))
+        .on(`option:${option.name()}`, () => command.error(`error: Skep has no ${option.long}: ${remedy}`))
 }

@@ -11,7 +11,7 @@ export interface Verb {
   readonly idle?: string
   /** Like `idle`, for the flags that Compose accepts, but leaves out of its help. Older scripts have them. */
   readonly hidden?: string
-  /** The way out, by list of flags. */
+  /** The remedy, by list of flags. */
   readonly refused?: Readonly<Record<string, string>>
 }
 
@@ -22,7 +22,7 @@ const noRegistry =
 const ofRun = "run 'skep run SERVICE', which waits for a task and has its exit code"
 const ofWatch = "develop with 'docker compose watch', and deploy with 'skep up --build'"
 
-/** By verb. '' has the flags before the verb. A text is the way out of a verb that is refused with all its flags. */
+/** By verb. '' has the flags before the verb. A text is the remedy of a verb that is refused with all its flags. */
 export const composeWords: Readonly<Record<string, Verb | string>> = {
   '': {
     same: '-f,--file= -p,--project-name= --env-file= --profile= --project-directory=',

@@ -68,7 +68,7 @@ export function checkSources(project: Project, history: KnownDeployments, use: S
     profiles: [...profiles],
   }
   if (differences.size === 0) return { source }
-  const step = adviseCommand(project, chooseFiles(here, comparisons), profiles)
+  const step = suggestCommand(project, chooseFiles(here, comparisons), profiles)
   return { source, obstacle: `stack ${name} was deployed ${[...differences].join(', and ')}. ${step}` }
 }
 
@@ -140,7 +140,7 @@ function findSkippedServices({ model, inactive }: Project, deployments: Deployme
     .filter((name) => deployed.includes(name))
 }
 
-function adviseCommand(
+function suggestCommand(
   project: Project,
   { directory, files, envFiles }: ReturnType<typeof chooseFiles>,
   profiles: ReadonlySet<string>,

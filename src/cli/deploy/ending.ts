@@ -6,7 +6,7 @@ import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
 import { announce, secondsText } from '../progress-view.js'
 import { sitesIn, type ListedSite } from '../status/site-table.js'
-import { adviceLines, problemLines, warningLine } from '../status/text.js'
+import { formatRemedy, problemLines, warningLine } from '../status/text.js'
 import type { Result } from './follow.js'
 import type { Report } from './progress.js'
 
@@ -151,7 +151,7 @@ function stoppedServices(services: Report['services']): readonly string[] {
   return services.filter(({ state }) => state === 'stopped').map(({ serviceName }) => serviceName)
 }
 
-/** Returns the next step of the problem that the failure has left, so that `skep status` gives the same advice. */
+/** Returns the next step of the problem that the failure has left, so that `skep status` gives the same remedy. */
 function nextStepLines(name: string, cause: Cause, { problems, services }: Report): readonly string[] {
   if (stoppedServices(services).includes(cause.serviceName))
     return [`${cause.serviceName} stays stopped. Correct the cause, and deploy again`]
@@ -162,7 +162,7 @@ function nextStepLines(name: string, cause: Cause, { problems, services }: Repor
   )
   if (problem === undefined) return [`For its present state, run ${inline(argv('skep status', name))}`]
   // The ending indents all its lines.
-  return pickNextStep(problem.advice)
-    .flatMap(adviceLines)
+  return pickNextStep(problem.remedies)
+    .flatMap(formatRemedy)
     .map((line) => line.slice(2))
 }

@@ -8,6 +8,6 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
   const path = pathOfRefusal(error.details, objectPaths(model))
   if (path === undefined) return error
   const { reason, text = error.message } = error.details
-  const advice = reason === 'port-in-use' ? '; publish another port' : ''
-  return positions.error(text + advice, path)
+  const remedy = reason === 'port-in-use' ? '; publish another port' : ''
+  return positions.error(text + remedy, path)
 }

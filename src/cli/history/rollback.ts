@@ -40,15 +40,15 @@ A single service needs --to. The command waits for the services, and has the exi
     const wanted = given ?? stackHere()
     const api = new RetryingClient(getTarget().endpoint)
     await awaitDaemon(api, parseDurationMs(values.timeout))
-    const advice = `choose a number from ${inline(argv('skep history', wanted))}, and add --to N`
+    const remedy = `choose a number from ${inline(argv('skep history', wanted))}, and add --to N`
 
     const stack = await findStackHistory(api, wanted)
     if (stack !== undefined) {
       const number = to ?? stack.rollbackTo
-      if (number === undefined) throw new Error(`no earlier deployment of ${wanted} has worked: ${advice}`)
+      if (number === undefined) throw new Error(`no earlier deployment of ${wanted} has worked: ${remedy}`)
       const { current } = stack.deployments.find(({ deployment }) => deployment === number) ?? {}
       if (current)
-        console.error(`${wanted} is at deployment ${number} already. To go further back, ${advice}`)
+        console.error(`${wanted} is at deployment ${number} already. To go further back, ${remedy}`)
       else if (current === false && format === 'text')
         console.log(`${wanted} goes back to deployment ${number}`)
       const leaveData = await fullMounts(api, wanted, values.leaveData)
@@ -56,7 +56,7 @@ A single service needs --to. The command waits for the services, and has the exi
       return
     }
     const name = await findService(api, wanted)
-    if (to === undefined) throw new Error(`${name} is a single service: ${advice}`)
+    if (to === undefined) throw new Error(`${name} is a single service: ${remedy}`)
     const leaveData = await fullMounts(api, name, values.leaveData)
     const query = { revision: to, leaveData }
     if (values.dryRun) {

@@ -188,7 +188,7 @@ function addDestination(text: string, earlier: readonly string[] = []): readonly
  */
 async function chooseSwarm({ host, context }: TargetOptions): Promise<TargetOptions> {
   if (context !== undefined) return { context }
-  const advice = 'To start a new swarm or use another, add --context NAME'
+  const remedy = 'To start a new swarm or use another, add --context NAME'
   const { endpoint, variables } = findTarget({ host })
   const api = new DaemonClient(endpoint)
   const isLocal = !variables['DOCKER_HOST'] && api.url.startsWith('unix:') && usesLocalEngine(process.env)
@@ -197,9 +197,9 @@ async function chooseSwarm({ host, context }: TargetOptions): Promise<TargetOpti
     const { Swarm } = await api.read(infoShape, 'GET', '/info')
     if (Platform?.Name?.startsWith('Skep') === true && Swarm?.LocalNodeState !== 'inactive') return { host }
   } catch (cause) {
-    if (!isLocal || hasSkepd(process.env)) throw new Error(`${errorText(cause)}. ${advice}`, { cause })
+    if (!isLocal || hasSkepd(process.env)) throw new Error(`${errorText(cause)}. ${remedy}`, { cause })
   }
   if (!isLocal && hasContext(defaultContext, process.env))
-    throw new Error(`the daemon at ${api.url} is in no swarm of Skep. ${advice}`)
+    throw new Error(`the daemon at ${api.url} is in no swarm of Skep. ${remedy}`)
   return { context: defaultContext }
 }

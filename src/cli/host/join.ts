@@ -45,8 +45,8 @@ export async function joinSwarm(
     if (LocalNodeState !== 'pending' && !admitted.includes(NodeID)) throw failure(cause)
     if (admitted.length === 0) {
       await call(host, 'POST /swarm/leave')
-      const advice = `Open that port for ${addresses.AdvertiseAddr}, and run this command again`
-      throw new Error(`${managerAddr} does not respond. ${advice}`, { cause })
+      const remedy = `Open that port for ${addresses.AdvertiseAddr}, and run this command again`
+      throw new Error(`${managerAddr} does not respond. ${remedy}`, { cause })
     }
   }
   try {

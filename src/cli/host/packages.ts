@@ -14,7 +14,7 @@ export interface PackageFile extends Pick<HostInventory, 'format' | 'architectur
 /** Each host keeps its package here, so that a manager has one for the next host. */
 export const packageCache = '/var/cache/skep'
 
-export const packageAdvice =
+export const packageRemedy =
   'Download the package from a release of Skep, or build it with "npm run package" on such a host. Then name it with --package'
 
 /**
@@ -34,7 +34,7 @@ export function findPackages(given: readonly string[] = []): readonly PackageFil
   }
   return given.flatMap((path) => {
     if (statSync(path, { throwIfNoEntry: false }) === undefined)
-      throw new Error(`${path} does not exist. ${packageAdvice}`)
+      throw new Error(`${path} does not exist. ${packageRemedy}`)
     const found = packagesAt(path)
     if (found.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
     return found
@@ -86,6 +86,6 @@ export function packageFor(
   const fitting = files.filter((file) => file.format === format && file.architecture === architecture)
   return (
     newestOf(fitting.filter((file) => file.release === (release ?? file.release))) ??
-    `there is no .${format} of Skep${release === undefined ? '' : ` ${release}`} for ${architecture}. ${packageAdvice}`
+    `there is no .${format} of Skep${release === undefined ? '' : ` ${release}`} for ${architecture}. ${packageRemedy}`
   )
 }

@@ -125,7 +125,7 @@ export async function reportRebuild(
       "! The swarm has autolock. Note the output of 'docker swarm unlock-key' before this host restarts",
     )
   const urls = (await readStatus()).services.flatMap(({ sites = [] }) => sites.map(({ url }) => url))
-  console.log(`\n${await dnsAdvice(systemWeb, urls, hosts.map(publicIpOf))}\n`)
+  console.log(`\n${await describeDnsChanges(systemWeb, urls, hosts.map(publicIpOf))}\n`)
   if (waits)
     await awaitNoLack(async () => {
       const busy = (await readStatus()).services.find(
@@ -153,7 +153,7 @@ function publicIpOf({ destination, sshAddress }: HostInventory): string {
 }
 
 /** Says which names of the sites do not lead only to these addresses. Returns an empty text without sites. */
-export async function dnsAdvice(
+export async function describeDnsChanges(
   web: Pick<Web, 'addressesOf'>,
   siteUrls: readonly string[],
   ips: readonly string[],

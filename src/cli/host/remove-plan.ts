@@ -11,7 +11,7 @@ import {
   isSpare,
   isVoter,
   nodeWord,
-  sshAdvice,
+  describeSshRemedy,
   type NodeInventory,
 } from './swarm.js'
 import type { HostPlan, SshStep } from './plan.js'
@@ -107,7 +107,7 @@ export function planRemove(input: RemoveInput): HostPlan<RemoveStep> {
       node.role !== 'witness' &&
       !isMember &&
       !hasLeft &&
-      `${typeof host === 'string' ? host : `${node.destination} is another host`}. ${sshAdvice(nodes, node.id)}`,
+      `${typeof host === 'string' ? host : `${node.destination} is another host`}. ${describeSshRemedy(nodes, node.id)}`,
     drain.obstacles.map(
       ({ name, users, reason }) => `cannot move ${short(name)} of ${users.join(', ')}: ${reason}`,
     ),

@@ -9,7 +9,7 @@ import { joinGroups } from './install.js'
 import { approve, printerOf, type PlanOptions } from './plan.js'
 import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
 import { sshHost } from './ssh-host.js'
-import { demote, examineSwarm, nodeWord, sshAdvice, tryPromotion } from './swarm.js'
+import { demote, examineSwarm, nodeWord, describeSshRemedy, tryPromotion } from './swarm.js'
 
 /**
  * Takes a node out of the swarm, with its tasks and their data. It is safe to interrupt, and to run again.
@@ -61,7 +61,7 @@ export async function removeHost(
       const host = sshHost(destination)
       const facts = await examineHost(host)
       if (facts.nodeId !== nodeId)
-        throw new Error(`${destination} is another host. ${sshAdvice(nodes, nodeId)}`)
+        throw new Error(`${destination} is another host. ${describeSshRemedy(nodes, nodeId)}`)
       api = host.api
       if (context?.nodeId !== id) return
       if (facts.isInGroup === '') await joinGroups(host, facts.user)

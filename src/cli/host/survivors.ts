@@ -64,9 +64,9 @@ export async function survivorsAmong(
 /** A refused login may come from the old host, or from a stranger who has got its address. `--yes` cannot know which. */
 async function mustBeGone(destination: string, error: string): Promise<void> {
   console.error(`! cannot tell whether the old swarm still runs on ${destination}: ${error}`)
-  const wayOut = `shut ${destination} down, or see "If an old host still runs" in docs/backups.md`
-  if (!/^y(es)?$/i.test(await ask('Is that old server gone for good? [y/N] ', wayOut)))
-    throw new Error(`no data was restored: ${wayOut}`)
+  const remedy = `shut ${destination} down, or see "If an old host still runs" in docs/backups.md`
+  if (!/^y(es)?$/i.test(await ask('Is that old server gone for good? [y/N] ', remedy)))
+    throw new Error(`no data was restored: ${remedy}`)
 }
 
 export function managersOfContext(name: string): readonly KnownNode[] {

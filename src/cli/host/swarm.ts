@@ -22,7 +22,7 @@ export function nodeWord(nodes: readonly NodeInventory[], id: string): string {
   return isTaken || !/^\w[\w.-]*$/.test(name) ? id : name
 }
 
-export const sshAdvice = (nodes: readonly NodeInventory[], id: string): string =>
+export const describeSshRemedy = (nodes: readonly NodeInventory[], id: string): string =>
   `Say how ssh reaches it: docker node update --label-add ${sshLabel}=USER@HOST ${nodeWord(nodes, id)}`
 
 const pollMs = 500

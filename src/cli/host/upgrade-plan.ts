@@ -2,7 +2,7 @@ import type { HostInventory } from './facts.js'
 import { packageText } from './install.js'
 import { compareReleases, packageFor, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
-import { sshAdvice, type NodeInventory, type SwarmInventory } from './swarm.js'
+import { describeSshRemedy, type NodeInventory, type SwarmInventory } from './swarm.js'
 
 export interface UpgradeStep extends SshStep {
   readonly nodeId: string
@@ -49,7 +49,7 @@ export function planUpgrade(
     }
   }
   const trouble = steps.length > 0 ? troubleIn(swarm) : undefined
-  if (trouble !== undefined) obstacles.push(`${trouble}. "skep status" shows the ways out`)
+  if (trouble !== undefined) obstacles.push(`${trouble}. "skep status" shows the remedies`)
   const voters = nodes.filter(({ role }) => role !== 'worker')
   const notes = [
     steps.length > 0 &&
@@ -66,14 +66,14 @@ export function planUpgrade(
     { id, hostname, destination }: NodeInventory,
     host: HostInventory | string,
   ): PackageFile | string {
-    const advice = sshAdvice(nodes, id)
+    const remedy = describeSshRemedy(nodes, id)
     // The swarm reports versions by hostname.
     if (nodes.some((other) => other.id !== id && other.hostname === hostname))
       return 'another node has the same name. Rename one host, or remove the old node'
-    if (typeof host === 'string') return `${host}. ${advice}`
+    if (typeof host === 'string') return `${host}. ${remedy}`
     if (host.state === '')
       return `the docker CLI on ${destination} does not reach skepd. Upgrade it by hand: see docs/reference/install.md`
-    if (host.nodeId !== id) return `${destination} is another host. ${advice}`
+    if (host.nodeId !== id) return `${destination} is another host. ${remedy}`
     return packageFor(host, packages, release)
   }
 }

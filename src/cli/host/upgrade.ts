@@ -5,7 +5,7 @@ import { call } from '../../routes/call.js'
 import { examineNodeHost, type HostInventory } from './facts.js'
 import { planImages, updateImages, type UpgradeOptions } from './images.js'
 import { installSkep } from './install.js'
-import { newestOf, packageAdvice, type PackageFile } from './packages.js'
+import { newestOf, packageRemedy, type PackageFile } from './packages.js'
 import { approve, printerOf } from './plan.js'
 import { sshHost } from './ssh-host.js'
 import { awaitSwarm, examineSwarm } from './swarm.js'
@@ -23,7 +23,7 @@ export async function upgradeHosts(
   options: UpgradeOptions,
 ): Promise<void> {
   const release = newestOf(packages)?.release
-  if (release === undefined) throw new Error(`there is no package. ${packageAdvice}`)
+  if (release === undefined) throw new Error(`there is no package. ${packageRemedy}`)
   const hosts = new Map<string, HostInventory | string>()
   for (const node of outdatedNodes(await examineSwarm(manager), release)) {
     const host = await examineNodeHost(node)

@@ -1,7 +1,7 @@
 import type { KeyKind } from '../../model/cluster/key-rotation.js'
 import type { KeyList } from '../../routes/schema/keys.js'
 import { timeText } from '../times.js'
-import { adviceLines } from '../status/text.js'
+import { formatRemedy } from '../status/text.js'
 import { table } from '../table.js'
 
 /** Returns the names of the objects that have a kind of key, or undefined if the swarm has no such key. */
@@ -63,6 +63,6 @@ function userLines(list: KeyList): readonly string[] {
     ...refusalsIn(list).map((text) => `! ${text}`),
     '',
     'If the old keys were stolen, you must do the rest:',
-    ...list.keys.flatMap(({ advice }) => advice.flatMap(adviceLines)),
+    ...list.keys.flatMap(({ remedies }) => remedies.flatMap(formatRemedy)),
   ]
 }

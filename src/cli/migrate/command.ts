@@ -121,8 +121,8 @@ async function call(path: string, json: object = {}): Promise<unknown> {
     } catch (cause) {
       if (cause instanceof DaemonError) throw cause
       if (env.monotonicMs() > untilMs) {
-        const advice = `If it is, run "systemctl restart skepd", and see "journalctl -u skepd -u skep-migrate"`
-        throw new Error(`this host is not in Docker's swarm mode or in a migration. ${advice}`, { cause })
+        const remedy = `If it is, run "systemctl restart skepd", and see "journalctl -u skepd -u skep-migrate"`
+        throw new Error(`this host is not in Docker's swarm mode or in a migration. ${remedy}`, { cause })
       }
       await pause(pollMs)
     }

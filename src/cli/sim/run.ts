@@ -30,12 +30,12 @@ export async function runSim(options: SimOptions): Promise<void> {
   const { signal } = stopping
   const report = (event: object, text: string) =>
     console.log(format === 'json' ? JSON.stringify(event) : text)
-  async function timed(event: 'joined' | 'left', work: () => Promise<void>, advice = ''): Promise<void> {
+  async function timed(event: 'joined' | 'left', work: () => Promise<void>, hint = ''): Promise<void> {
     const startMs = env.monotonicMs()
     await work()
     const [nodes, durationMs] = [fleet.size, Math.round(env.monotonicMs() - startMs)]
     const seconds = (durationMs / 1000).toFixed(1)
-    report({ event, nodes, durationMs }, `${nodes} nodes ${event} in ${seconds} s${advice}`)
+    report({ event, nodes, durationMs }, `${nodes} nodes ${event} in ${seconds} s${hint}`)
   }
   try {
     let joined = 0

@@ -1,6 +1,6 @@
 import { groupBy } from '../../env/group-by.js'
 import { ownValue } from '../../env/own.js'
-import type { Advice, Problem, Warning } from '../../manager/problems/problem.js'
+import type { Remedy, Problem, Warning } from '../../manager/problems/problem.js'
 import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
 import { argv, commandLine, inline } from '../../model/text/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
@@ -89,7 +89,7 @@ export function stateWord({ state, hasHealthCheck }: SwarmState['services'][numb
 export const warningLine = ({ text }: Pick<Warning, 'text'>): string => `warning: ${text}`
 
 /**
- * Formats each problem as a blank line, its text, the problems that it blocks, and its advice.
+ * Formats each problem as a blank line, its text, the problems that it blocks, and its remedies.
  * @param briefFor the services whose problems show only the next step, because their own status has the alternatives.
  */
 export function problemLines(
@@ -99,23 +99,23 @@ export function problemLines(
   const ids = new Set(problems.map(({ id }) => id))
   const byCause = groupBy(problems, ({ blockedBy = '' }) => (ids.has(blockedBy) ? blockedBy : undefined))
   const lines: string[] = []
-  for (const { id, kind, text, advice, services } of byCause.get(undefined) ?? []) {
+  for (const { id, kind, text, remedies, services } of byCause.get(undefined) ?? []) {
     lines.push('', `! ${text}`)
     for (const blocked of byCause.get(id) ?? []) lines.push(`  - ${blocked.text}`)
     const service = services.find((name) => briefFor.includes(name))
-    const shown = service === undefined ? advice : pickNextStep(advice)
-    lines.push(...shown.flatMap(adviceLines))
-    if (service !== undefined && shown.length < advice.length)
-      lines.push(`  For other ways, run ${inline(argv('skep status', service))}.`)
+    const shown = service === undefined ? remedies : pickNextStep(remedies)
+    lines.push(...shown.flatMap(formatRemedy))
+    if (service !== undefined && shown.length < remedies.length)
+      lines.push(`  For other remedies, run ${inline(argv('skep status', service))}.`)
     if (getTraits(kind).acknowledgement !== 'none')
       lines.push(
-        ...adviceLines({ text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }),
+        ...formatRemedy({ text: 'Or accept it.', command: argv('skep status', { '--acknowledge': id }) }),
       )
   }
   return lines
 }
 
-export function adviceLines({ text, command }: Advice): string[] {
+export function formatRemedy({ text, command }: Remedy): string[] {
   return [`  ${text}`, ...(command === undefined ? [] : [`      ${commandLine(command)}`])]
 }
 

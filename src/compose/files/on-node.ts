@@ -19,7 +19,7 @@ export interface NodeBind extends ProjectBind {
   /** Why Skep does not ship the files. Messages print it right after the path. */
   readonly reason: string
   /** How to deploy from a machine that is not the node. */
-  readonly wayOut: string
+  readonly remedy: string
   /** The mount's source path on the node. */
   readonly nodePath: string
 }
@@ -179,12 +179,12 @@ async function managerWith(
   { compare }: BindFacts,
 ): Promise<NodeRef | undefined> {
   let manager: NodeRef | undefined
-  for (const { source, nodePath, name, content, reason, wayOut, refusal } of fresh) {
+  for (const { source, nodePath, name, content, reason, remedy, refusal } of fresh) {
     const result = await compare(source, nodePath)
     if (result.same && content.kind !== 'missing') manager = result
     else if (!isBlank(content) || !group.some(isWritable))
       throw refusal(
-        `${name} ${reason}, so Skep does not ship it, and ${result.hostname} does not have it. ${wayOut}`,
+        `${name} ${reason}, so Skep does not ship it, and ${result.hostname} does not have it. ${remedy}`,
       )
   }
   return manager

@@ -41,7 +41,7 @@ export interface PlacedBinds {
   readonly homes: readonly DataHome[]
 }
 
-type Obstacle = Pick<NodeBind, 'reason' | 'wayOut'>
+type Obstacle = Pick<NodeBind, 'reason' | 'remedy'>
 
 /**
  * Makes a Compose project's bind mounts work in a swarm. See "Files of the project" in DESIGN.md.
@@ -217,7 +217,7 @@ function ship(
       const [what, limit] =
         size > archiveLimits.one ? ['is', archiveLimits.one] : ['and the other files are', archiveLimits.all]
       const reason = `${what} larger than ${limit / 1000} kB after compression`
-      unshipped.push({ ...bind, reason, wayOut: intoImage })
+      unshipped.push({ ...bind, reason, remedy: intoImage })
       continue
     }
     sizes.set(archive.Name, size)
@@ -246,21 +246,21 @@ function obstacleOf(
   if (bind.isOutside)
     return {
       reason: 'lies outside the project',
-      wayOut: `${absolutePath}. Skep ships only read-only files inside the project`,
+      remedy: `${absolutePath}. Skep ships only read-only files inside the project`,
     }
   if (isWritable(bind)) {
-    const wayOut = `If the container only reads it, add :ro, as in ${bind.name}:${bind.target}:ro. Otherwise use a named volume, or ${onManager}`
-    return { reason: 'is writable', wayOut }
+    const remedy = `If the container only reads it, add :ro, as in ${bind.name}:${bind.target}:ro. Otherwise use a named volume, or ${onManager}`
+    return { reason: 'is writable', remedy }
   }
-  if (bind.written['x-ship'] === false) return { reason: 'has x-ship: false', wayOut: absolutePath }
+  if (bind.written['x-ship'] === false) return { reason: 'has x-ship: false', remedy: absolutePath }
   const writer = all.find((other) => isWritable(other) && overlap(bind.source, other.source))
   if (writer !== undefined) {
     const reason = `shares files with ${writer.name}, which ${writer.service.Name} can write to`
-    return { reason, wayOut: `Add :ro there too, use a named volume, or ${onManager}` }
+    return { reason, remedy: `Add :ro there too, use a named volume, or ${onManager}` }
   }
   if (foreign !== undefined)
-    return { reason: `holds data of ${foreign.writer.spec.Name}`, wayOut: absolutePath }
-  return bind.content.kind === 'unshippable' ? { reason: bind.content.reason, wayOut: intoImage } : undefined
+    return { reason: `holds data of ${foreign.writer.spec.Name}`, remedy: absolutePath }
+  return bind.content.kind === 'unshippable' ? { reason: bind.content.reason, remedy: intoImage } : undefined
 }
 
 function applied(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {

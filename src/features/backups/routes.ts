@@ -61,7 +61,7 @@ import {
 } from './manager/plans.js'
 import { restoreSwarm } from './worker/restore-swarm.js'
 import { serve, type RequestOf } from '../../routes/serve.js'
-import { advising, option } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
@@ -120,7 +120,9 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     const { at = '', node = '', as = '', rerunsJobs = false } = body
     const names = [...new Set(body.volumes.map((name) => parseVolumeName(name).source))]
     if (names.length === 0 || (as !== '' && names.length > 1))
-      throw advising('InvalidArgument')`name the volumes to restore, and only one with ${option('as')}`
+      throw errorWithRemedies(
+        'InvalidArgument',
+      )`name the volumes to restore, and only one with ${option('as')}`
     const untilMs = limitOf(at)
     const { view } = await access.manager()
     const nodeId = node && findReadyNode(view, node).id

@@ -56,7 +56,7 @@ function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Ch
   const after = specsOf(byId.map((ofService) => ofService.at(-1)?.after))
   const objection = tooManyTasks({ view: tx, stack }, before, after)
   if (objection === undefined) return
-  const text = `${objection.reason}. ${objection.wayOut}`
+  const text = `${objection.reason}. ${objection.remedy}`
   throw refusalError(user.id, { kind: 'stack', name: stack, field: 'Mode', text })
 }
 

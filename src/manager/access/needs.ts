@@ -30,8 +30,8 @@ export function stackNeeds(view: View, stack: string) {
     const more = grantsFor(objections).filter((grant) => isOffered(grant) && !grants.includes(grant))
     if (more.length === 0) {
       const obstacles = objections.map(
-        ({ kind, name, field, reason, grant, wayOut }) =>
-          `${kind} ${name}: ${field}: ${reason}${grant === undefined ? '' : `. ${wayOut}`}`,
+        ({ kind, name, field, reason, grant, remedy }) =>
+          `${kind} ${name}: ${field}: ${reason}${grant === undefined ? '' : `. ${remedy}`}`,
       )
       return { stackName: stack, grants: grants.toSorted(), obstacles }
     }

@@ -19,7 +19,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { accessCaOf } from './users.js'
-import { advising, otherStep } from '../../model/problems/remedies.js'
+import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
 /** Implements `Control.rotateKeys`. */
 export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, parts }: ControlContext): void {
@@ -51,7 +51,7 @@ function start(env: Env, tx: Tx): void {
   const absent = stateHolders(tx).find(({ status }) => status.state === 'down')
   if (absent !== undefined) {
     const name = nodeArgument(tx, absent)
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
     )`manager ${name} is down, and would get the new keys when it returns: start it, or ${otherStep('demote it', argv('docker node demote', name))} and ${otherStep('remove it by force', argv('docker node rm --force', name))}`
   }

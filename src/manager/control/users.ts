@@ -18,7 +18,7 @@ import { oldestFirst } from '../../model/access/audit.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
 import type { Control, WriteArgs } from './interface.js'
-import { advising, option } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 const dayMs = 86_400_000
 const maxLifetimeMs = 3650 * dayMs
@@ -48,7 +48,9 @@ export async function addUser(
     }
     if (tx.users.get(name) !== undefined) {
       if (!replace)
-        throw advising('AlreadyExists')`user ${name} already exists: to renew it, add ${option('replace')}`
+        throw errorWithRemedies(
+          'AlreadyExists',
+        )`user ${name} already exists: to renew it, add ${option('replace')}`
       tx.remove('users', name)
     }
     const expiresAtMs = tx.nowMs + lifetimeMs

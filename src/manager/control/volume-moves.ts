@@ -35,7 +35,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { findNode } from './lookup.js'
-import { advising, option, otherStep } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option, otherStep } from '../../model/problems/remedies.js'
 
 /** Number of finished moves kept in the store, so that clients can read their outcome. */
 const keptMoves = 50
@@ -147,7 +147,7 @@ export function onlyCopy<Copy extends { readonly hostname: string }>(
   if (copy === undefined) throw notFound('volume', name, `volume ${name} not found on any reachable node`)
   if (others.length === 0) return copy
   const nodes = copies.map(({ hostname }) => hostname).toSorted()
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`volume ${name} exists on ${nodes.join(', ')}: choose the source with ${option('from')}`
 }
@@ -162,7 +162,7 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
   const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, parseVolumeName(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`volume ${name} is on ${hostname}, which has left the swarm: if another node has the data, ${otherStep('tell Skep to use that copy', argv('skep volume use', name, 'NODE'))}`
 }
@@ -180,7 +180,7 @@ export function checkTarget(view: View, target: Node): void {
   checkReady(target)
   if (isActive(target)) return
   const name = nodeArgument(view, target)
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`node ${name} takes no tasks: ${otherStep('make it active', argv('docker node update --availability active', name))} first`
 }
@@ -195,7 +195,7 @@ function withColocatedVolumes(view: View, name: string, source: Node, target: No
       for (const copy of view.localVolumes.by('replica', replica)) {
         if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
         if (!restoredNamePattern.test(copy.source)) {
-          throw advising(
+          throw errorWithRemedies(
             'FailedPrecondition',
           )`${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and ${otherStep('tell Skep to use that copy', argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`
         }
@@ -237,7 +237,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
       arriving.length > 0 && (slotIn(replica) ?? 0) > 0 && !arriving.includes(replica) && !isMerged(replica),
   )
   if (resident === undefined) return
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, ${otherStep('tell Skep to forget it', argv('skep volume forget', name, { '--node': nodeArgument(view, target) }))}`
 }

@@ -12,7 +12,7 @@ import {
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { droppedMounts, servicesWithData } from './services.js'
-import { advising, option } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** A change of a stack, or of one service. */
 export interface DataChange {
@@ -42,7 +42,7 @@ export function stackChange(
 
 /**
  * Refuses a change that drops a service's data, or that runs a service on the same data under an old and a new name.
- * @throws {SwarmError} FailedPrecondition, with each such mount and the ways out.
+ * @throws {SwarmError} FailedPrecondition, with each such mount and the remedies.
  */
 export function checkDataIsKept(view: View, change: DataChange): void {
   for (const service of dataThatMatters(change)) mustNotRunTwice(service, change)
@@ -53,12 +53,12 @@ export function checkDataIsKept(view: View, change: DataChange): void {
     dropped.map(({ name }) => name),
   )
   const returning = change.after.flatMap((spec) => returningMounts(view, spec))
-  const ways = dropped.every(({ name }) => returning.includes(name))
+  const remedies = dropped.every(({ name }) => returning.includes(name))
     ? 'That is the data which an earlier update has left behind. To return to it, without the files that were written since'
     : 'To keep using the data, mount it as before. To go on without it'
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
-  )`${dropped.map(({ text }) => text).join('. ')}. ${ways}, add ${leave}, which deletes nothing`
+  )`${dropped.map(({ text }) => text).join('. ')}. ${remedies}, add ${leave}, which deletes nothing`
 }
 
 /** Returns the `mountName` of each mount through which a spec gets back data that an update has dropped. */
@@ -141,7 +141,9 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
     const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}`
     throw isOffLimits(change, spec)
       ? wrongState(`${fact}. Only an administrator can replace it: keep its name, or ask one to deploy this`)
-      : advising('FailedPrecondition')`${fact}. To replace it, add ${option('prune')}. To run both, list both`
+      : errorWithRemedies(
+          'FailedPrecondition',
+        )`${fact}. To replace it, add ${option('prune')}. To run both, list both`
   }
 }
 

@@ -49,7 +49,7 @@ interface Verdict {
  * Asks the nodes about a stack's data before it is deployed. The scheduler and the nodes enforce the data rule for every
  * task anyway. This check refuses early what would stop the old tasks and then hold up the new ones.
  * @returns notes for the plan.
- * @throws {SwarmError} FailedPrecondition, with a line for each obstacle and its way out.
+ * @throws {SwarmError} FailedPrecondition, with a line for each obstacle and its remedy.
  */
 export async function checkStackData(
   view: View,

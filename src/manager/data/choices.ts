@@ -41,7 +41,7 @@ import { copiesToRead, wantsOneCopy } from './homes.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
 import { droppedMounts, leaveMounts } from './services.js'
-import { advising, option } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** A deployment records the data's node for at most this many replicas. The scheduler chooses for the others. */
 const maxPlacedSlots = 100
@@ -102,7 +102,7 @@ function defaultSources(
   const sources = used.length > 1 && lost.length === 1 ? lost : used
   if (sources.length <= 1) return sources
   const hostnames = used.map(({ hostname }) => hostname).toSorted()
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`${volumeKey(volume)} is in use on ${hostnames.join(', ')}: name the copy to replace with ${option('from')}`
 }
@@ -139,7 +139,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
       (one) => isDesired(one) && isRunning(one) && copy.users.includes(replicaName(one)),
     )
     if (task !== undefined && keepsTasks(tx, copy)) {
-      throw advising(
+      throw errorWithRemedies(
         'FailedPrecondition',
       )`${volumeKey(volume)} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with ${option('node')}`
     }

@@ -282,7 +282,7 @@ export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
   return clusterOf(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
 }
 
-/** Returns the advice to restore a copy, such as `restore its last backup`. Undefined if it has no backup. */
+/** Returns the remedy that restores a copy, such as `restore its last backup`. Undefined if it has no backup. */
 export function restoreGoal(view: View, copy: Copy): string | undefined {
   if (backupsOf(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
     return 'restore its last backup'

@@ -18,7 +18,7 @@ import type { Tx, View, TimedView } from '../../store/store.js'
 import { copiesInReach, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
 import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
-import { advising, otherStep } from '../../model/problems/remedies.js'
+import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
 /** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
 
@@ -39,7 +39,7 @@ export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
 export function mustNotBeMoving(view: View, name: string): void {
   const move = activeMoveOf(view, name)
   if (move !== undefined) {
-    throw advising(
+    throw errorWithRemedies(
       'AlreadyExists',
     )`volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or ${otherStep('cancel the move', argv('skep volume move', name, { '--cancel': true }))}`
   }

@@ -1,4 +1,4 @@
-// Puts a `DataWait` into words. A task's error and the advice of `skep status` both come from `describeWait`.
+// Puts a `DataWait` into words. A task's error and the remedies of `skep status` both come from `describeWait`.
 import { fullVisibility, foreignService } from '../../model/access/visibility.js'
 import { secondOf } from '../../model/volumes/data-check.js'
 import { holdText } from '../../model/volumes/hold.js'
@@ -11,7 +11,7 @@ import { nodeArgument } from '../policy/node-argument.js'
 import { restoreGoal, serviceOfReplica } from './copies.js'
 import { locationText } from './homes.js'
 
-export interface WayOut {
+export interface DataRemedy {
   /** An imperative in lower case, such as `bring the node back`. */
   readonly goal: string
   readonly command?: Argv
@@ -21,20 +21,20 @@ export interface WayOut {
 
 /** Returns a task's error: `volume db_data is on node-2, which is down: bring the node back, or run …`. */
 export function waitText(view: View, wait: DataWait, visibility = fullVisibility): string {
-  const [cause, ...ways] = describeWait(view, wait, visibility)
-  return ways.length === 0 ? cause : `${cause}: ${ways.map(wayText).join(', or ')}`
+  const [cause, ...remedies] = describeWait(view, wait, visibility)
+  return remedies.length === 0 ? cause : `${cause}: ${remedies.map(describeRemedy).join(', or ')}`
 }
 
-export function wayText({ goal, command }: WayOut): string {
+export function describeRemedy({ goal, command }: DataRemedy): string {
   return command === undefined ? goal : `run ${inline(command)} to ${goal}`
 }
 
-/** The first way out keeps the data. There is none if the wait ends by itself. */
+/** The first remedy keeps the data. There is none if the wait ends by itself. */
 export function describeWait(
   view: View,
   wait: DataWait,
   visibility = fullVisibility,
-): readonly [cause: string, ...ways: WayOut[]] {
+): readonly [cause: string, ...remedies: DataRemedy[]] {
   const location = 'copy' in wait ? locationText(view, wait.copy) : ''
   switch (wait.kind) {
     case 'held': {
@@ -160,17 +160,17 @@ export function describeWait(
 }
 
 /**
- * Returns the advice to move a copy. A volume with a templated name must be copied by hand.
+ * Returns the remedy that moves a copy. A volume with a templated name must be copied by hand.
  * @param target undefined lets the user choose.
  */
-function relocate(view: View, copy: Copy, target?: string, { replace = false } = {}): WayOut {
+function relocate(view: View, copy: Copy, target?: string, { replace = false } = {}): DataRemedy {
   if (isTemplate(copy)) return copyByHand(view, copy, target)
   const [node, needsNode] = [target ?? 'NODE', target === undefined]
   const options = { '--from': hasOtherCopies(view, copy) && nodeArgument(view, copy), '--replace': replace }
   return { goal: 'move the data', command: argv('skep volume move', copy.source, node, options), needsNode }
 }
 
-function copyByHand(view: View, copy: Copy, target?: string): WayOut {
+function copyByHand(view: View, copy: Copy, target?: string): DataRemedy {
   const node = target ?? 'NODE'
   return {
     goal: `switch to ${node}, after you have copied the files there`,
@@ -183,12 +183,12 @@ export function useCommand(view: View, copy: Copy, node: string): Argv {
   return argv('skep volume use', copy.source, node, { '--from': hasOtherCopies(view, copy) && copy.nodeId })
 }
 
-export function fromBackup(view: View, copy: Copy): readonly WayOut[] {
+export function fromBackup(view: View, copy: Copy): readonly DataRemedy[] {
   const goal = restoreGoal(view, copy)
   return goal === undefined ? [] : [{ goal, command: argv('skep volume restore', copy.source) }]
 }
 
-function withoutCopy(view: View, copy: Copy): readonly WayOut[] {
+function withoutCopy(view: View, copy: Copy): readonly DataRemedy[] {
   const { source } = copy
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
   return [

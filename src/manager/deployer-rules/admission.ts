@@ -9,7 +9,7 @@ import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/store.js'
 import {
   below,
-  grantAdvice,
+  describeGrantRemedy,
   listed,
   maxObjections,
   ownName,
@@ -103,12 +103,12 @@ export function mustHaveNoObjection(user: User, stack: string, objections: reado
   const [first, ...further] = shown
   if (first === undefined) return
   const grants = further.length === 0 ? [] : grantsFor(shown)
-  const textOf = ({ reason, wayOut, grant = '' }: Objection) =>
-    grants.includes(grant) ? reason : `${reason}. ${wayOut}`
+  const textOf = ({ reason, remedy, grant = '' }: Objection) =>
+    grants.includes(grant) ? reason : `${reason}. ${remedy}`
   const lines = [
     textOf(first),
     ...further.map((one) => `${one.kind} ${one.name}: ${one.field}: ${textOf(one)}`),
-    ...(grants.length === 0 ? [] : [grantAdvice(stack, grants)]),
+    ...(grants.length === 0 ? [] : [describeGrantRemedy(stack, grants)]),
   ]
   throw refusalError(user.id, { ...first, text: lines.join('\n') })
 }
@@ -143,10 +143,10 @@ export function mustOwnService(user: User, view: View, spec: ServiceSpec): strin
   const [first] = objections
   if (first === undefined) return stack
   const reasons = [...new Set(objections.map(({ reason }) => reason))].join('; ')
-  const advice = objections.every(({ grant }) => grant)
-    ? `. ${grantAdvice(stack, grantsFor(objections))}`
+  const remedy = objections.every(({ grant }) => grant)
+    ? `. ${describeGrantRemedy(stack, grantsFor(objections))}`
     : ''
-  const text = `an administrator has set this (${reasons}), so only an administrator can change the service, or run commands in it${advice}`
+  const text = `an administrator has set this (${reasons}), so only an administrator can change the service, or run commands in it${remedy}`
   throw refusalError(user.id, { ...first, text })
 }
 

@@ -30,9 +30,9 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
   const reason = `it mounts ${Source} of the host`
   if (!ReadOnly) return refuse(`${reason} for writing`, useVolume)
   if (granted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined
-  const way = howToGrant(scope, 'mount', `${name}:${path}:ro`)
+  const remedy = howToGrant(scope, 'mount', `${name}:${path}:ro`)
   const isKept = bindsOf(deployedSpec(scope), Source).length > 0
-  return refuse(reason, isKept && way.grant !== undefined ? way : useVolume)
+  return refuse(reason, isKept && remedy.grant !== undefined ? remedy : useVolume)
 }
 
 /**

@@ -147,7 +147,7 @@ const traefikRule: Rule<string> = (rule, scope) =>
     ...rule.split('||').map((term) => {
       const host = /^Host\(`([^`]*)`\)( *&& *Path(Prefix)?\(`[^`]*`\))?$/.exec(term.trim())?.[1]
       return host === undefined
-        ? never('may match any host', `Write Host(\`NAME\`). ${howToGrant(scope, 'label', 'traefik').wayOut}`)
+        ? never('may match any host', `Write Host(\`NAME\`). ${howToGrant(scope, 'label', 'traefik').remedy}`)
         : () => grantedHost(host, scope)
     }),
   )(undefined, scope)

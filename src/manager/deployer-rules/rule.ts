@@ -38,14 +38,14 @@ export interface StackScope {
   readonly service?: ServiceSpec
 }
 
-interface WayOut {
-  readonly wayOut: string
+interface RuleRemedy {
+  readonly remedy: string
   /** The grant that would allow the value, such as `port=443`. */
   readonly grant?: string
 }
 
 /** Why a value is refused. */
-export interface Objection extends WayOut {
+export interface Objection extends RuleRemedy {
   /** The path below the value, such as `.Mounts[0]`. */
   readonly field: string
   readonly reason: string
@@ -57,8 +57,8 @@ export interface Objection extends WayOut {
 export const maxObjections = 50
 
 /** Objects to the judged value as a whole. */
-export function refuse(reason: string, way: string | WayOut): Objection {
-  return { field: '', reason, ...(typeof way === 'string' ? { wayOut: way } : way) }
+export function refuse(reason: string, remedy: string | RuleRemedy): Objection {
+  return { field: '', reason, ...(typeof remedy === 'string' ? { remedy } : remedy) }
 }
 
 /** Returns an objection and its further ones as one list. */
@@ -81,8 +81,8 @@ export const free: Rule<string | number | boolean> = () => undefined
 export const askAdministrator = 'Remove it, or have an administrator deploy this service'
 
 /** Refuses every value. @param reason continues "it …". */
-export function never(reason: string, wayOut = askAdministrator): Rule<unknown> {
-  return () => refuse(`it ${reason}`, wayOut)
+export function never(reason: string, remedy = askAdministrator): Rule<unknown> {
+  return () => refuse(`it ${reason}`, remedy)
 }
 
 export function only(...values: readonly string[]): Rule<string> {
@@ -212,13 +212,13 @@ export function granted({ view, stack, assumed }: StackScope, kind: GrantKind): 
   return [...grantsOfKind(view.stacks.get(stack)?.grants, kind), ...grantsOfKind(assumed, kind)]
 }
 
-export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): WayOut {
+export function howToGrant({ stack }: StackScope, kind: GrantKind, value: string | number): RuleRemedy {
   const grant = `${kind}=${value}`
-  if (isForbiddenGrant(grant)) return { wayOut: askAdministrator }
-  return { wayOut: grantAdvice(stack, [grant]), ...(isValidGrant(grant) && { grant }) }
+  if (isForbiddenGrant(grant)) return { remedy: askAdministrator }
+  return { remedy: describeGrantRemedy(stack, [grant]), ...(isValidGrant(grant) && { grant }) }
 }
 
-export function grantAdvice(stack: string, grants: readonly string[]): string {
+export function describeGrantRemedy(stack: string, grants: readonly string[]): string {
   return `An administrator can allow it with ${inline(argv('skep user grant', stack, ...grants))}`
 }
 

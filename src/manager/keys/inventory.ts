@@ -43,7 +43,7 @@ export function heldKeys({ view, parts }: KeyHolder, nowMs: number): readonly He
   return keyKinds.flatMap((kind) => {
     const state = finders[kind]?.({ view, cluster, nowMs })
     if (state === undefined) return []
-    const { step, names = [], waitsFor = [], refusals = [], advice = [] } = state
+    const { step, names = [], waitsFor = [], refusals = [], remedies = [] } = state
     const hasBegun = step === undefined || reached(step)
     return {
       kind,
@@ -51,7 +51,7 @@ export function heldKeys({ view, parts }: KeyHolder, nowMs: number): readonly He
       ...(step && { step }),
       waitsFor: hasBegun && !reached('finish') ? waitsFor : [],
       refusals,
-      advice: hasBegun ? advice : [],
+      remedies: hasBegun ? remedies : [],
     }
   })
 }

@@ -4,7 +4,7 @@ import type { Cluster } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
 import type { Callee } from '../../wire/rpc/client.js'
-import type { Advice } from '../problems/problem.js'
+import type { Remedy } from '../problems/problem.js'
 
 export interface KeyFacts {
   readonly view: View
@@ -21,10 +21,10 @@ export interface KeyState {
   readonly step?: RotationStep
   /** The work that the swarm must still do, once that step is committed. */
   readonly waitsFor?: readonly string[]
-  /** Errors from certificate authorities, each with advice. The old keys may then still work. */
+  /** Errors from certificate authorities, each with a remedy. The old keys may then still work. */
   readonly refusals?: readonly string[]
   /** The actions that the user must take, after `step` or instead of it. */
-  readonly advice?: readonly Advice[]
+  readonly remedies?: readonly Remedy[]
 }
 
 /** Describes one kind of key. Returns undefined if the swarm has none. */

@@ -5,7 +5,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { type Advice } from '../problems/problem.js'
+import { type Remedy } from '../problems/problem.js'
 import { renewalCommand } from '../problems/users.js'
 import { sorted, type KeyFinder } from './key-state.js'
 
@@ -30,7 +30,7 @@ export function stateHolders(view: View): readonly Node[] {
 
 export const rootCa: KeyFinder = ({ view, cluster }) => {
   const obstacle = rootObstacle(cluster)
-  if (obstacle !== undefined) return { advice: [{ text: obstacle }] }
+  if (obstacle !== undefined) return { remedies: [{ text: obstacle }] }
   const { certPem, rotation } = cluster.rootCa
   if (rotation === undefined && certPem === cluster.keyRotation?.oldRootPem)
     return { step: 'root', waitsFor: ["its rotation was cancelled: run 'skep keys rotate --restart'"] }
@@ -52,7 +52,7 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
 
 export const joinTokens: KeyFinder = () => ({
   step: 'root',
-  advice: [{ text: 'Remove each node that you have not added yourself.', command: argv('docker node ls') }],
+  remedies: [{ text: 'Remove each node that you have not added yourself.', command: argv('docker node ls') }],
 })
 
 export const wireGuardKeys: KeyFinder = ({ view }) => {
@@ -67,7 +67,7 @@ export const unlockKey: KeyFinder = ({ cluster }) =>
     ? undefined
     : {
         step: 'swarm',
-        advice: [
+        remedies: [
           {
             text: 'Store the new unlock key. A manager cannot restart without it.',
             command: argv('docker swarm unlock-key'),
@@ -82,7 +82,7 @@ export const dataKeys: KeyFinder = ({ view }) => ({
 
 export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } }) => {
   const users = view.users.list()
-  const renewal = (user: User): Advice => ({
+  const renewal = (user: User): Remedy => ({
     text: `If you know the user ${user.id}, give it a new credential.`,
     command: renewalCommand(user),
   })
@@ -90,7 +90,7 @@ export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } })
     accessCa && {
       step: 'swarm',
       names: sorted(users.map(({ id }) => id)),
-      advice: users.filter(({ expiresAtMs }) => expiresAtMs === keyRotation?.usersEndedAtMs).map(renewal),
+      remedies: users.filter(({ expiresAtMs }) => expiresAtMs === keyRotation?.usersEndedAtMs).map(renewal),
     }
   )
 }

@@ -26,9 +26,9 @@ const loginShape = new Shape(
 const namesOf = (objects: readonly { readonly spec: { readonly Name: string } }[]) =>
   sorted(objects.map(({ spec }) => spec.Name))
 
-/** @param advise gets the names as one text. */
-function held(names: readonly string[], advise: (list: string) => string): KeyState | undefined {
-  return names.length === 0 ? undefined : { names, advice: [{ text: advise(names.join(', ')) }] }
+/** @param describeRemedy gets the names as one text. */
+function held(names: readonly string[], describeRemedy: (list: string) => string): KeyState | undefined {
+  return names.length === 0 ? undefined : { names, remedies: [{ text: describeRemedy(names.join(', ')) }] }
 }
 
 export const secrets: KeyFinder = ({ view }) =>
@@ -58,7 +58,7 @@ export const registryLogins: KeyFinder = ({ view }) => {
   if (logins.length === 0) return undefined
   return {
     names: logins.map(([login]) => login),
-    advice: logins.map(([login, users]) => ({
+    remedies: logins.map(([login, users]) => ({
       text: `Change the password or token of ${login}, log in again, and update ${namesOf(users.map(({ service }) => service)).join(', ')} with --with-registry-auth.`,
     })),
   }
@@ -90,7 +90,7 @@ export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target }
     ? undefined
     : {
         names: [target.url],
-        advice: [
+        remedies: [
           {
             text: `Create new credentials for the backup target, set them with ${inline(argv('skep backup target', target.url, { '--credentials': 'FILE', '--key-file': 'KEY' }))}, and then delete the old ones. Until then, a thief can delete all backups.`,
           },
@@ -104,7 +104,7 @@ export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
   if (hooks.length === 0) return undefined
   return {
     names: hooks.map(({ host }) => host),
-    advice: hooks.map(({ label, host }) => ({
+    remedies: hooks.map(({ label, host }) => ({
       text: `Delete the webhook at ${host}, and set a new one with ${inline(argv('skep label', `${label}=URL`))}.`,
     })),
   }

@@ -2,7 +2,7 @@ import { hostnameOf, type Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
 /**
- * Returns how a command or an advice names a node, which may have been removed. A worker chooses its own hostname. So
+ * Returns how a command or a remedy names a node, which may have been removed. A worker chooses its own hostname. So
  * this is the ID if the hostname could mean another node, or is more than one plain word.
  */
 export function nodeArgument(

@@ -36,12 +36,12 @@ import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import { copiesOf, copyOn, hostnameOfCopy, readyNodeWithHostname, serviceOfReplica } from '../data/copies.js'
-import { describeWait, fromBackup, useCommand, wayText, type WayOut } from '../data/waits.js'
+import { describeWait, fromBackup, useCommand, describeRemedy, type DataRemedy } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import {
   blameDownNode,
   problemId,
-  type Advice,
+  type Remedy,
   type Problem,
   type ProblemFacts,
   type Warning,
@@ -67,7 +67,7 @@ export function droppedDataProblems(view: View): readonly Problem[] {
           id: problemId('unmounted', copy.id, name, subpath),
           kind: 'data-left-behind',
           text: `${name} no longer mounts ${data} at ${target}, and its data is on ${hostname}`,
-          advice: [
+          remedies: [
             {
               text: 'Mount it as before.',
               ...(hadIt && { command: argv('docker service rollback --detach', name) }),
@@ -92,7 +92,7 @@ export function leftVolumeProblems(view: View, service: Service): readonly Probl
     if (node === undefined || !hasData || !isReplaced(view, owner)) continue
     const hostname = nodeArgument(view, node)
     const update = (options: Record<string, string>) => argv('docker service update --detach', options, name)
-    const advice: Advice[] = [
+    const remedies: Remedy[] = [
       {
         text: `${node.status.state === 'ready' ? 'Mount' : `Bring ${hostname} back. Then mount`} that volume by its name, so that ${name} returns to it and stays there. What it has written since then stays behind. In a Compose file, add the volume as external.`,
         command: update({ '--mount-add': `type=volume,source=${source},${csvField(`target=${target}`)}` }),
@@ -104,7 +104,7 @@ export function leftVolumeProblems(view: View, service: Service): readonly Probl
     ]
     const label = scratchLabel(service.spec, [volume])
     if (label !== undefined)
-      advice.push({
+      remedies.push({
         text: `If the files in ${commandLine([target])} are always scratch, say so. Skep then deletes such volumes.`,
         command: update({ '--label-add': label }),
       })
@@ -112,7 +112,7 @@ export function leftVolumeProblems(view: View, service: Service): readonly Probl
       id: problemId('anonymous', source),
       kind: 'data-left-behind',
       text: `${replicaName(owner)} has started without its files in ${target}. They are in the anonymous volume ${source.slice(0, 12)} on ${hostnameOf(node)}`,
-      advice,
+      remedies,
       services: [name],
     })
   }
@@ -136,7 +136,7 @@ export function newerDataProblems(view: View): readonly Problem[] {
       id: problemId('newer', copy.id, copy.oldSinceMs),
       kind: 'data-left-behind',
       text: `${hostnameOfCopy(view, copy)} has returned with newer files in ${volumeKey(copy)} than those that the restored swarm has started on`,
-      advice: [
+      remedies: [
         ...used.map((older) => ({
           text: `Switch to the newer files. What was written since the restore stays behind on ${nodeArgument(view, older)}.`,
           command: useCommand(view, older, nodeArgument(view, copy)),
@@ -170,7 +170,7 @@ export function failedInitProblems(view: View): readonly Problem[] {
       id: failedInitId(copy),
       kind: 'half-initialized',
       text: `the first start of ${replica} failed after it had written to ${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}, so later starts may skip the rest of its init scripts`,
-      advice: [
+      remedies: [
         {
           text: 'See what has failed. If you complete the data by hand, accept this problem.',
           ...(view.tasks.get(taskId) && { command: argv('docker service logs', taskId) }),
@@ -231,7 +231,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       ),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
-      advice: [...keep, ...fromBackup(view, copy).map(adviceOf), forget(view, copy)],
+      remedies: [...keep, ...fromBackup(view, copy).map(toRemedy), forget(view, copy)],
       services: [name],
       ...blameDownNode(view, [copy.nodeId]),
     }
@@ -239,7 +239,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
 }
 
 /** Says what has happened to the node of an unreachable copy, and how to keep the data. */
-function lossOf(view: View, copy: Copy): { readonly fate: string; readonly keep: readonly Advice[] } {
+function lossOf(view: View, copy: Copy): { readonly fate: string; readonly keep: readonly Remedy[] } {
   const state = view.nodes.get(copy.nodeId)?.status.state
   const node = nodeArgument(view, copy)
   if (state === undefined) return { fate: 'was removed from the swarm', keep: [rejoin(view, copy)] }
@@ -262,27 +262,27 @@ export function secondWriterProblems(view: View, service: Service): readonly Pro
       id: problemId('writer', task.id, writer),
       kind: 'second-writer',
       text: `${replicaName(task)} and the container ${writer} both write to ${volumeKey(copy)} on ${copy.hostname}`,
-      advice: [...dataFaultAdvice(view, task), ...scratchAdvice(view, task)],
+      remedies: [...suggestDataFaultRemedies(view, task), ...suggestScratch(view, task)],
       services: [spec.Name],
     }
   })
 }
 
-/** Returns the ways out if a task has no node because of its data. */
-export function dataWaitAdvice(view: View, dataWait: DataWait | undefined): readonly Advice[] {
-  const [, ...ways] = dataWait === undefined ? [] : describeWait(view, dataWait)
-  return ways.map(adviceOf)
+/** Returns the remedies if a task has no node because of its data. */
+export function suggestDataWaitRemedies(view: View, dataWait: DataWait | undefined): readonly Remedy[] {
+  const [, ...remedies] = dataWait === undefined ? [] : describeWait(view, dataWait)
+  return remedies.map(toRemedy)
 }
 
-function adviceOf(way: WayOut): Advice {
+function toRemedy(remedy: DataRemedy): Remedy {
   const sentence = (clause: string) => `${clause.charAt(0).toUpperCase()}${clause.slice(1)}.`
-  return way.command === undefined || way.needsNode === true
-    ? { text: sentence(wayText(way)) }
-    : { text: sentence(way.goal), command: way.command }
+  return remedy.command === undefined || remedy.needsNode === true
+    ? { text: sentence(describeRemedy(remedy)) }
+    : { text: sentence(remedy.goal), command: remedy.command }
 }
 
-/** Returns the ways out if the task's node objects to its data. */
-export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
+/** Returns the remedies if the task's node objects to its data. */
+export function suggestDataFaultRemedies(view: View, task: Task): readonly Remedy[] {
   const copy = faultyCopy(view, task)
   if (copy === undefined) return []
   const node = nodeArgument(view, copy)
@@ -308,7 +308,7 @@ export function dataFaultAdvice(view: View, task: Task): readonly Advice[] {
     {
       text: `Put the right data back on ${node}. The task starts as soon as it finds a file, so stop the service while you copy.`,
     },
-    ...fromBackup(view, copy).map(adviceOf),
+    ...fromBackup(view, copy).map(toRemedy),
     accept(view, copy),
     forget(view, copy),
   ]
@@ -328,7 +328,7 @@ const placementWaits: readonly DataWait['kind'][] = [
  * Returns the label that frees a task from its data, if Skep may have taken scratch for data. It never answers a loss of
  * data, because the service would then start empty after each later loss too.
  */
-export function scratchAdvice(view: View, task: Task): readonly Advice[] {
+export function suggestScratch(view: View, task: Task): readonly Remedy[] {
   const { dataWait, data: { fault: dataFault } = {} } = task.status
   const isIntact = dataWait ? placementWaits.includes(dataWait.kind) : dataFault?.writer !== undefined
   if (!isIntact) return []
@@ -368,8 +368,8 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
   return node && mount && { ...mount, nodeId: node.id, hostname: hostnameOf(node) }
 }
 
-/** Returns advice on how to get back the data of a removed node. */
-function rejoin(view: View, copy: Copy): Advice {
+/** Returns the remedy that gets back the data of a removed node. */
+function rejoin(view: View, copy: Copy): Remedy {
   const namesake = readyNodeWithHostname(view, copy)
   if (namesake === undefined) return { text: `Join the host ${nodeArgument(view, copy)} to the swarm again.` }
   const node = nodeArgument(view, namesake)
@@ -379,7 +379,7 @@ function rejoin(view: View, copy: Copy): Advice {
   }
 }
 
-function accept(view: View, copy: Copy): Advice {
+function accept(view: View, copy: Copy): Remedy {
   const node = nodeArgument(view, copy)
   return {
     text: `Accept the files that ${node} has now, for example after you have restored a backup.`,
@@ -387,7 +387,7 @@ function accept(view: View, copy: Copy): Advice {
   }
 }
 
-function forget(view: View, copy: Copy): Advice {
+function forget(view: View, copy: Copy): Remedy {
   return {
     text: 'If you do not need that data, let Skep forget it. This deletes no files.',
     command: argv('skep volume forget', copy.source, { '--node': nodeArgument(view, copy) }),
@@ -425,17 +425,17 @@ export function moveProblems(view: View): readonly Problem[] {
     const outcome = `${isStuck ? 'is stuck' : 'failed'}: ${error}`
     const cancel = argv('skep volume move', name, { '--cancel': true })
     if (restore !== undefined) {
-      const advice = isStuck
+      const remedy = isStuck
         ? { text: 'Remove the cause, or cancel the restore.', command: cancel }
         : { text: 'Nothing was replaced. Remove the cause, and restore it again.' }
-      return { ...base, text: `the restore of ${name} on ${to.hostname} ${outcome}`, advice: [advice] }
+      return { ...base, text: `the restore of ${name} on ${to.hostname} ${outcome}`, remedies: [remedy] }
     }
     const source = nodeArgument(view, from)
     const options = { '--from': source, '--replace': replace || move.needsReplace }
     return {
       ...base,
       text: `the move of volume ${name} from ${from.hostname} to ${to.hostname} ${outcome}`,
-      advice: isStuck
+      remedies: isStuck
         ? [
             { text: `Cancel the move. The data stays on ${source}.`, command: cancel },
             { text: 'Remove the cause. The move then continues by itself.' },

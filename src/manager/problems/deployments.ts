@@ -18,7 +18,7 @@ import { hasReached } from '../orchestrator/status/stage.js'
 import { serviceState } from '../orchestrator/index.js'
 import { whyUndone } from '../orchestrator/status/service-state.js'
 import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
-import { problemId, type Advice, type Problem, type ProblemFacts } from './problem.js'
+import { problemId, type Remedy, type Problem, type ProblemFacts } from './problem.js'
 
 const nameOf = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
@@ -39,10 +39,10 @@ export function withDeployment(
     const names = services.map(nameOf)
     if (found.some((one) => isAbout(one, 'service', names))) return found
     const text = `${title} ${cause ? `waits for ${cause.serviceName}: ${cause.text}` : 'monitors its services'}`
-    const advice = [{ text: 'Wait until it is done.' }]
+    const remedies = [{ text: 'Wait until it is done.' }]
     return [
       ...found,
-      { id: problemId('deploying', id, startedAtMs), kind: 'deploying', text, advice, services: names },
+      { id: problemId('deploying', id, startedAtMs), kind: 'deploying', text, remedies, services: names },
     ]
   }
   const culprit = cause.serviceName
@@ -54,11 +54,11 @@ export function withDeployment(
   // A rollback repairs neither data, nor a service whose previous release has just failed too.
   const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
   const risk = findRollbackRisk(facts.view, deployment)
-  const rollback = isFutile ? [] : rollbackAdvice(facts, deployment, ownReturn === 'works', risk)
+  const rollback = isFutile ? [] : suggestRollback(facts, deployment, ownReturn === 'works', risk)
   // The check that has failed the deployment may report the same fault by itself.
   const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
   if (own !== undefined)
-    return found.map((one) => (one === own ? { ...own, advice: [...own.advice, ...rollback] } : one))
+    return found.map((one) => (one === own ? { ...own, remedies: [...own.remedies, ...rollback] } : one))
 
   const ofCulprit = found.find((one) => isAbout(one, 'service', [culprit]))
   // Only the leader's check knows whether a site works again.
@@ -70,13 +70,13 @@ export function withDeployment(
   const fresh = services
     .filter((one) => !names.includes(nameOf(one)) && runsNewRelease(facts.view, deployment, one))
     .map(nameOf)
-  const retry = retryAdvice(deployment, cause)
-  const look = causeAdvice(ofCulprit)
-  let advice = [...rollback, ...look, retry]
-  if (ownReturn === 'works' || cause.kind === 'image-denied') advice = [retry, ...rollback]
-  else if (risk !== undefined) advice = [retry, ...look, ...rollback]
+  const retry = suggestRetry(deployment, cause)
+  const look = suggestCauseRemedies(ofCulprit)
+  let remedies = [...rollback, ...look, retry]
+  if (ownReturn === 'works' || cause.kind === 'image-denied') remedies = [retry, ...rollback]
+  else if (risk !== undefined) remedies = [retry, ...look, ...rollback]
   if (!attempt.isRollback && hasRecovered(facts, cause))
-    advice = [{ text: `${culprit} has recovered. Repeat the deployment to finish it.` }, ...rollback]
+    remedies = [{ text: `${culprit} has recovered. Repeat the deployment to finish it.` }, ...rollback]
   const problem: Problem = {
     // An acknowledgement must not hide that the culprit has lost more replicas.
     id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
@@ -87,7 +87,7 @@ export function withDeployment(
       ...(fresh.length === 0 ? [] : [`Already new: ${fresh.sort().join(', ')}`]),
       ...(held.length === 0 ? [] : [`Held back: ${held.sort().join(', ')}`]),
     ].join('. '),
-    advice,
+    remedies,
     services: names,
   }
   return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
@@ -167,7 +167,7 @@ function findRollbackRisk(view: View, deployment: Attempted): string | undefined
   return undefined
 }
 
-function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice {
+function suggestRetry({ attempt }: Attempted, { kind }: DeploymentCause): Remedy {
   if (kind === 'image-denied')
     return { text: "If the image is private, run 'docker login', and deploy with --with-registry-auth." }
   if (attempt.isRollback) return { text: 'Correct the cause, and repeat the rollback.' }
@@ -175,12 +175,12 @@ function retryAdvice({ attempt }: Attempted, { kind }: DeploymentCause): Advice 
 }
 
 /** Returns the rollback of the stack, unless it would change nothing. */
-function rollbackAdvice(
+function suggestRollback(
   { view }: ProblemFacts,
   deployment: Attempted,
   hasCulpritReturned: boolean,
   risk: string | undefined,
-): readonly Advice[] {
+): readonly Remedy[] {
   const { stack, attempt } = deployment
   const good = rollbackTarget(view, deployment)
   if (good === undefined || matchesDeployment(view, good)) return []
@@ -199,10 +199,12 @@ function rollbackAdvice(
   return [{ text, command: argv('skep rollback', stack, { '--to': to }, ...flags) }]
 }
 
-/** Returns the advice for the failed service, without its own rollback or restart, which would not resume the stack. */
-function causeAdvice(ofCulprit: Problem | undefined): readonly Advice[] {
-  const changesIt = ({ command = [] }: Advice) => ['rollback', 'update'].some((verb) => command[2] === verb)
-  return ofCulprit?.advice.filter((one) => !changesIt(one)) ?? []
+/**
+ * Returns the remedies for the failed service, without its own rollback or restart, which would not resume the stack.
+ */
+function suggestCauseRemedies(ofCulprit: Problem | undefined): readonly Remedy[] {
+  const changesIt = ({ command = [] }: Remedy) => ['rollback', 'update'].some((verb) => command[2] === verb)
+  return ofCulprit?.remedies.filter((one) => !changesIt(one)) ?? []
 }
 
 /** Whether the service's only problem is a paused or waiting update, and not a loss of replicas. */

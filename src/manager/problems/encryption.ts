@@ -37,7 +37,7 @@ function describeMissingWireGuard(view: View, node: Node): Problem {
     id: problemId('wireguard', node.id),
     kind: 'encryption',
     text: `node ${hostnameOf(node)} has no WireGuard, so it exchanges no container traffic with other nodes`,
-    advice: [{ text: `On ${nodeArgument(view, node)}, ${wireGuardRemedy}.` }],
+    remedies: [{ text: `On ${nodeArgument(view, node)}, ${wireGuardRemedy}.` }],
     services: [],
   }
 }
@@ -61,7 +61,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
     return {
       ...problem,
       text: `${state}: node ${hostnameOf(node)} has not confirmed the switch${more}`,
-      advice: [examine],
+      remedies: [examine],
     }
   const port = `${isTurningOn ? tunnelPort : cluster.dataPathPort}/udp`
   const open = { text: `Open ${port} between the nodes. The switch then continues by itself.` }
@@ -74,7 +74,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
   return {
     ...problem,
     text: `${state}: ${hostnameOf(node)} does not reach ${hostnameOf(peer)} on port ${port}${more}`,
-    advice: [
+    remedies: [
       needsTunnel ? drain : open,
       {
         text: 'Or cancel the switch.',

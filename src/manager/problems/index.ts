@@ -114,9 +114,9 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
   })
   if (!hasLeader) {
-    // The view may be stale, and the swarm would refuse each advised command.
+    // The view may be stale, and the swarm would refuse each suggested command.
     const noLeader = noLeaderProblem(listSilentManagers(facts))
-    const blocked = open.map((problem) => ({ ...problem, advice: [], blockedBy: noLeader.id }))
+    const blocked = open.map((problem) => ({ ...problem, remedies: [], blockedBy: noLeader.id }))
     return { open: [noLeader, ...blocked], acknowledged, warnings: [] }
   }
   return {

@@ -11,7 +11,7 @@ export function keyProblems(view: View): readonly Problem[] {
       id: problemId('key-rotation', rotation.startedAtMs),
       kind: 'key-rotation',
       text: 'the rotation of the keys has not finished, so some old keys may still work',
-      advice: [
+      remedies: [
         { text: 'Continue it, unless the command is still running.', command: argv('skep keys rotate') },
       ],
       services: [],

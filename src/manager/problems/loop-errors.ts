@@ -43,7 +43,7 @@ export function loopProblem(
       kind: 'internal-error',
       // An unexpected error may quote anything, also of other stacks.
       text: `${name} causes an internal error (${where})${seesAll ? `: ${error}` : ''}`,
-      advice: [
+      remedies: [
         { text: 'Skep keeps retrying. If the error began with a change, undo that change.' },
         { text: `Report it as a bug, with the log of skepd on ${host}.` },
       ],

@@ -6,7 +6,7 @@ import { argv } from '../../model/text/shell.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { problemId, type Advice, type Findings } from './problem.js'
+import { problemId, type Remedy, type Findings } from './problem.js'
 
 /** Shows what the nodes' doctors have found, if it affects a service. */
 export function findNodeConditions(view: View): Findings {
@@ -32,8 +32,8 @@ export function findNodeConditions(view: View): Findings {
       text: placed(condition.text, [node]),
       services,
       ...(condition.port === undefined
-        ? { kind: 'node-fault', advice: [examine] }
-        : { kind: 'port-taken', advice: portAdvice(nodeArgument(view, node), services[0] ?? '') }),
+        ? { kind: 'node-fault', remedies: [examine] }
+        : { kind: 'port-taken', remedies: suggestPortRemedies(nodeArgument(view, node), services[0] ?? '') }),
     })),
     warnings: [...risks].map(([text, same]) => ({
       text: `${placed(
@@ -48,12 +48,12 @@ export function findNodeConditions(view: View): Findings {
 const placed = (text: string, nodes: readonly Node[]) =>
   `on ${nodes.map(hostnameOf).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
 
-export const examine: Advice = {
+export const examine: Remedy = {
   text: 'Examine the nodes, and do what the result says.',
   command: argv('skep doctor --all'),
 }
 
-const portAdvice = (host: string, service: string): readonly Advice[] => [
+const suggestPortRemedies = (host: string, service: string): readonly Remedy[] => [
   { text: `Publish another port, or stop the program or container that has this one on ${host}.` },
   {
     text: `A program that has stopped keeps its port for ${portKeptMinutes} minutes, unless you restart the service.`,

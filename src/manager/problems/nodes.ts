@@ -26,7 +26,7 @@ import { examine } from './node-conditions.js'
 import {
   nodeProblemId,
   problemId,
-  type Advice,
+  type Remedy,
   type Problem,
   type ProblemFacts,
   type Warning,
@@ -39,7 +39,7 @@ export function noLeaderProblem(suspects: readonly string[] = []): Problem {
     id: problemId('no-leader'),
     kind: 'no-leader',
     text: 'the swarm has no leader, and accepts no changes',
-    advice: [
+    remedies: [
       { text: `Start the missing managers${check}, or repair the network between them.` },
       { text: "If a majority of them is lost forever, see 'skep swarm recover --help'." },
     ],
@@ -71,17 +71,17 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
     const host = nodeArgument(facts.view, node)
     const problem = { id: nodeProblemId(node), services: [] }
     if (state === 'down') {
-      const advice = downAdvice(facts.view, node)
-      return { ...problem, kind: 'node-down', text: `node ${name} is down`, advice }
+      const remedies = suggestDownNodeRemedies(facts.view, node)
+      return { ...problem, kind: 'node-down', text: `node ${name} is down`, remedies }
     }
-    const advice =
+    const remedies =
       state === 'disconnected'
         ? [{ text: `Start skepd on ${host}, and let it reach the other managers.` }]
         : [
             { text: `Run 'skep doctor' on ${host}, and do what it says.` },
             { text: `If ${host} was restored from a snapshot, demote it, and then promote it again.` },
           ]
-    return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, advice }
+    return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, remedies }
   })
 }
 
@@ -109,7 +109,7 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
       id: problemId('node-simulated', node.id),
       kind: 'node-simulated',
       text: `node ${hostnameOf(node)} only simulates its tasks, but other nodes are real`,
-      advice: [
+      remedies: [
         { text: `Start skepd on ${nodeArgument(view, node)} with a container engine.` },
         { text: 'If you want simulated nodes in this swarm, allow them.', command: allowSimulatedCommand },
       ],
@@ -152,7 +152,7 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
       topic: problemId('network', node.id),
       kind: 'network-broken',
       text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
-      advice: [...natAdvice(view, links), examine],
+      remedies: [...suggestNatRemedies(view, links), examine],
       // If no node has a data path, the networks work as they always have, within each node.
       services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : listOverlayServices(facts, node),
     }
@@ -160,7 +160,7 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
 }
 
 /** Explains a lost link at which a node is behind NAT. */
-function natAdvice(view: View, [link]: readonly LostLink[]): readonly Advice[] {
+function suggestNatRemedies(view: View, [link]: readonly LostLink[]): readonly Remedy[] {
   const ends = link === undefined ? [] : [link.from, link.to]
   const [first, second] = ends.filter(isHiddenByNat).map((node) => nodeArgument(view, node))
   if (first === undefined) return []
@@ -226,7 +226,7 @@ function diskProblem(
     kind: 'disk-pressure',
     nodeId: node.id,
     text: `${effect}, because ${pressureText(pressure)}`,
-    advice: [
+    remedies: [
       ...(node.witness === true ? [] : [prune]),
       { text: `Enlarge the disk, or delete files on ${host}. The node recovers by itself.` },
     ],
@@ -236,7 +236,7 @@ function diskProblem(
 
 const isManager = ({ spec, witness }: Node) => spec.Role === 'manager' && witness !== true
 
-function downAdvice(view: View, node: Node): readonly Advice[] {
+function suggestDownNodeRemedies(view: View, node: Node): readonly Remedy[] {
   const name = nodeArgument(view, node)
   if (hasRejoined(view, node)) {
     // `skep host rm` would take the new node's host for that of the old one.
@@ -254,11 +254,11 @@ function downAdvice(view: View, node: Node): readonly Advice[] {
   const start = { text: `Start ${name}, its engine and its skepd.` }
   // The last manager cannot be removed. It is down while its engine is stopped.
   if (isManager(node) && view.nodes.unsorted().filter(isManager).length === 1) return [start]
-  return [start, ...removalAdvice(view, node)]
+  return [start, ...suggestRemoval(view, node)]
 }
 
 /** Returns the next step towards the removal of a dead node. `skep host rm` refuses while the node has data. */
-function removalAdvice(view: View, node: Node): readonly Advice[] {
+function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   const name = nodeArgument(view, node)
   const copies = listCopiesInUse(view, node.id)
   if (copies.length === 0)

@@ -10,10 +10,10 @@ import {
 import { isMidUpdate } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { waitingReason } from '../orchestrator/index.js'
-import { problemId, type Advice, type Problem, type Warning } from './problem.js'
+import { problemId, type Remedy, type Problem, type Warning } from './problem.js'
 
 /** @param where where the user names the port. */
-export const portAdvice = (where: string): readonly Advice[] => [
+export const suggestPortRemedies = (where: string): readonly Remedy[] => [
   { text: `Put the port of the application into ${where}. It must listen on 0.0.0.0, not on localhost.` },
   { text: 'If it only starts slowly, give it a health check.' },
 ]
@@ -21,7 +21,7 @@ export const portAdvice = (where: string): readonly Advice[] => [
 export const namePortSetting = ({ Labels }: Service['spec']): string =>
   isSite(Labels) ? 'the label skep.http' : 'the target of the published port'
 
-export const notReadyAdvice = (service: string): Advice => ({
+export const suggestNotReadyRemedy = (service: string): Remedy => ({
   text: 'Read its logs to see whether it is still starting. Skep goes on as soon as it is ready.',
   command: argv('skep logs --tail 50', service),
 })
@@ -48,9 +48,9 @@ export function listeningProblems(
     services: [name],
   }
   if (portFaultOf(task)?.listensElsewhere !== true) return { problems: [], warnings: [common] }
-  const advice = portAdvice(namePortSetting(spec))
+  const remedies = suggestPortRemedies(namePortSetting(spec))
   return {
-    problems: [{ id: problemId('port', id, specVersion), kind: 'not-listening', advice, ...common }],
+    problems: [{ id: problemId('port', id, specVersion), kind: 'not-listening', remedies, ...common }],
     warnings: [],
   }
 }

@@ -5,7 +5,7 @@ import type { Argv } from '../../model/text/shell.js'
 import type { SiteState } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'
 
-export interface Advice {
+export interface Remedy {
   /** One sentence. It names nodes by `nodeArgument`, and quotes paths, so that nobody can add words to it. */
   readonly text: string
   /** A complete command for a manager. One with a placeholder, or for another host, is part of `text` instead. */
@@ -21,7 +21,7 @@ export interface Problem {
   readonly kind: ProblemKind
   readonly text: string
   /** The next step, followed by the alternatives. The first one keeps the data. */
-  readonly advice: readonly Advice[]
+  readonly remedies: readonly Remedy[]
   /** The names of the affected services. They may no longer exist. */
   readonly services: readonly string[]
   /** The ID of the problem to solve first: the cause of this one, or the missing leader. */

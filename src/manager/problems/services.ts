@@ -26,17 +26,17 @@ import { describeWait } from '../data/waits.js'
 import { meetsConstraints } from '../orchestrator/node.js'
 import { mustComplete } from '../policy/completion.js'
 import {
-  dataFaultAdvice,
-  dataWaitAdvice,
-  scratchAdvice,
+  suggestDataFaultRemedies,
+  suggestDataWaitRemedies,
+  suggestScratch,
   secondWriterProblems,
   unreachableDataProblems,
 } from './data.js'
-import { namePortSetting, notReadyAdvice, portAdvice } from './ports.js'
+import { namePortSetting, suggestNotReadyRemedy, suggestPortRemedies } from './ports.js'
 import {
   blameDownNode,
   problemId,
-  type Advice,
+  type Remedy,
   type Problem,
   type ProblemFacts,
   type Warning,
@@ -100,40 +100,40 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
   const { Name: name } = spec
   const { state, reason, running } = current
   const active = facts.view.tasks.by('service', id).filter(isActiveTask)
-  const waysOut = active
+  const dataRemedies = active
     .map((task) => {
-      const advice = [
-        ...dataWaitAdvice(facts.view, task.status.dataWait),
-        ...dataFaultAdvice(facts.view, task),
+      const remedies = [
+        ...suggestDataWaitRemedies(facts.view, task.status.dataWait),
+        ...suggestDataFaultRemedies(facts.view, task),
       ]
-      return advice.length === 0 ? advice : [...advice, ...scratchAdvice(facts.view, task)]
+      return remedies.length === 0 ? remedies : [...remedies, ...suggestScratch(facts.view, task)]
     })
-    .find((advice) => advice.length > 0)
+    .find((remedies) => remedies.length > 0)
   const isPending = state === 'pending'
   const dataReason = isPending ? describeDataWait(facts.view, active) : undefined
   const slots = slotStates(facts.view, slotFacts(facts.view, service, facts.nowMs))
   const isRecovering = (slot: SlotState) => !isJob(spec) && slot.state === 'recovering'
   // A crash loop is one problem, whether or not its task runs at the moment.
   const steady = running - slots.filter(isRecovering).length
-  const firstWayOut = JSON.stringify(waysOut?.[0])
+  const firstRemedy = JSON.stringify(dataRemedies?.[0])
   return {
-    id: problemId('service', id, specVersion, state, steady, cron?.lastRun?.iteration, firstWayOut),
+    id: problemId('service', id, specVersion, state, steady, cron?.lastRun?.iteration, firstRemedy),
     topic: problemId('service', id, Number(state === 'updating')),
     kind: 'service',
     text: `service ${name} ${state === 'exited' ? 'has' : 'is'} ${state}: ${dataReason ?? reason}`,
-    advice: waysOut ?? usualAdvice(facts, service, current, slots),
+    remedies: dataRemedies ?? suggestUsualRemedies(facts, service, current, slots),
     services: [name],
     ...(isPending && blameDownNode(facts.view, listAwaitedNodes(facts.view, service, active))),
   }
 }
 
-/** Says why a task waits for a copy of its data. The task's error would also repeat the advice. */
+/** Says why a task waits for a copy of its data. The task's error would also repeat the remedy. */
 function describeDataWait(view: View, active: readonly Task[]): string | undefined {
   for (const task of active) {
     const { dataWait } = task.status
     if (dataWait === undefined || !('copy' in dataWait)) continue
-    const [cause, ...ways] = describeWait(view, dataWait)
-    if (ways.length > 0) return `${replicaName(task)}: ${cause}`
+    const [cause, ...remedies] = describeWait(view, dataWait)
+    if (remedies.length > 0) return `${replicaName(task)}: ${cause}`
   }
   return undefined
 }
@@ -149,14 +149,14 @@ function listAwaitedNodes(view: View, service: Service, active: readonly Task[])
   return fitting.every(({ status }) => status.state === 'down') ? fitting.map(({ id }) => id) : []
 }
 
-function usualAdvice(
+function suggestUsualRemedies(
   { view, nowMs }: ProblemFacts,
   service: Service,
   state: ServiceState,
   slots: readonly SlotState[],
-): readonly Advice[] {
+): readonly Remedy[] {
   const { Name: name } = service.spec
-  const causes = causeAdvice(
+  const causes = suggestCauseRemedies(
     name,
     slots.flatMap(({ ended }) => ended ?? []),
   )
@@ -169,7 +169,7 @@ function usualAdvice(
   switch (state.state) {
     case 'pending':
       if (awaitsRun(service)) return [{ text: 'Correct its constraints, or add a node that meets them.' }]
-      return readinessAdvice(service, active) ?? [explain]
+      return suggestReadinessRemedies(service, active) ?? [explain]
     case 'rolled-back':
       return [history]
     case 'paused': {
@@ -188,7 +188,7 @@ function usualAdvice(
         ]
       if (slots.some((slot) => slot.state === 'failing')) return causes
       if (active.some(fitsNoNode)) return [explain]
-      return readinessAdvice(service, active) ?? [{ text: 'Wait until it is done.' }]
+      return suggestReadinessRemedies(service, active) ?? [{ text: 'Wait until it is done.' }]
     }
     default:
       // The next run has begun already.
@@ -209,18 +209,19 @@ function usualAdvice(
   }
 }
 
-/** Returns the advice if a task has started, but fails its health check or the check of its ports. */
-function readinessAdvice({ spec }: Service, active: readonly Task[]): readonly Advice[] | undefined {
-  if (active.some((task) => portFaultOf(task)?.listensElsewhere)) return portAdvice(namePortSetting(spec))
+/** Returns the remedies if a task has started, but fails its health check or the check of its ports. */
+function suggestReadinessRemedies({ spec }: Service, active: readonly Task[]): readonly Remedy[] | undefined {
+  if (active.some((task) => portFaultOf(task)?.listensElsewhere))
+    return suggestPortRemedies(namePortSetting(spec))
   const isNotReady = (task: Task) => task.status.failure === 'unhealthy' || portFaultOf(task) !== undefined
-  return active.some(isNotReady) ? [notReadyAdvice(spec.Name)] : undefined
+  return active.some(isNotReady) ? [suggestNotReadyRemedy(spec.Name)] : undefined
 }
 
 const fitsNoNode = ({ nodeId, status }: Task) =>
   nodeId === undefined && Boolean(status.err) && status.dataWait === undefined
 
 /** Says where to look for the reason why a service's tasks have ended. */
-function causeAdvice(name: string, ended: readonly Task[]): readonly Advice[] {
+function suggestCauseRemedies(name: string, ended: readonly Task[]): readonly Remedy[] {
   const errors = {
     text: 'Its container never started, so it has no logs. Correct what the errors of its tasks name.',
     command: argv('skep ps --all', name),
@@ -243,17 +244,17 @@ function skippedRun({ id, spec, cron }: Service): readonly Problem[] {
   const problem = { id: problemId('cron', id, scheduledMs), topic: problemId('cron', id), services: [name] }
   if (cron.run?.iteration === afterIteration) {
     const text = `${skipped}, and run ${afterIteration} is still in progress since ${formatTime(cron.run.startedAtMs)}`
-    const advice = [
+    const remedies = [
       { text: 'If that run hangs, replace it with a new one.', command: argv('skep run --replace', name) },
       { text: 'To stop such runs automatically, set the label skep.cron.timeout.' },
     ]
-    return [{ ...problem, kind: 'cron-hung', text, advice }]
+    return [{ ...problem, kind: 'cron-hung', text, remedies }]
   }
   const because =
     cause === 'overlap' ? `run ${afterIteration} took too long` : 'its catch-up window had passed'
-  const advice =
+  const remedy =
     cron.run === undefined
       ? { text: 'Run it now.', command: argv('skep run', name) }
       : { text: `Wait for run ${cron.run.iteration}.` }
-  return [{ ...problem, kind: 'cron-skipped', text: `${skipped}, because ${because}`, advice: [advice] }]
+  return [{ ...problem, kind: 'cron-skipped', text: `${skipped}, because ${because}`, remedies: [remedy] }]
 }

@@ -51,7 +51,9 @@ export async function faultsBeforeSwitch(
     const results = await prober.run([...outward, ...perNode.values(), ...tunnelProbes(tunnelPeers)])
     const faults = results.map(verdictOf).filter(({ result }) => result === 'fail' || result === 'warn')
     const untried =
-      outward.length === 0 ? ['no container is in a swarm network, so none could try the way out'] : []
+      outward.length === 0
+        ? ['no container is in a swarm network, so none could try to reach the outside']
+        : []
     return [...faults.map(faultText), ...untried]
   } catch (error) {
     return [`the network could not be examined: ${errorText(error)}`]

@@ -72,7 +72,7 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
   const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.['com.docker.stack.namespace'] ?? []))
   const logins = services.filter(({ ID }) => hidden.logins.get(ID)?.current)
   const managers = nodes.filter(({ ManagerStatus }) => ManagerStatus !== undefined)
-  // Leaves out nodes that are down, because `obstaclesOf` already reports them, with more useful advice.
+  // Leaves out nodes that are down, because `obstaclesOf` already reports them, with a more useful remedy.
   const isReady = ({ nodeId }: PlannedHost) =>
     nodes.some(({ ID, Status }) => ID === nodeId && Status.State === 'ready')
   const ofHosts = reportHosts('switch', { ...responses, hosts: responses.hosts.filter(isReady) })

@@ -93,7 +93,7 @@ export interface Refusal {
   readonly name: string
   /** The path of the field in the object's spec, such as `EndpointSpec.Ports[0]`. */
   readonly field: string
-  /** The reason and the way out. */
+  /** The reason and the remedy. */
   readonly text: string
 }
 

@@ -14,7 +14,7 @@ import type { BackupTarget, Service } from '../objects.js'
 import { followedImage, programs } from '../images/programs.js'
 import type { ServiceSpec } from '../spec/index.js'
 import { formatTime } from '../text/time.js'
-import { advising, option } from '../problems/remedies.js'
+import { errorWithRemedies, option } from '../problems/remedies.js'
 
 /** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
 
@@ -145,7 +145,7 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
 ): T | undefined {
   const found = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
   if (found === undefined || untilMs < Infinity || found.timeMs <= nowMs + maxClockStepMs) return found
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`the newest backup is dated in the future (${formatTime(found.timeMs)}): check this host's clock, or choose a backup with ${option('at')}`
 }

@@ -82,11 +82,11 @@ export function requireFeature(view: VersionView, feature: FeatureGate): void {
     ({ id, description, status }) =>
       `${description?.Hostname ?? id}${status.state === 'down' ? ' (down)' : ''}`,
   )
-  const wayOut =
+  const remedy =
     names.length === 0
       ? 'the swarm is switching to it, try again'
       : `upgrade skepd on ${names.sort().join(', ')}`
-  throw clusterError('FailedPrecondition', `${title} needs cluster version ${since}: ${wayOut}`)
+  throw clusterError('FailedPrecondition', `${title} needs cluster version ${since}: ${remedy}`)
 }
 
 /**

@@ -2,7 +2,7 @@ import type { Hold } from '../volumes/hold.js'
 import type { Copy, LocalVolume, FoundFolder } from './local-volume.js'
 import type { NodeRef } from './node.js'
 
-/** Why a task's local data keeps it from getting a node. `manager/data/waits.ts` has the messages and the advice. */
+/** Why a task's local data keeps it from getting a node. `manager/data/waits.ts` has the messages and the remedies. */
 export type DataWait =
   /** A move, a restore or a backup is working on the data. */
   | ({ readonly kind: 'held' } & HeldVolume)

@@ -8,7 +8,7 @@ export const pinnedLabel = 'skep.pinned'
 
 const ownConstraint = 'To move it, give it your own deploy.placement.constraints, and deploy again'
 
-/** For each cause: the operator of its constraints, the reason, and the way out. */
+/** For each cause: the operator of its constraints, the reason, and the remedy. */
 const causes: Readonly<Record<PinCause, readonly [Constraint['operator'], string, string]>> = {
   socket: ['==', "it mounts the engine's socket", ownConstraint],
   proxy: ['==', "another service finds it through the engine's socket", ownConstraint],
@@ -40,17 +40,17 @@ export function withPin(spec: ServiceSpec, cause: PinCause, constraints: readonl
   }
 }
 
-/** Explains the constraints that `withPin` has added and that the service still has: a reason and a way out for each. */
+/** Explains the constraints that `withPin` has added and that the service still has: a reason and a remedy for each. */
 export function pinTexts(
   labels: Readonly<Record<string, string>>,
   constraints: readonly Constraint[],
   hostnameOf: (nodeId: string) => string,
 ): readonly string[] {
   return (readValidLabel(labels, pinnedLabel) ?? []).flatMap((cause) => {
-    const [operator, reason, wayOut] = causes[cause]
+    const [operator, reason, remedy] = causes[cause]
     const nodes = constraints.filter((one) => one.key === 'node.id' && one.operator === operator)
     if (nodes.length === 0) return []
     const where = `${operator === '==' ? 'on' : 'off'} ${nodes.map(({ value }) => hostnameOf(value)).join(', ')}`
-    return `skep deploy keeps it ${where}, because ${reason}. ${wayOut}`
+    return `skep deploy keeps it ${where}, because ${reason}. ${remedy}`
   })
 }

@@ -1,9 +1,9 @@
 import { commandLine, type Argv } from '../text/shell.js'
 
 /**
- * Adds `--context` or `-H` to the commands in advice, so that they reach the reader's swarm. skepd writes most advice,
- * and cannot know these flags. Its texts go to Docker's clients too, so they cannot contain markup. This file therefore
- * finds commands by their words.
+ * Adds `--context` or `-H` to the commands in remedies, so that they reach the reader's swarm. skepd writes most
+ * remedies, and cannot know these flags. Its texts go to Docker's clients too, so they cannot contain markup. This file
+ * therefore finds commands by their words.
  */
 
 /** The flags with which each program reaches a swarm. They are empty if it needs none. */
@@ -18,17 +18,20 @@ const swarmCommands = {
 }
 /** A command fills a line, or follows a quote, a colon or a shell's operator. `skep deploy: …` begins an error. */
 const start = /(?<=^(?![a-z -]+: ) *|(?:^|[ (])['"`“]|[:;&|] |\$\()/.source
-/** Matches a command that already has `--context` or `-H`, or that the advice says to run on a certain host. */
+/** Matches a command that already has `--context` or `-H`, or that the remedy says to run on a certain host. */
 const namesTarget = /[^'"`”]{0,200}(?: --context | -H |['"`”] (?:there|on)\b)/.source
 const program = Object.entries(swarmCommands).map(([name, words]) => `${name}(?= (?:${words})\\b)`)
-const advisedProgram = new RegExp(`(?=docker |skep )${start}(?:${program.join('|')})(?!${namesTarget})`, 'g')
+const suggestedProgram = new RegExp(
+  `(?=docker |skep )${start}(?:${program.join('|')})(?!${namesTarget})`,
+  'g',
+)
 /** In a plan or a history, the user's own value follows one of these fields. */
 const userValue = /\b(?:Args|Command|Test|Env|Labels)(?:\[.{0,200}\])?: |$/
 
 /** Adds the flags to each command in one line of text. */
 export function aimed(line: string, flags: TargetFlags): string {
-  const adviceEnd = line.search(userValue)
-  return line.replace(advisedProgram, (name, at: number) =>
-    at > adviceEnd ? name : commandLine([name, ...flags[name === 'skep' ? name : 'docker']]),
+  const remedyEnd = line.search(userValue)
+  return line.replace(suggestedProgram, (name, at: number) =>
+    at > remedyEnd ? name : commandLine([name, ...flags[name === 'skep' ? name : 'docker']]),
   )
 }

@@ -73,8 +73,8 @@ export function getTraits(kind: ProblemKind): ProblemTraits {
   return problemTraits[kind] ?? { deployment: 'reports', acknowledgement: 'lasts', needsAction: true }
 }
 
-/** Returns a problem's advice up to the first command. The sentences before it name what only a person can do. */
-export function pickNextStep<T extends { readonly command?: unknown }>(advice: readonly T[]): readonly T[] {
-  const first = advice.findIndex(({ command }) => command !== undefined)
-  return first === -1 ? advice : advice.slice(0, first + 1)
+/** Returns a problem's remedies up to the first command. The sentences before it name what only a person can do. */
+export function pickNextStep<T extends { readonly command?: unknown }>(remedies: readonly T[]): readonly T[] {
+  const first = remedies.findIndex(({ command }) => command !== undefined)
+  return first === -1 ? remedies : remedies.slice(0, first + 1)
 }

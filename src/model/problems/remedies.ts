@@ -1,11 +1,11 @@
-import { SwarmError, type ErrorCode, type Remedy } from '../errors.js'
+import { SwarmError, type ErrorCode, type ErrorRemedy } from '../errors.js'
 import { commandLine, inline, type Argv } from '../text/shell.js'
 
 // A refusal reaches terminals, logs and stored statuses, so its message names flags and commands. Skep's own routes
 // serve programs that have neither. They show each remedy in the API's words, and `skep` changes them back.
 
 /** A parameter or member of the request. Its flag has the same name: `--leave-data` for `leaveData`. */
-export function option(name: string, values?: readonly string[]): Remedy {
+export function option(name: string, values?: readonly string[]): ErrorRemedy {
   return {
     text: `\`${name}\`${values ? ` with ${values.join(' and ')}` : ''}`,
     option: name,
@@ -14,18 +14,18 @@ export function option(name: string, values?: readonly string[]): Remedy {
 }
 
 /** Another operation. @param text says what to do, in place of "run COMMAND". */
-export function otherStep(text: string, command: Argv): Remedy {
+export function otherStep(text: string, command: Argv): ErrorRemedy {
   return { text, command }
 }
 
 /**
  * Returns a template tag that creates an error with remedies.
- * @example advising('AlreadyExists')`user ${name} already exists: add ${option('replace')}`
+ * @example errorWithRemedies('AlreadyExists')`user ${name} already exists: add ${option('replace')}`
  */
-export function advising(code: ErrorCode) {
+export function errorWithRemedies(code: ErrorCode) {
   return (
     parts: TemplateStringsArray,
-    ...values: readonly (string | number | undefined | Remedy)[]
+    ...values: readonly (string | number | undefined | ErrorRemedy)[]
   ): SwarmError => {
     const words = values.map((value) => (typeof value === 'object' ? cliWords(value) : value))
     const remedies = values.filter((value) => typeof value === 'object')
@@ -33,15 +33,15 @@ export function advising(code: ErrorCode) {
   }
 }
 
-export function inApiWords(text: string, remedies: readonly Remedy[] = []): string {
+export function inApiWords(text: string, remedies: readonly ErrorRemedy[] = []): string {
   return remedies.reduce((all, remedy) => replaceLast(all, cliWords(remedy), remedy.text), text)
 }
 
-export function inCliWords(text: string, remedies: readonly Remedy[] = []): string {
+export function inCliWords(text: string, remedies: readonly ErrorRemedy[] = []): string {
   return remedies.reduce((all, remedy) => replaceLast(all, remedy.text, cliWords(remedy)), text)
 }
 
-function cliWords({ option: name, values, command = [] }: Remedy): string {
+function cliWords({ option: name, values, command = [] }: ErrorRemedy): string {
   if (name === undefined) return `run ${inline(command)}`
   const flag = `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
   return commandLine(values?.flatMap((value) => [flag, value]) ?? [flag])

@@ -1,5 +1,5 @@
 /**
- * The causes of a task's failure on which advice depends: its node could not get the `image`, the engine could not
+ * The causes of a task's failure on which remedies depend: its node could not get the `image`, the engine could not
  * `start` the container's process, the kernel killed the container for lack of `memory`, or the container was `lost` in
  * a reboot or removed. A task that is `unhealthy` may not have ended, because `skep deploy` lets it finish its start.
  */

@@ -39,7 +39,7 @@ export function toMarker({ marker, hasFiles }: DataFacts): DataMarker {
 }
 
 /**
- * Explains why a task must not start on this data, with the way out. The first command in the text keeps the data.
+ * Explains why a task must not start on this data, with the remedy. The first command in the text keeps the data.
  * @returns undefined if the data is as expected.
  */
 export function mismatchText(
@@ -96,7 +96,7 @@ export function faultOf(facts: DataFacts, marker: DataMarker | undefined): strin
   return `has data from ${secondOf(found.atMs)}, but was in use until ${secondOf(marker.atMs)}`
 }
 
-/** Explains that a container outside the swarm writes to a task's data, with the way out. */
+/** Explains that a container outside the swarm writes to a task's data, with the remedy. */
 export function writerText(volume: VolumeName, hostname: string, container: string): string {
   return `container ${container} writes to ${volumeKey(volume)} on ${hostname}: stop it there with ${inline(argv('docker stop', container))}, and remove it so that no reboot starts it again`
 }

@@ -121,10 +121,10 @@ function managersOf({ managers = [] }: IssuedCertificate, address: HostPort): re
   return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { addr }]
 }
 
-/** Adds advice to a connection error. The usual cause is a wrong port, such as the API port. */
+/** Adds a remedy to a connection error. The usual cause is a wrong port, such as the API port. */
 function noManagerAt(address: HostPort, error: SwarmError): SwarmError {
-  const advice = `No manager answers at ${formatHostPort(address)}: check the address and port with "docker swarm join-token worker" on a manager`
-  return new SwarmError(error.code, `${error.message}. ${advice}`, { cause: error })
+  const remedy = `No manager answers at ${formatHostPort(address)}: check the address and port with "docker swarm join-token worker" on a manager`
+  return new SwarmError(error.code, `${error.message}. ${remedy}`, { cause: error })
 }
 
 async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | undefined> {

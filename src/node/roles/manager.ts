@@ -426,7 +426,7 @@ export class ManagerRole {
     try {
       await server?.stop()
     } catch (error) {
-      // The Raft log has the objects that the manager could not write on its way out.
+      // The Raft log has the objects that the manager could not write while it stopped.
       if (!this.#pause.explains(error)) throw error
     }
     await this.#joining

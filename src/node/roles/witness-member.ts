@@ -73,9 +73,9 @@ async function openLog(env: IoEnv, directory: WitnessDirectory): Promise<Witness
   try {
     return await WitnessLog.open(directory.vote, () => newId(env))
   } catch (error) {
-    const way =
+    const remedy =
       'Remove this witness from the swarm with `docker node rm`, empty the folder, and let it join again'
-    throw new Error(`cannot read the vote in ${directory.path}: ${errorText(error)}. ${way}`, {
+    throw new Error(`cannot read the vote in ${directory.path}: ${errorText(error)}. ${remedy}`, {
       cause: error,
     })
   }

@@ -11,7 +11,7 @@ import { defaultClusterPort, formatHostPort, parseHostPort } from '../cluster-po
 import type { InitPlan } from './init-request.js'
 import type { SavedNodeState } from '../membership/state-file.js'
 import type { Membership } from '../membership/membership.js'
-import { advising, option } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 const anyHost = '0.0.0.0'
 
@@ -72,7 +72,7 @@ export function restoredAddresses(
     )
   }
   if (advertiseAddr === '' && !isHere(state.advertiseAddr)) {
-    throw advising(
+    throw errorWithRemedies(
       'InvalidArgument',
     )`the backed-up manager had the address ${state.advertiseAddr}, which this machine does not have: set ${option('advertiseAddr')} to one of its addresses`
   }
@@ -94,7 +94,7 @@ export async function refuseIfLed(env: Env, manager: Manager | undefined): Promi
     env.log.info({ err: error }, 'the swarm has no leader')
     return
   }
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use ${option('force')}.`
 }

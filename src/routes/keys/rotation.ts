@@ -44,12 +44,12 @@ export function keyList(manager: KeyHolder, nowMs: number): KeyList {
   const { keyRotation } = existingCluster(view)
   const { step, waitsFor = [] } = nextStep(view, keys) ?? {}
   return {
-    keys: keys.map(({ kind, names, refusals, advice, ...key }) => ({
+    keys: keys.map(({ kind, names, refusals, remedies, ...key }) => ({
       kind,
       names,
       replacedBy: key.step === undefined ? 'user' : 'skep',
       refusals,
-      advice,
+      remedies,
     })),
     ...(keyRotation && {
       rotation: { startedAt: formatTime(keyRotation.startedAtMs), ...(step && { nextStep: step }), waitsFor },

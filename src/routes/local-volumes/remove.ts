@@ -4,7 +4,7 @@ import { copiesOf, copyOn } from '../../manager/data/copies.js'
 import { activeMoveOf } from '../../manager/data/moves.js'
 import { errorText, notFound, SwarmError } from '../../model/errors.js'
 import { isChosen, parseVolumeName } from '../../model/volumes/local-volumes.js'
-import { advising, option, otherStep } from '../../model/problems/remedies.js'
+import { errorWithRemedies, option, otherStep } from '../../model/problems/remedies.js'
 import { argv } from '../../model/text/shell.js'
 import { hasKeptVolume } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
@@ -48,7 +48,7 @@ export async function removeVolume(
 /** @param all the copies of this volume on all nodes. */
 function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume[]): void {
   const { name, hostname, containers } = copy
-  const refusal = advising('Aborted')
+  const refusal = errorWithRemedies('Aborted')
   if (containers.length > 0)
     throw refusal`volume ${name} on ${hostname} is in use by container ${containers.join(', ')}: remove that first`
   const services = servicesMounting(view, name)

@@ -24,7 +24,7 @@ const RemedySchema = responseStruct(
     values: optional(texts('The values that `option` needs, if Skep knows them.')),
     command: optional(texts('For another operation: a program that does it, and its arguments.')),
   },
-  'A way out of a refusal.',
+  'A step that makes a refused request succeed.',
 )
 
 const ErrorDetailsSchema = responseStruct(
@@ -40,7 +40,7 @@ const ErrorDetailsSchema = responseStruct(
     ),
     parameter: optional(text('The name of the refused query parameter.')),
     text: optional(text("The message without the object's name.")),
-    remedies: optional(list(RemedySchema, 'The ways out.')),
+    remedies: optional(list(RemedySchema, 'What the caller can do about it.')),
   },
   'The facts of an error for programs, which should not parse its message. Only routes below `/skep` send them.',
 )

@@ -2,7 +2,7 @@ import { keyKinds, rotationSteps } from '../../model/cluster/key-rotation.js'
 import { list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
 import { oneOf, optional, responseStruct, time, requestStruct } from './response.js'
-import { AdviceSchema } from './status.js'
+import { ProblemRemedySchema } from './status.js'
 
 const KeySchema = responseStruct(
   'HeldKey',
@@ -10,8 +10,11 @@ const KeySchema = responseStruct(
     kind: oneOf(keyKinds, 'The kind of key.'),
     names: texts('The objects that have such a key.'),
     replacedBy: oneOf(['skep', 'user'], 'Whether a rotation replaces it, or only the user can.'),
-    refusals: texts('What an authority has refused to close or revoke, with the way out.'),
-    advice: list(AdviceSchema, 'What the user must do. For a key of Skep, it appears once that is replaced.'),
+    refusals: texts('What an authority has refused to close or revoke, with the remedy.'),
+    remedies: list(
+      ProblemRemedySchema,
+      'What the user must do. For a key of Skep, it appears once that is replaced.',
+    ),
   },
   'The keys of one kind that the managers hold.',
 )

@@ -188,7 +188,7 @@ const DrainObstacleSchema = responseStruct(
   {
     name: text('Name of the volume, or the path of a bind mount.'),
     users,
-    reason: text('Why it cannot move, and the way out.'),
+    reason: text('Why it cannot move, and the remedy.'),
   },
   'Data that cannot leave the node.',
 )

@@ -9,7 +9,7 @@ export const progressFields = {
   outcome,
   cause: optional(CauseSchema),
   services: list(ServiceStateSchema, 'The services as they are now, the worst first.'),
-  problems: list(ProblemSchema, 'What needs attention, with the ways out.'),
+  problems: list(ProblemSchema, 'What needs attention, with the remedies.'),
   warnings: list(text('A sentence.'), 'Risks that do not affect `outcome`.'),
   awaited: optional(text('A problem that may still pass, and that alone keeps `outcome` at `running`.')),
 }

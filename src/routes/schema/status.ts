@@ -122,8 +122,8 @@ const ManagerCountSchema = responseStruct(
 
 const DownNodeSchema = responseStruct('DownNode', nodeRef, 'A node that the managers cannot reach.')
 
-export const AdviceSchema = responseStruct(
-  'ProblemAdvice',
+export const ProblemRemedySchema = responseStruct(
+  'ProblemRemedy',
   {
     text: text('What to do, in one sentence.'),
     command: optional(
@@ -133,7 +133,7 @@ export const AdviceSchema = responseStruct(
       ),
     ),
   },
-  'A way out of a problem.',
+  'A step that solves a problem.',
 )
 
 const problemFields = {
@@ -141,7 +141,10 @@ const problemFields = {
   topic: optional(text('Present if `id` changes while the same trouble lasts. It stays the same meanwhile.')),
   kind: oneOf(problemKinds, 'What is wrong. `service`: the service is not in a settled state.'),
   text: text('The problem in one sentence.'),
-  advice: list(AdviceSchema, 'The next step, followed by the alternatives. The first one keeps the data.'),
+  remedies: list(
+    ProblemRemedySchema,
+    'The next step, followed by the alternatives. The first one keeps the data.',
+  ),
   services: list(text('Name of a service.'), 'The affected services. They may no longer exist.'),
   blockedBy: optional(
     text('ID of a problem in the same list to solve first: the cause of this one, or the missing leader.'),

@@ -92,7 +92,7 @@ export class DataGuard {
   /**
    * Checks the data before the container is created, because the engine then creates missing volumes, and fills empty
    * ones from the image.
-   * @throws {DataError} with the way out; a temporary `TaskError` if the node cannot look.
+   * @throws {DataError} with the remedy; a temporary `TaskError` if the node cannot look.
    */
   async checkBeforePrepare(signal: AbortSignal): Promise<void> {
     this.#unprepared = await this.#inspect(signal)

@@ -114,7 +114,7 @@ function comparable(key: string, value: unknown): unknown {
   return value
 }
 
-/** Takes the way out for secrets and configs that come from files and variables. */
+/** Applies the remedy for secrets and configs that come from files and variables. */
 function withContents(model: Partial<ComposeModel>): Partial<ComposeModel> {
   const filled = ({ file, environment: name = '', ...source }: SourceModel): SourceModel => {
     const text = file && existsSync(file) ? readFileSync(file, 'utf8') : ownValue(environment, name)

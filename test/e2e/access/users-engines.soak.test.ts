@@ -17,7 +17,7 @@ import { commandsOf, fileOf } from '../../lib/clients/page-commands.js'
 import { skepPath } from '../../lib/cluster/programs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok, type UserTls } from '../../lib/cluster/users.js'
-import { assertNoWayOut, createOtherStack, shopService } from '../../lib/attacks/ways-out.js'
+import { assertNoEscape, createOtherStack, shopService } from '../../lib/attacks/escapes.js'
 import { publishDownload, workflowScript } from '../../lib/clients/workflow.js'
 import { firstSeed } from '../../sim/seeds.js'
 
@@ -283,6 +283,6 @@ test('a deployer on real engines', { skip }, async (t) => {
     await lab.on(1, 'service rm shop_web shop_idle shop_thief shop_cached shop_control')
     const user = await addUser(leader.skepd, 'mallory', 'deploy', ['shop'])
     const deployers = relays.map((socketPath) => callAs(user, { socketPath }))
-    await assertNoWayOut(admin, deployers, await createOtherStack(admin, 0))
+    await assertNoEscape(admin, deployers, await createOtherStack(admin, 0))
   })
 })

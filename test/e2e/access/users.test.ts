@@ -16,7 +16,7 @@ import { reservePort } from '../../lib/cluster/reserve-port.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { startUi } from '../../lib/clients/ui-process.js'
 import { addUser, callAs, callAsRoot, ok, openAs } from '../../lib/cluster/users.js'
-import { assertNoWayOut, createOtherStack, marker, shopService } from '../../lib/attacks/ways-out.js'
+import { assertNoEscape, createOtherStack, marker, shopService } from '../../lib/attacks/escapes.js'
 import { operationsByRole, servedRoutes } from '../../lib/api/served-routes.js'
 import { isOperation } from '../../../src/routes/schema/operation.js'
 
@@ -141,7 +141,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     await ok(deployer, 'DELETE', '/services/shop_web')
   })
 
-  await t.test('no way leads out of the stack', () => assertNoWayOut(admin, [deployer, viaFollower], other))
+  await t.test('no way leads out of the stack', () => assertNoEscape(admin, [deployer, viaFollower], other))
 
   await t.test('each operation refuses the roles below its own, also as an upgrade', async () => {
     const viewer = callAs(await addUser(leader.skepd, 'eve', 'view'), atFollower)

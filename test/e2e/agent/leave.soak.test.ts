@@ -57,7 +57,7 @@ suite(
     }
 
     for (const number of [2, 3]) {
-      test(`the advice for a damaged database removes them from host ${number}`, async () => {
+      test(`the remedy for a damaged database removes them from host ${number}`, async () => {
         const node = cluster.node(number)
         const [old, id] = [await runningOn(number), await info(node, 'NodeID')]
         await node.skepd.terminate()

@@ -8,7 +8,7 @@ import { needs } from '../../lib/needs.js'
 import { reservePort } from '../../lib/cluster/reserve-port.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok, type ApiCall } from '../../lib/cluster/users.js'
-import { createOtherStack, marker, shopService } from '../../lib/attacks/ways-out.js'
+import { createOtherStack, marker, shopService } from '../../lib/attacks/escapes.js'
 
 type Deployed = AnswerOf<'POST /skep/v1/stacks/{id}'>
 type Stack = AnswerOf<'GET /skep/v1/stacks/{id}'>

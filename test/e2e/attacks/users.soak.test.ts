@@ -18,7 +18,7 @@ import { reservePort } from '../../lib/cluster/reserve-port.js'
 import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok } from '../../lib/cluster/users.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 import { firstSeed, seedCount } from '../../sim/seeds.js'
 
 const mutations = seedCount(30, 400)

@@ -124,7 +124,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
   test('a restore works when the old node is gone', async () => {
     await lab.cluster.shortenHeartbeats()
     await lab.hosts.host(docker).losePower()
-    await eventually('the advice', async () =>
+    await eventually('the remedy', async () =>
       (await lab.laptop.run('skep status')).stdout.includes('skep volume restore --lost'),
     )
     assert.match(await lab.run('skep volume restore --lost'), /^Restored data on node-3/m)

@@ -16,7 +16,7 @@ suite(
       const { host, skepd, status } = await home()
       host.cut('both')
       skepd.signal('SIGSTOP')
-      await eventually('the advice', async () =>
+      await eventually('the remedy', async () =>
         (await lab.run('skep status', 1)).includes('skep volume restore --lost'),
       )
       assert.equal(await status(), 'running')
@@ -48,7 +48,7 @@ suite(
         /could not fail over now: node-. lacks the path/.test(await lab.run('skep status')),
       )
       host.cut('both')
-      await eventually('the advice', async () =>
+      await eventually('the remedy', async () =>
         (await lab.run('skep status', 1)).includes('skep volume restore --lost'),
       )
       const output = await lab.run('skep volume restore data', 1).finally(() => host.heal())

@@ -12,7 +12,7 @@ import { findProgram } from '../../lib/needs.js'
 import { skepPath } from '../../lib/cluster/programs.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { callAsRoot, ok } from '../../lib/cluster/users.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 
 const planted = '\x1b[2J\r\x07\x7f\x9b\u202e\u200f\u2028\n! forged'
 const shown = String.raw`\u001b[2J\u000d\u0007\u007f\u009b\u202e\u200f\u2028\n! forged`

@@ -49,7 +49,7 @@ test('an unclear target is refused', () => {
   assert.match(run('host add --yes new').stderr, /Cannot connect to the daemon at unix:...production/)
 })
 
-test('advice leads to the swarm of the command', () => {
+test('a remedy leads to the swarm of the command', () => {
   assert.match(
     run('logs web', { DOCKER_CONTEXT: 'staging' }).stderr,
     /'skep --context staging ps' and 'skep --context staging volume ls'/,

@@ -101,8 +101,8 @@ test('records the data of a manager and a worker that were killed', { skip }, as
 function assertUnreleased(path: string): void {
   const git = (...args: string[]) => execFileSync('git', args, { encoding: 'utf8' }).trim()
   for (const tag of git('tag', '--list', 'v*').split('\n').filter(Boolean)) {
-    const advice = `release ${tag} has ${path}: raise latestClusterVersion instead`
-    assert.equal(git('ls-tree', tag, path), '', advice)
+    const remedy = `release ${tag} has ${path}: raise latestClusterVersion instead`
+    assert.equal(git('ls-tree', tag, path), '', remedy)
   }
 }
 

@@ -87,7 +87,7 @@ async function session(host: string, lines: readonly string[], name: string): Pr
       .replaceAll(name, 'SELF')
       // Newer gRPC versions word this differently.
       .replaceAll('while dialing: dial', 'while dialing dial')
-      // Skep appends advice to this error.
+      // Skep appends a remedy to this error.
       .replace(/\. No manager answers at .*: check the address and port with .*/, '')
     transcript.push(`$ docker ${line}\n${printed}exit ${code}`)
   }

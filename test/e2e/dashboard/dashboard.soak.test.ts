@@ -117,7 +117,7 @@ test(
       ] as const) {
         await follow(link)
         await shows(text)
-        // The advice for the failed deployment has commands to copy.
+        // The remedy for the failed deployment has commands to copy.
         const buttons = main.getByRole('button').filter({ hasNotText: /^Copy$/ })
         assert.deepEqual(new Set(await buttons.allTextContents()), new Set(['Logs']))
       }

@@ -110,7 +110,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     assert.deepEqual(browser.errors, [])
   })
 
-  await t.test('the first page lists a problem with its way out, and acknowledges it', async () => {
+  await t.test('the first page lists a problem with its remedy, and acknowledges it', async () => {
     await open('', `skep -H ${skepd.host} explain search`)
     assert.equal(await page.title(), '1 problem · Skep')
     await page.getByRole('button', { name: 'Acknowledge' }).click()
@@ -245,7 +245,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
         await open(path, `volume data is on ${home}, which is drained`)
       await open('/', `--availability active ${home}`)
       assert.equal(await page.getByRole('button', { name: 'Undo this change' }).count(), 0)
-      await page.getByText('Other ways').click()
+      await page.getByText('Other remedies').click()
       await page.getByText('--label-add skep.scratch=/d db').waitFor()
       await docker.ok('service update -d --label-add skep.scratch=/d db')
     },

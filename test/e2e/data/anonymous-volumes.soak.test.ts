@@ -42,7 +42,7 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
   }
   const problems = async () => {
     const { problems: all } = (await manager.skepd.request('GET', '/skep/v1/status')).json() as {
-      problems: { kind: string; text: string; advice: { command?: string[] }[] }[]
+      problems: { kind: string; text: string; remedies: { command?: string[] }[] }[]
     }
     return all
   }
@@ -71,12 +71,12 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
   assert.match(await run('volume ls'), /left behind by shop_db\.1 at \/data/)
 
   const [data, files] = await problems()
-  await run(`${files?.advice[1]?.command?.slice(1).join(' ')} --yes`)
+  await run(`${files?.remedies[1]?.command?.slice(1).join(' ')} --yes`)
   assert.deepEqual(
     (await problems()).map(({ text }) => text),
     [data?.text],
   )
-  await docker.ok(data?.advice[0]?.command?.slice(1).join(' ') ?? '')
+  await docker.ok(data?.remedies[0]?.command?.slice(1).join(' ') ?? '')
   const read = async () => home.shellIn(await containerOn(home, 'db'), 'cat /data/table')
   assert.equal(await eventually('the old files', read), 'orders\n')
   await eventually('a clean status', async () => (await skep(manager, ['status'])).code === 0)

@@ -40,7 +40,7 @@ test('skep drain on simulated engines', { skip: needs('cli') }, async (t) => {
     assert.deepEqual(await running(2), [])
   })
 
-  await t.test('it refuses to strand a task, and its advice drains the node anyway', async () => {
+  await t.test('it refuses to strand a task, and its remedy drains the node anyway', async () => {
     await docker.ok(`${create} --name stuck --constraint node.hostname==node-3 redis`)
     assert.match(
       await drain('--wait node-3', 1),

@@ -3,7 +3,7 @@ import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import type { Advice, Problem } from '../../../src/manager/problems/problem.js'
+import type { Remedy, Problem } from '../../../src/manager/problems/problem.js'
 import { hasEnded, moveStates } from '../../../src/model/volumes/volume-move.js'
 import type { VolumeMoveResponse } from '../../../src/routes/schema/local-volumes.js'
 import { readMarker, writeMarker } from '../../../src/worker/data/marker-attribute.js'
@@ -220,7 +220,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     [docker, 'node-2'],
     [podman, 'node-3'],
   ] as const) {
-    test(`${name} starts no task on the wrong data, and each way out works`, async () => {
+    test(`${name} starts no task on the wrong data, and each remedy works`, async () => {
       const data = `kept-${node}`
       const shell = (script: string) => hosts.host(node).exec('sh', '-ec', script)
       const isUp = async () => (await on(manager, `service ls -f name=${data}`)).includes('1/1')
@@ -246,17 +246,17 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
         )
       }
       /** Like `problemAfter`, for a damage that must hold the task back. */
-      const adviceAfter = async (damage: () => Promise<unknown>, reason: RegExp) => {
-        const { advice } = await problemAfter(damage, reason)
+      const remediesAfter = async (damage: () => Promise<unknown>, reason: RegExp) => {
+        const { remedies } = await problemAfter(damage, reason)
         assert.equal(await task(), '')
-        return advice
+        return remedies
       }
       const filesAfter = async (cure: Promise<unknown>) => {
         await cure
         await eventually('the task', isUp)
         return on(node, `exec ${await task()} ls /d`)
       }
-      const follow = ({ command = [] }: Advice = { text: '' }) => volume(command.slice(2).join(' '))
+      const follow = ({ command = [] }: Remedy = { text: '' }) => volume(command.slice(2).join(' '))
       const flags = `--name ${data} --constraint node.hostname==${name} --mount src=${data},dst=/d`
       await filesAfter(on(manager, `service create -d --no-resolve-image --stop-signal KILL ${flags} whoami`))
       await on(node, `exec ${await task()} touch /d/old`)
@@ -265,9 +265,9 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       await on(node, `exec ${await task()} touch /d/new`)
       const swap = () => shell(`cd ${path}/..; mv _data x; mv _data.snapshot _data; mv x _data.snapshot`)
 
-      await adviceAfter(swap, /has data from .*, but was in use until/)
+      await remediesAfter(swap, /has data from .*, but was in use until/)
       assert.equal(await filesAfter(swap()), 'new\nold')
-      const [, use] = await adviceAfter(swap, /has data from/)
+      const [, use] = await remediesAfter(swap, /has data from/)
       assert.equal(await filesAfter(follow(use)), 'old')
 
       await stop()
@@ -275,9 +275,9 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
       assert.equal(await filesAfter(on(manager, `service scale -d ${data}=1`)), 'old')
 
       const box = `run -d --name rival --network none --stop-signal KILL -v ${data}:/d whoami`
-      const { advice } = await problemAfter(() => on(node, box), /container rival both write to volume/)
+      const { remedies } = await problemAfter(() => on(node, box), /container rival both write to volume/)
       assert.equal(await on(node, `exec ${await task()} ls /d`), 'old', 'another writer delays no restart')
-      await on(node, /'docker (.*?)'/.exec(advice[0]?.text ?? '')?.[1] ?? '')
+      await on(node, /'docker (.*?)'/.exec(remedies[0]?.text ?? '')?.[1] ?? '')
       await eventually('the status to recover', async () => (await problems()).length === 0)
       await on(node, 'rm rival')
 
@@ -286,7 +286,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
           'the removal',
           async () => (await hosts.host(node).docker.run(['volume', 'rm', data])).code === 0,
         )
-      const [, , forget] = await adviceAfter(prune, /no longer exists/)
+      const [, , forget] = await remediesAfter(prune, /no longer exists/)
       assert.doesNotMatch(await on(node, 'volume ls'), new RegExp(data))
       assert.equal(await filesAfter(follow(forget)), '')
       await on(manager, `service rm ${data}`)

@@ -106,7 +106,7 @@ describe(
     })
 
     /** Waits until the status has one problem, and runs its next step. The stack must then be as before. */
-    async function followAdvice(cause: RegExp, step: string, command = step): Promise<void> {
+    async function followRemedy(cause: RegExp, step: string, command = step): Promise<void> {
       const { code, stdout } = await eventually('one problem', async () => {
         const status = await laptop.run('skep status')
         assert.equal(status.stdout.match(/--acknowledge/g)?.length, 1, status.stdout)
@@ -136,7 +136,7 @@ describe(
       await Promise.all(hosts.all.map((host) => host.startEngine()))
       await Promise.all(hosts.all.map(({ number }) => cluster.node(number).skepd.restart('SIGKILL')))
       await untilOldPage()
-      await followAdvice(/has failed: .*hello_migrate/, 'skep rollback hello')
+      await followRemedy(/has failed: .*hello_migrate/, 'skep rollback hello')
     })
 
     for (const [mistake, edit] of Object.entries({
@@ -147,7 +147,7 @@ describe(
         await laptop.ok('sed -i s/Welcome/Hello/ app/page.sh')
         await underLoad(() => deployMistake('compose.yaml', edit))
         // The whole stack has returned, so a rollback would change nothing.
-        await followAdvice(/has failed: .*hello_proxy/, 'repeat the deployment', 'skep deploy hello')
+        await followRemedy(/has failed: .*hello_proxy/, 'repeat the deployment', 'skep deploy hello')
         await laptop.ok('sed -i s/Hello/Welcome/ app/page.sh')
       })
 

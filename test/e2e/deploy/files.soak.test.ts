@@ -223,9 +223,9 @@ describe(
 
       // Both managers now have data at the same path.
       first.write('data/log', 'third\n')
-      const [, advice] =
+      const [, remedy] =
         /run '(skep volume use .*)' first/.exec((await first.run('skep deploy app')).stderr) ?? []
-      await first.ok(`${advice} && skep deploy app`)
+      await first.ok(`${remedy} && skep deploy app`)
       assert.deepEqual(await inside('app_a', 'cat /d/log'), ['third'])
       assert.equal(await second.ok('cat data/log'), 'other\n')
       assert.deepEqual(await inside('backup_a', 'tail -n 1 /src/log'), ['live'])

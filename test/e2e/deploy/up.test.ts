@@ -129,7 +129,7 @@ test("Compose's flags and verbs on the simulated engine", async (t) => {
     assert.equal(await isOld('shop_db'), false)
   })
 
-  await t.test('-p needs no file, a missing file is an error, and advice repeats the flags', async () => {
+  await t.test('-p needs no file, a missing file is an error, and a remedy repeats the flags', async () => {
     assert.match((await skep({ skepd }, ['-p', 'staging', 'ps'])).stdout, /^NAME.*\nstaging_db.1 .*\n$/)
     const { code, stderr } = await skep({ skepd }, ['-f', 'typo.yaml', 'ps'])
     assert.deepEqual([code, /cannot find .*typo.yaml/.test(stderr)], [1, true])

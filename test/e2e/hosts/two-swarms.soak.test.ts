@@ -65,22 +65,25 @@ describe('a laptop with production and staging, which have one address behind tw
   })
   after(() => lab?.stop())
 
-  step('skep, its builds and its advice reach the only swarm, but plain docker does not', async () => {
-    await lab.run('skep host add --yes production')
-    await importBusybox(engineSocketOf(lab.host(production)), [])
-    assert.match(await lab.run(`${deploy} first`), /^Swarm: skep \(ssh:\/\/production\)\n/)
-    const [, advice = ''] = /'(docker .*?)'/.exec(await lab.run('skep drain missing', { code: 1 })) ?? []
-    assert.match(await lab.run(advice), /host-1 .* Leader/)
+  step(
+    'skep, its builds and its suggested commands reach the only swarm, but plain docker does not',
+    async () => {
+      await lab.run('skep host add --yes production')
+      await importBusybox(engineSocketOf(lab.host(production)), [])
+      assert.match(await lab.run(`${deploy} first`), /^Swarm: skep \(ssh:\/\/production\)\n/)
+      const [, remedy = ''] = /'(docker .*?)'/.exec(await lab.run('skep drain missing', { code: 1 })) ?? []
+      assert.match(await lab.run(remedy), /host-1 .* Leader/)
 
-    const volumes = () => lab.host(production).run('docker volume ls --quiet --filter name=orders')
-    await lab.host(production).run('docker volume create orders')
-    await lab.run('docker volume rm orders', { code: 1 })
-    assert.equal(await volumes(), 'orders\n')
-    // Control: as the current context, production loses the volume.
-    await pause()
-    await lab.run('docker context use skep && docker volume rm orders && docker context use default')
-    assert.equal(await volumes(), '')
-  })
+      const volumes = () => lab.host(production).run('docker volume ls --quiet --filter name=orders')
+      await lab.host(production).run('docker volume create orders')
+      await lab.run('docker volume rm orders', { code: 1 })
+      assert.equal(await volumes(), 'orders\n')
+      // Control: as the current context, production loses the volume.
+      await pause()
+      await lab.run('docker context use skep && docker volume rm orders && docker context use default')
+      assert.equal(await volumes(), '')
+    },
+  )
 
   step('with two swarms, a command must name one', async () => {
     await lab.run('skep host add --yes --context staging staging')

@@ -69,7 +69,7 @@ describe('a site and its database', { skip: needs(...siteNeeds, 'apt') }, () => 
     assert.equal(services.find(({ serviceName }) => serviceName === 'shop_web')?.state, 'failing')
     assert.deepEqual(await kindsIn('shop'), ['site'])
 
-    const [, ...rollback] = problems[0]?.advice.at(-1)?.command ?? []
+    const [, ...rollback] = problems[0]?.remedies.at(-1)?.command ?? []
     assert.match(succeeded(await bed.skep(...rollback)), /shop is live at/)
     assert.deepEqual(await kindsIn('shop'), [])
   })
@@ -102,7 +102,7 @@ describe('a site and its database', { skip: needs(...siteNeeds, 'apt') }, () => 
       (await statusOf('half')).problems.find(({ kind }) => kind === 'half-initialized')
     for (const sql of [bad, bad, good]) await fails(sql)
     t.diagnostic((await bed.skep('status', 'half')).stdout)
-    const [, ...logs] = (await problem())?.advice[0]?.command ?? []
+    const [, ...logs] = (await problem())?.remedies[0]?.command ?? []
     assert.match((await bed.swarm.at(bed.via).run(logs)).stderr, /syntax error at or near "creat"/)
 
     await startEmpty()

@@ -216,7 +216,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await isHealthy(host)
   })
 
-  test('the advice for a full disk deletes no container, volume or tagged image', async () => {
+  test('the remedy for a full disk deletes no container, volume or tagged image', async () => {
     const host = hosts.host(2)
     await host.docker.ok('run --name stopped -v /data busybox touch /data/file /file')
     await host.docker.ok('commit stopped unused')

@@ -135,7 +135,7 @@ for (const engine of ['docker', 'docker-current'] as const) {
   })
 }
 
-test('the doctor tries the way out over IPv6 if docker_gwbridge has IPv6', { skip }, async (t) => {
+test('the doctor tries to reach the outside over IPv6 if docker_gwbridge has IPv6', { skip }, async (t) => {
   const { host, docker, deploy, doctor } = await start(t, 'docker-current', (one) =>
     one.docker.ok(`network create --ipv6 --subnet fd99::/64 ${ownGateway}`),
   )

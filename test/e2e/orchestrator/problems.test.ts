@@ -13,7 +13,7 @@ import { startWebhook } from '../../lib/servers/webhook.js'
 const [leader, follower, worker] = [1, 2, 3]
 
 /** Each test causes a problem, and runs the commands that the status recommends. */
-suite('the advice of skep status works', { skip: needs('cli') }, () => {
+suite('the remedies of skep status work', { skip: needs('cli') }, () => {
   let cluster: TestCluster
 
   before(async () => {
@@ -41,8 +41,8 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     eventually(`the problem ${text}`, async () => (await problemsOf(name)).find((one) => text.test(one.text)))
   const isFine = (name: string) =>
     eventually(`${name} to have no problem`, async () => (assert.deepEqual(await problemsOf(name), []), true))
-  const follow = ({ advice }: Problem, at = 0) =>
-    ok(advice[at]?.command?.join(' ') ?? assert.fail(JSON.stringify(advice)))
+  const follow = ({ remedies }: Problem, at = 0) =>
+    ok(remedies[at]?.command?.join(' ') ?? assert.fail(JSON.stringify(remedies)))
   const containersOn = async (node: number, service: string) =>
     (await cluster.node(node).docker.ok(`ps -q --filter name=${service}[.]`)).split('\n').filter(Boolean)
   const runsOn = (node: number, service: string) =>
@@ -73,7 +73,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await createWithData('cache', '--restart-delay 0s')
     await ok('docker node update --availability drain node-3')
     const waiting = await finds('cache', /volume cache is on node-3, which is drained/)
-    await follow(waiting, waiting.advice.length - 1)
+    await follow(waiting, waiting.remedies.length - 1)
     await isFine('cache')
     await ok('docker service rm cache')
     await ok('docker node update --availability active node-3')
@@ -93,7 +93,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     await ok('docker service update -d --container-label-add skep.sim.start=fail web')
     const paused = await finds('web', /^service web is paused/)
     // The order depends on whether the old release runs again by now.
-    const indexOf = (word: string) => paused.advice.findIndex(({ command }) => command?.includes(word))
+    const indexOf = (word: string) => paused.remedies.findIndex(({ command }) => command?.includes(word))
     assert.match(await follow(paused, indexOf('history')), /skep.sim.start/)
     await follow(paused, indexOf('rollback'))
     await isFine('web')
@@ -102,7 +102,7 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
   test('an acknowledgement on one manager counts on the other', async () => {
     await create('big', '--reserve-cpu 1000')
     const pending = await finds('big', /no suitable node/)
-    assert.match((await run(pending.advice[0]?.command?.join(' ') ?? '')).stdout, /insufficient resources/)
+    assert.match((await run(pending.remedies[0]?.command?.join(' ') ?? '')).stdout, /insufficient resources/)
     const { code, stdout } = await run('skep status big')
     assert.equal(code, 1)
     await ok(/skep status --acknowledge \w+/.exec(stdout)?.[0] ?? '')
@@ -180,8 +180,8 @@ suite('the advice of skep status works', { skip: needs('cli') }, () => {
     const steps = []
     for (;;) {
       const dead = await finds('', /^node node-3 is down$/)
-      steps.push(dead.advice[1]?.command?.join(' '))
-      if (dead.advice[1]?.command?.[1] === 'host') break
+      steps.push(dead.remedies[1]?.command?.join(' '))
+      if (dead.remedies[1]?.command?.[1] === 'host') break
       await follow(dead, 1)
     }
     assert.deepEqual(steps, ['skep volume forget db --node node-3', 'skep host rm node-3'])

@@ -7,7 +7,7 @@ import {
   ServiceSpecSchema,
 } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
-import { shopService } from '../attacks/ways-out.js'
+import { shopService } from '../attacks/escapes.js'
 
 interface Schema {
   readonly type?: string

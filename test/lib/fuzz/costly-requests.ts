@@ -3,7 +3,7 @@ import { labelNamesOf } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { merged, specFields, type SpecField } from '../api/spec-bounds.js'
-import { shopService } from '../attacks/ways-out.js'
+import { shopService } from '../attacks/escapes.js'
 import { below, pick, type Random } from './mutations.js'
 import { operationsByRole } from '../api/served-routes.js'
 

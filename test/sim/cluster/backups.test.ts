@@ -182,8 +182,8 @@ class Shop {
     return { fresh, restoreFrom }
   }
 
-  /** The ways out for the waiting database. */
-  advice(): string {
+  /** The remedies for the waiting database. */
+  remedies(): string {
     return this.view?.tasks.list().find(({ nodeId }) => nodeId === undefined)?.status.err ?? ''
   }
 
@@ -547,14 +547,14 @@ for (const hasBackup of [true, false])
       await restoreFrom(target)
       bucket.refusal = 'Fatal: connection refused'
       await pause(cluster.world, 30_000)
-      assert.match(shop.advice(), /skep volume restore shop_data.* if the target has one/)
+      assert.match(shop.remedies(), /skep volume restore shop_data.* if the target has one/)
       const { control } = fresh.manager ?? assert.fail()
       const takeOver = () => control.setBackupTarget({ target, isEmpty: false, takesOver: true })
       await assert.rejects(takeOver(), /cannot take over/)
 
       bucket.refusal = undefined
-      await shop.until('the answer', () => !shop.advice().includes('if the target has one'))
-      assert.equal(shop.advice().includes('skep volume restore shop_data'), hasBackup)
+      await shop.until('the answer', () => !shop.remedies().includes('if the target has one'))
+      assert.equal(shop.remedies().includes('skep volume restore shop_data'), hasBackup)
       await (hasBackup ? assert.rejects(takeOver(), /cannot take over/) : takeOver())
     },
   )
@@ -565,7 +565,7 @@ history('lost data is not said to have a backup that the bucket lacks', async (s
   shop.bucket.repositories.get(repository)?.snapshots.splice(0)
   await (await shop.replaceMachines()).restoreFrom(target)
   await pause(shop.cluster.world, 30_000)
-  assert.match(shop.advice(), /files back, or run 'skep volume forget/)
+  assert.match(shop.remedies(), /files back, or run 'skep volume forget/)
 })
 
 history('a rebuilt swarm waits for its data, and saves nothing until it takes over', async (shop) => {

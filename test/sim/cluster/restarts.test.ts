@@ -91,7 +91,7 @@ function volumeProblems({ leader }: Cluster): string {
   }
   return findProblems(facts)
     .open.filter(({ kind }) => kind === 'cluster-volume')
-    .flatMap(({ text, advice }) => [text, ...advice.map(({ command }) => command?.join(' '))])
+    .flatMap(({ text, remedies }) => [text, ...remedies.map(({ command }) => command?.join(' '))])
     .join('\n')
 }
 

@@ -40,10 +40,10 @@ const deeds: Readonly<Record<string, Deed>> = {
   'skep host rm': remove,
 }
 
-const advised = ({ cluster }: FailoverShop) =>
+const suggested = ({ cluster }: FailoverShop) =>
   cluster
     .problems()
-    .flatMap(({ advice }) => advice.flatMap(({ command }) => command?.slice(0, 3).join(' ') ?? []))
+    .flatMap(({ remedies }) => remedies.flatMap(({ command }) => command?.slice(0, 3).join(' ') ?? []))
 
 /** With a suspended skepd, only the watchdog ends the old task, and that is the latest possible end. */
 async function cutOff(shop: FailoverShop, fault = 'suspension') {
@@ -192,7 +192,7 @@ for (const name of ['skep volume restore', 'skep volume forget']) {
           chance.pick(['suspension', 'isolation', 'kill', 'no outgoing packets']),
         )
         const known = shop.moves.map(({ id }) => id)
-        await shop.until('the advice', () => advised(shop).includes(name))
+        await shop.until('the remedy', () => suggested(shop).includes(name))
         await shop.wait(chance.pick([0, chance.below(0.9 * delayMs)]))
         await deeds[name]?.(shop, old)
         const hasReached = () =>
@@ -207,13 +207,13 @@ for (const name of ['skep volume restore', 'skep volume forget']) {
   )
 }
 
-history('one writer while a person follows all advice in any order', async (shop) => {
+history('one writer while a person follows all remedies in any order', async (shop) => {
   const { chance } = shop.cluster.world
   const { old, repair } = await cutOff(shop)
   const returnsAt = chance.below(24)
   for (let round = 0; round < 20; round++) {
     await shop.wait(chance.below(8000))
-    const choices = advised(shop).map((name) => deeds[name] ?? assert.fail(`nobody follows '${name}'`))
+    const choices = suggested(shop).map((name) => deeds[name] ?? assert.fail(`nobody follows '${name}'`))
     if (choices.length > 0)
       await chance
         .pick(choices)(shop, old)

@@ -141,7 +141,7 @@ test('a restored swarm names the newer files of a node that returns, and the use
   const [problem] = world.problems().open
   assert.match(problem?.text ?? '', new RegExp(`^${other} has returned with newer files in volume data`))
   assert.deepEqual(
-    [world.where(db), problem?.advice.map(({ command }) => command?.join(' '))],
+    [world.where(db), problem?.remedies.map(({ command }) => command?.join(' '))],
     [home, [`skep volume use data ${other}`, `skep volume forget data --node ${other}`]],
   )
   await world.command((control) => control.useVolume({ name: 'data', nodeId: other, marker: theirs }))
@@ -270,7 +270,7 @@ async function rejoined({
 test('a host that joins again at its address gets its tasks back while its old node is still listed', async () => {
   const { world, db, other } = await rejoined({})
   assert.equal(
-    world.problems().open[0]?.advice[0]?.text,
+    world.problems().open[0]?.remedies[0]?.text,
     'Its host has joined again as a new node. Remove the old one.',
   )
   assert.deepEqual([world.where(db), world.store.view.localVolumes.size], [other, 1])

@@ -242,7 +242,7 @@ test('a stack under a new name waits while the old one runs the same program on 
   assert.equal(world.where(renamed), home)
 })
 
-test('an update that swaps a volume is a problem, and both ways out work', async () => {
+test('an update that swaps a volume is a problem, and both remedies work', async () => {
   const cures = [
     (world: World, db: string) => world.settled(world.rollbackService(db)),
     (world: World) => forget(world, 'data'),
@@ -253,10 +253,10 @@ test('an update that swaps a volume is a problem, and both ways out work', async
     const problems = () =>
       world
         .problems()
-        .open.map(({ text, advice }) =>
+        .open.map(({ text, remedies }) =>
           [
             text.replace(/, and its data is on .*/, ''),
-            ...advice.flatMap(({ command }) => command?.join(' ') ?? []),
+            ...remedies.flatMap(({ command }) => command?.join(' ') ?? []),
           ].join('; '),
         )
     await world.settled(world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(home) })))
@@ -355,7 +355,7 @@ test("a job follows a service to its path, and a reader never gets an empty volu
   )
 })
 
-test('after use of one old volume, the advice names the old copy of the other', async () => {
+test('after use of one old volume, the remedy names the old copy of the other', async () => {
   const { world, db, home } = await database({ sources: ['data', 'wal'] })
   await world.settled(world.setNodeState(home, 'down'))
   for (const name of ['data', 'wal']) await forget(world, name)
@@ -436,7 +436,7 @@ test('a run of a cron job that its node holds back is a problem, and forget give
     })
   })
   const { open } = world.problems()
-  assert.equal(open[0]?.advice.at(-1)?.command?.join(' '), `skep volume forget data --node ${nodeId}`)
+  assert.equal(open[0]?.remedies.at(-1)?.command?.join(' '), `skep volume forget data --node ${nodeId}`)
   world.silent.clear()
   await forget(world, 'data', nodeId)
   assert.equal(world.tasks(id).filter(isRunning).length, 1)

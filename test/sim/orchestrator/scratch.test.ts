@@ -88,7 +88,7 @@ test('the status of a waiting service has the label that frees it', async () => 
   await world.settled(world.updateNode(home, { spec: { Availability: 'drain' } }))
   const problem = world.problems().open.find(({ services }) => services.includes('db'))
   assert.equal(
-    problem?.advice.at(-1)?.command?.join(' '),
+    problem?.remedies.at(-1)?.command?.join(' '),
     'docker service update --detach --label-add skep.scratch=/0,/1 db',
   )
   await world.settled(world.updateService(db, (spec) => ({ ...spec, Labels: { 'skep.scratch': '/0,/1' } })))

@@ -17,7 +17,7 @@ export function testCells(
     for (const [column, [eventName, event]] of Object.entries(columns).entries())
       for (const order of orders.filter((_, layer) => isChosen(row, column, layer)))
         test(`${stateName}, then ${eventName} (${order})`, async () => {
-          // One seed gives one history, so each advised command can start from the same state.
+          // One seed gives one history, so each suggested command can start from the same state.
           for (let choice = 0, choices = 1; choice < choices; choice++) {
             const { failure } = await simulateHistory(firstSeed + row + column, async (cluster) => {
               const shop = new Shop(cluster, order)
@@ -56,10 +56,10 @@ function isServing(shop: Shop, { serves, loses: { web = 0, store = 0 } = {} }: O
   return isEnough(answers.length, shop.replicas, web) && isEnough(stores.length, 1, store)
 }
 
-/** These commands change nothing. `e2e/deploy/example` runs advice through the real programs. */
+/** These commands change nothing. `e2e/deploy/example` runs remedies through the real programs. */
 const reads = /^(skep (history|explain|logs --tail 50)|skep ps --all) shop(_web|_store|_migrate)?$/
 
-/** Checks what serves, and what the status says. @returns the advised commands that change something. */
+/** Checks what serves, and what the status says. @returns the suggested commands that change something. */
 async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]> {
   const { cluster, release } = shop
   const outcome = release === rival ? { serves: [rival.version] } : usual
@@ -71,17 +71,17 @@ async function checkOutcome(shop: Shop, usual: Outcome): Promise<readonly Argv[]
     () => isServing(shop, outcome) && problemsOf(shop).length === count,
   )
   const commands = problemsOf(shop)
-    .flatMap(({ advice }) => advice.flatMap(({ command }) => (command ? [command] : [])))
+    .flatMap(({ remedies }) => remedies.flatMap(({ command }) => (command ? [command] : [])))
     .filter((command) => !reads.test(command.join(' ')))
   // A stack that has returned by itself needs no command, only a corrected release.
-  const hasReturned = problemsOf(shop).some(({ advice }) =>
-    /repeat the deployment/i.test(advice[0]?.text ?? ''),
+  const hasReturned = problemsOf(shop).some(({ remedies }) =>
+    /repeat the deployment/i.test(remedies[0]?.text ?? ''),
   )
-  assert.ok(commands.length >= count || hasReturned, `no way out: ${JSON.stringify(problemsOf(shop))}`)
+  assert.ok(commands.length >= count || hasReturned, `no remedy: ${JSON.stringify(problemsOf(shop))}`)
   return commands
 }
 
-/** Sends the request of an advised command. All replicas must then serve the good release, and the status be clean. */
+/** Sends the request of a suggested command. All replicas must then serve the good release, and the status be clean. */
 async function follow(shop: Shop, command: Argv): Promise<void> {
   const [line, last = ''] = [command.join(' '), command.at(-1)]
   const { view, control } = shop.manager
@@ -93,7 +93,7 @@ async function follow(shop: Shop, command: Argv): Promise<void> {
       stackHistory(view, 'shop').find(({ number }) => number === rollbackTo) ?? assert.fail(line)
     const stack = { networks, services, dependencies, configs: [], secrets: [] }
     await control.deployStack({ name: 'shop', stack, prune: true, rollbackTo, dryRun: false })
-  } else assert.fail(`unexpected advice: ${line}`)
+  } else assert.fail(`unexpected remedy: ${line}`)
   shop.replicas = shop.service('shop_web').spec.Mode?.Replicated?.Replicas ?? assert.fail()
   await shop.lastingly(
     `the effect of '${line}'`,

@@ -143,13 +143,13 @@ test('a failure ends with its cause, its log, what runs now, and one command', a
   const failed = (stack: object) => [
     status([service('paused', 'pending')], { status: 'failed', cause }, stack),
   ]
-  const advice = [
+  const remedies = [
     { text: 'Roll the stack back.', command: ['skep', 'rollback', 'shop', '--leave-data', 'web:/d'] },
     { text: 'Correct the cause.' },
   ]
   const problems = [
-    { id: '1', kind: 'no-backup', text: '', advice: [{ text: 'Set a target.' }], services: ['shop_web'] },
-    { id: '2', kind: 'deployment', text: '', advice, services: ['shop_web'] },
+    { id: '1', kind: 'no-backup', text: '', remedies: [{ text: 'Set a target.' }], services: ['shop_web'] },
+    { id: '2', kind: 'deployment', text: '', remedies, services: ['shop_web'] },
   ]
   assert.deepEqual(await linesOf(failed({ problems, incidents })), [
     'shop_web   failed        0 of 1    0.0 s',

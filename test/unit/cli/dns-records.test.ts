@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dnsAdvice } from '../../../src/cli/host/rebuild.js'
+import { describeDnsChanges } from '../../../src/cli/host/rebuild.js'
 
-test('the advice names each site once, unless all its records are right', async () => {
+test('the list of DNS changes names each site once, unless all its records are right', async () => {
   const records = new Map([
     ['right', ['10.0.0.2']],
     ['old', ['10.0.0.1']],
@@ -14,8 +14,8 @@ test('the advice names each site once, unless all its records are right', async 
     return found ? Promise.resolve(found) : Promise.reject(new Error('timeout'))
   }
   const urls = [...records.keys(), 'old/api', 'silent'].map((name) => `https://${name}`)
-  const advice = await dnsAdvice({ addressesOf }, urls, ['10.0.0.2'])
-  assert.deepEqual(advice.replaceAll(/  +/g, '|').split('\n').slice(2), [
+  const text = await describeDnsChanges({ addressesOf }, urls, ['10.0.0.2'])
+  assert.deepEqual(text.replaceAll(/  +/g, '|').split('\n').slice(2), [
     'half|10.0.0.2, fd00::1|10.0.0.2',
     'none|no record|10.0.0.2',
     'old|10.0.0.1|10.0.0.2',

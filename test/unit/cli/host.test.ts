@@ -311,7 +311,7 @@ describe('the plan of skep host add', () => {
     assert.equal(add.getOptionValue('advertiseAddr'), 'fd00::1')
   })
 
-  test('each obstacle names its host and a way out', () => {
+  test('each obstacle names its host and a remedy', () => {
     const cases: readonly (readonly [HostInventory, RegExp])[] = [
       [host(2, { init: '' }), /systemd/],
       [host(2, { format: '' }), /neither apt nor dnf/],
@@ -352,10 +352,15 @@ describe('the plan of skep host rm', () => {
     }
   }
 
-  test('advice has the ID of a node only if its name is unsafe', () => {
-    const advised = (hostname: string) =>
+  test('a remedy has the ID of a node only if its name is unsafe', () => {
+    const suggested = (hostname: string) =>
       plan({ ...leader, hostname }, followers, { host: 'no route' }).obstacles.split('USER@HOST ')[1]
-    assert.deepEqual(['web', followers[0].hostname, 'id2', 'a;b'].map(advised), ['web', 'id1', 'id1', 'id1'])
+    assert.deepEqual(['web', followers[0].hostname, 'id2', 'a;b'].map(suggested), [
+      'web',
+      'id1',
+      'id1',
+      'id1',
+    ])
   })
 
   test("a worker takes a manager's place, and the context moves before its host is demoted", () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aCluster, newObject } from '../../lib/fakes/builders.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 import { root, userApp } from '../routes/user-app.js'
 import { allFeatures } from '../../lib/features.js'
 import { operationsByRole } from '../../lib/api/served-routes.js'

@@ -47,9 +47,9 @@ async function leader(t: TestContext) {
     run,
     cluster,
     waits: () => nextStep(store.view, keys())?.waitsFor,
-    advice: () =>
+    remedies: () =>
       keys()
-        .flatMap(({ refusals, advice }) => [...refusals, ...advice.map(({ text }) => text)])
+        .flatMap(({ refusals, remedies }) => [...refusals, ...remedies.map(({ text }) => text)])
         .join('\n'),
     /** Runs all steps but the last. The proxy's node appears only after the root has changed. */
     rotate: async () => {
@@ -62,7 +62,7 @@ async function leader(t: TestContext) {
 }
 
 test('a rotation closes the account, and revokes each valid certificate after its replacement', async (t) => {
-  const { f, acme, run, rotate, waits, advice, cluster } = await leader(t)
+  const { f, acme, run, rotate, waits, remedies, cluster } = await leader(t)
   await run(7 * hour)
   assert.deepEqual([acme.orders.length, acme.revoked], [2, []])
   const [{ url } = {}] = cluster().acmeAccounts ?? []
@@ -73,7 +73,7 @@ test('a rotation closes the account, and revokes each valid certificate after it
   )
   await run(minute)
   assert.deepEqual([waits(), [...acme.closed], acme.revoked, acme.orders.length], [[], [url], [0, 1], 3])
-  assert.match(advice(), new RegExp(`accounturi=\\S+/${acme.orders[2]?.thumbprint}$`, 'm'))
+  assert.match(remedies(), new RegExp(`accounturi=\\S+/${acme.orders[2]?.thumbprint}$`, 'm'))
 
   const { acmeKeyPem } = cluster()
   for (const step of ['swarm', 'finish', 'finish'] as const) await f.control.rotateKeys({ step })
@@ -98,14 +98,14 @@ test('the account at an earlier authority is closed too, and so is one that a th
 })
 
 test('the user hears of a thief who has changed the key of the account, and of a refused revocation', async (t) => {
-  const { acme, run, rotate, waits, advice } = await leader(t)
+  const { acme, run, rotate, waits, remedies } = await leader(t)
   acme.intercept = (kind) =>
     ['account', 'revokeCert'].includes(kind) ? refusal(400, 'malformed') : undefined
   await rotate()
   await run(minute)
   assert.deepEqual(waits(), [])
-  assert.match(advice(), /close the account https:\S+ A thief may have changed its key/)
-  assert.match(advice(), /revoke the certificate of shop.test that expires at/)
+  assert.match(remedies(), /close the account https:\S+ A thief may have changed its key/)
+  assert.match(remedies(), /revoke the certificate of shop.test that expires at/)
 })
 
 test('the next leader continues after an outage of the authority, and viewers see no old key', async (t) => {

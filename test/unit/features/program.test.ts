@@ -190,9 +190,9 @@ test("Compose's other words are ignored or refused, as the table says", async ()
     }
     for (const [, flag] of [row.idle, row.hidden].flatMap(spellings))
       assert.match(await outputOf(flag), /^$|missing required/, flag)
-    for (const [list, wayOut] of Object.entries(row.refused ?? {}))
+    for (const [list, remedy] of Object.entries(row.refused ?? {}))
       for (const [{ long }, flag] of spellings(list))
-        assert.equal(await outputOf(flag), `${`skep ${verb}`.trim()}: Skep has no ${long}: ${wayOut}\n`)
+        assert.equal(await outputOf(flag), `${`skep ${verb}`.trim()}: Skep has no ${long}: ${remedy}\n`)
   }
 })
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Type } from 'typebox'
 import { parseDetails, type SwarmError } from '../../../src/model/errors.js'
-import { advising, inCliWords, option, otherStep } from '../../../src/model/problems/remedies.js'
+import { errorWithRemedies, inCliWords, option, otherStep } from '../../../src/model/problems/remedies.js'
 import { parseJson } from '../../../src/routes/decode/json-syntax.js'
 import { decodeStrictly } from '../../../src/routes/decode/strict.js'
 import { examples } from '../../../src/routes/schema/examples/index.js'
@@ -16,10 +16,10 @@ import { testApp } from '../routes/fake-backend.js'
 const { app } = testApp(undefined, allFeatures)
 after(() => app.close())
 
-const advised = advising(
+const suggested = errorWithRemedies(
   'FailedPrecondition',
 )`a--as has data: add ${option('leaveData', ['db:/a b', 'db:/c'])} or ${option('as')}, or ${otherStep('stop it', ['docker', 'stop', '--time=1'])}`
-for (const url of ['/skep/v1/advised', '/advised']) app.get(url, () => Promise.reject(advised))
+for (const url of ['/skep/v1/suggested', '/suggested']) app.get(url, () => Promise.reject(suggested))
 
 async function refusalOf(line: RouteName, payload?: string) {
   const [method, url] = splitRoute(line)
@@ -80,13 +80,13 @@ test('null is an absent member, any key of a map is data, and a deep fault has i
 })
 
 test('the API names no flag in a refusal, but the CLIs do', async () => {
-  const { message, details } = await refusalOf('GET /skep/v1/advised')
+  const { message, details } = await refusalOf('GET /skep/v1/suggested')
   assert.equal(message, 'a--as has data: add `leaveData` with db:/a b and db:/c or `as`, or stop it')
   assert.deepEqual(details.remedies?.[0]?.values, ['db:/a b', 'db:/c'])
   const inCli =
     "a--as has data: add --leave-data 'db:/a b' --leave-data db:/c or --as, or run 'docker stop --time=1'"
   assert.equal(inCliWords(message, parseDetails(details).remedies), inCli)
-  assert.deepEqual(await refusalOf('GET /advised'), { message: inCli })
+  assert.deepEqual(await refusalOf('GET /suggested'), { message: inCli })
   assert.deepEqual(
     parseDetails({ remedies: [null, { text: 'a', values: 1 }, { text: 'a', command: [1] }] }),
     {},

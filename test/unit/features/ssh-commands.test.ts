@@ -34,10 +34,10 @@ test("the tutorial's test runs each command over SSH", async () => {
   )
 })
 
-test("advice leads each of these commands to the reader's swarm", async () => {
+test("a remedy leads each of these commands to the reader's swarm", async () => {
   const flags = { docker: [], skep: ['--context', 'staging'] }
   const names = (await loadProgram(features)).commands.map(fullName)
   const unaimed = names.filter((name) => aimed(`run '${name}'`, flags) === `run '${name}'`)
-  // The advice to add a user is for an administrator, who has another context.
+  // The command that adds a user is for an administrator, who has another context.
   assert.deepEqual(unaimed.toSorted(), [...localCommands, 'skep user'].toSorted())
 })

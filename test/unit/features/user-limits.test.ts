@@ -12,7 +12,7 @@ import { handleStream } from '../../../src/wire/rpc/index.js'
 import { aNode, aTask, newObject } from '../../lib/fakes/builders.js'
 import { calleeServing } from '../../lib/fakes/calls.js'
 import { runFor } from '../../lib/fakes/run-for.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 import { addOwnTask, ci, root, userApp } from '../routes/user-app.js'
 import { allFeatures } from '../../lib/features.js'
 

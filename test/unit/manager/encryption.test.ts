@@ -99,7 +99,7 @@ test('a switch that is stuck names the nodes and the port', async () => {
     at('preparing-off', 'n2'),
     { localAddr: '192.168.1.2' },
   ])
-  assert.deepEqual(findAt(hidden, 30_000).open[0]?.advice[0]?.command, ['skep', 'drain', 'n2'])
+  assert.deepEqual(findAt(hidden, 30_000).open[0]?.remedies[0]?.command, ['skep', 'drain', 'n2'])
   assert.equal(findAt(await swarm('off', 'preparing-on', [at('preparing-on', 'n2'), {}]), 30_000).text, '')
   const silent = await swarm('off', 'switching-off', [at('switching-off'), {}])
   assert.match(findAt(silent, 30_000).text, /^encryption is not off yet: node n2 has not confirmed/)
@@ -109,7 +109,7 @@ test("a manager behind a cloud's NAT needs an open port, and no drain", async ()
   const reports = [at('preparing-off', 'n2'), { localAddr: '172.31.0.2' }]
   const fixture = await swarm('off', 'preparing-off', reports)
   await fixture.write((tx) => tx.update('nodes', 'n2', { role: 'manager' }))
-  assert.match(findAt(fixture, 30_000).open[0]?.advice[0]?.text ?? '', /^Open 4789\/udp/)
+  assert.match(findAt(fixture, 30_000).open[0]?.remedies[0]?.text ?? '', /^Open 4789\/udp/)
 })
 
 test('a node without WireGuard prevents the label, or else is a problem that names the package', async () => {
@@ -126,7 +126,7 @@ test('a node without WireGuard prevents the label, or else is a problem that nam
 
   const [problem] = findAt(await swarm('on', 'on', [{}, { lacksKey: true }]), 0).open
   assert.match(
-    `${problem?.text} ${problem?.advice[0]?.text}`,
+    `${problem?.text} ${problem?.remedies[0]?.text}`,
     /n2 has no WireGuard.* install wireguard-tools/,
   )
   assert.equal(findAt(await swarm('on', 'on', [{ lacksKey: true }]), 0).text, '')
@@ -165,13 +165,13 @@ test('clear text between public addresses causes one warning, with the command',
 
 test('a lost link through NAT names the pair, and what would repair it', async () => {
   const lost = (peerId: string): Report => ({ localAddr: '192.168.1.2', faults: [{ text: 'lost', peerId }] })
-  const adviceOf = async (label: 'on' | 'off') => {
+  const findFirstRemedy = async (label: 'on' | 'off') => {
     const [problem] = findAt(await swarm(label, label, [lost('n2'), lost('n1')]), 0).open
     assert.match(problem?.text ?? '', /between n1 and n2 is broken/)
-    return problem?.advice[0]
+    return problem?.remedies[0]
   }
-  assert.deepEqual((await adviceOf('off'))?.command, ['skep', 'label', 'skep.encrypt=on'])
-  assert.match((await adviceOf('on'))?.text ?? '', /both behind NAT. Forward and open 51820\/udp/)
+  assert.deepEqual((await findFirstRemedy('off'))?.command, ['skep', 'label', 'skep.encrypt=on'])
+  assert.match((await findFirstRemedy('on'))?.text ?? '', /both behind NAT. Forward and open 51820\/udp/)
 })
 
 test('a node behind NAT becomes a manager only if its advertised address answers', async () => {

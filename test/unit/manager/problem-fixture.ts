@@ -10,9 +10,9 @@ import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 export const down: Node['status'] = { state: 'down', message: '', addr: '' }
 export const noManagers = () => undefined
 
-/** Returns each problem as its kind, followed by the commands of its advice. */
+/** Returns each problem as its kind, followed by the commands of its remedies. */
 export const outline = (problems: readonly Problem[]) =>
-  problems.map(({ kind, advice }) => [kind, ...advice.map(({ command }) => command?.join(' '))])
+  problems.map(({ kind, remedies }) => [kind, ...remedies.map(({ command }) => command?.join(' '))])
 
 /** Returns the open problems of a swarm with the nodes `a` and `b`, after `write`. */
 export async function problemsAfter(write: (tx: Tx) => unknown, more: Partial<ProblemFacts> = {}) {

@@ -89,8 +89,8 @@ test('an engine that has not tried the network driver is a problem only if that 
   assert.equal((await problemsAfter(write, { nowMs: minuteMs }))[0]?.kind, 'network-broken')
 })
 
-test('the advice names logs only if a container has run, and a job if it exits with 0', async () => {
-  const adviceAfter = async (state: TaskState, error?: TaskError) => {
+test('the remedy names logs only if a container has run, and a job if it exits with 0', async () => {
+  const remediesAfter = async (state: TaskState, error?: TaskError) => {
     const task = { serviceId: 'db', slot: 1, nodeId: 'id-a' }
     const [problem] = await problemsAfter((tx) => {
       addDatabase(tx, 1)
@@ -117,16 +117,16 @@ test('the advice names logs only if a container has run, and a job if it exits w
         status: { ...status, state: TaskState.Ready },
       })
     })
-    return problem?.advice.map(({ text, command }) => command?.join(' ') ?? text)
+    return problem?.remedies.map(({ text, command }) => command?.join(' ') ?? text)
   }
   const [errors, logs] = ['skep ps --all db', 'skep logs --tail 50 db']
-  assert.deepEqual(await adviceAfter(TaskState.Rejected, noSuchImage('db:1')), [errors])
-  assert.deepEqual(await adviceAfter(TaskState.Failed, startError('no such file')), [errors])
-  assert.deepEqual(await adviceAfter(TaskState.Failed, exitError(1)), [logs])
-  assert.match((await adviceAfter(TaskState.Complete))?.join() ?? '', /^skep logs .*replicated-job/)
+  assert.deepEqual(await remediesAfter(TaskState.Rejected, noSuchImage('db:1')), [errors])
+  assert.deepEqual(await remediesAfter(TaskState.Failed, startError('no such file')), [errors])
+  assert.deepEqual(await remediesAfter(TaskState.Failed, exitError(1)), [logs])
+  assert.match((await remediesAfter(TaskState.Complete))?.join() ?? '', /^skep logs .*replicated-job/)
 })
 
-test('the advice removes a manager that is down, unless it is the last one', async () => {
+test('the remedy removes a manager that is down, unless it is the last one', async () => {
   const manager = { role: 'manager', spec: { Role: 'manager' } } as const
   const beside = async (other: Partial<Node>) =>
     outline(
@@ -253,7 +253,7 @@ test('a command names a node by its ID if its hostname is ambiguous or dangerous
     const problems = await problemsAfter((tx) =>
       tx.update('nodes', 'id-b', { status: down, description: { Hostname } }),
     )
-    assert.deepEqual(problems[0]?.advice[1]?.command, ['skep', 'host', 'rm', 'id-b'])
+    assert.deepEqual(problems[0]?.remedies[1]?.command, ['skep', 'host', 'rm', 'id-b'])
   }
 })
 
@@ -272,26 +272,26 @@ test('data on a lost node is a problem while its service has no replicas', async
   ])
 })
 
-test("a task's reason to wait gives the advice, and its error never does", async () => {
+test("a task's reason to wait gives the remedy, and its error never does", async () => {
   const err =
     "volume data is on b, which is down: bring the node back, or run 'skep volume forget data' to go on"
-  const adviceFor = async (fields: Partial<Task['status']>) => {
+  const suggestRemedies = async (fields: Partial<Task['status']>) => {
     const status = { state: TaskState.Pending, timestampMs: 0, message: '', err, ...fields }
     const problems = await problemsAfter((tx) => {
       addDatabase(tx, 1)
       const { TaskTemplate: spec = {} } = tx.services.get('db')?.spec ?? {}
       tx.create('tasks', newObject(aTask({ id: 'task', serviceId: 'db', spec, status })))
     })
-    return problems[0]?.advice
+    return problems[0]?.remedies
   }
   const copy = { type: 'volume', source: 'data', nodeId: 'id-b', hostname: 'b' } as const
-  assert.deepEqual(await adviceFor({ dataWait: { kind: 'down', copy } }), [
+  assert.deepEqual(await suggestRemedies({ dataWait: { kind: 'down', copy } }), [
     { text: 'Bring the node back.' },
     { text: 'Start without the data.', command: ['skep', 'volume', 'forget', 'data'] },
   ])
   for (const state of [TaskState.Pending, TaskState.Preparing])
     assert.deepEqual(
-      (await adviceFor({ state }))?.map(({ command }) => command),
+      (await suggestRemedies({ state }))?.map(({ command }) => command),
       [['skep', 'explain', 'db']],
     )
 })

@@ -19,7 +19,7 @@ function outcomeWith(
   mayBeStarting = true,
   more = {},
 ) {
-  const problems = [{ id: '1', kind, text: '', advice: [], services: [name] }]
+  const problems = [{ id: '1', kind, text: '', remedies: [], services: [name] }]
   return conclude({ services: [{ ...web, ...more }], problems }, ['web'], mayBeStarting).outcome
 }
 

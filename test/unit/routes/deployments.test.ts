@@ -5,7 +5,7 @@ import type { Spec } from '../../../src/model/spec/schema.js'
 import type { DeploymentResponse } from '../../../src/routes/schema/types.js'
 import type { WatchMessageSchema } from '../../../src/routes/schema/watch.js'
 import { changeLines } from '../../../src/routes/watch/changes.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 import { runFor } from '../../lib/fakes/run-for.js'
 import { foreign, root, userApp } from './user-app.js'
 

@@ -12,7 +12,7 @@ import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { aNode, newObject } from '../../lib/fakes/builders.js'
 import { unreachableCallee } from '../../lib/fakes/calls.js'
 import { runFor } from '../../lib/fakes/run-for.js'
-import { shopService, type Parts } from '../../lib/attacks/ways-out.js'
+import { shopService, type Parts } from '../../lib/attacks/escapes.js'
 import { ci, foreign, root, userApp } from './user-app.js'
 
 const own = { [stackLabel]: 'shop' }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testApp, type TestApp } from './fake-backend.js'
 import { ci, root, userApp } from './user-app.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 import { planText } from '../../../src/cli/deploy/text.js'
 import type { DeployPlan } from '../../../src/routes/schema/types.js'
 

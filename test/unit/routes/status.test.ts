@@ -165,7 +165,7 @@ test('without a leader, the status begins with that, and offers no command that 
   const state = await statusOf(tested)
   const [noLeader, ...others] = state.problems
   assert.deepEqual(
-    others.map(({ advice, blockedBy }) => [advice, blockedBy]),
+    others.map(({ remedies, blockedBy }) => [remedies, blockedBy]),
     [
       [[], noLeader?.id],
       [[], noLeader?.id],

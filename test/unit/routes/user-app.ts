@@ -8,7 +8,7 @@ import { TaskState } from '../../../src/model/tasks/task-state.js'
 import type { Store } from '../../../src/store/store.js'
 import { aTask, newObject } from '../../lib/fakes/builders.js'
 import { settle, SimulatedEnv } from '../../lib/fakes/simulated-env.js'
-import { shopService } from '../../lib/attacks/ways-out.js'
+import { shopService } from '../../lib/attacks/escapes.js'
 import { testApp, type TestFeatures } from './fake-backend.js'
 
 export const ci = { name: 'ci', from: '203.0.113.7', fingerprint: 'key' }

@@ -7,13 +7,13 @@ import { describeSchema, recordingPath } from './describe.js'
 
 const linesOf = (text: string) => text.trimEnd().split('\n')
 
-function assertSame(recorded: readonly string[], current: readonly string[], advice: string): void {
+function assertSame(recorded: readonly string[], current: readonly string[], remedy: string): void {
   const changes = [
     ...recorded.filter((line) => !current.includes(line)).map((line) => `- ${line}`),
     ...current.filter((line) => !recorded.includes(line)).map((line) => `+ ${line}`),
   ]
   const page = 'See "A change to the log or the wire" in CONTRIBUTING.md.'
-  assert.ok(changes.length === 0, [...changes, `${advice} ${page}`].join('\n'))
+  assert.ok(changes.length === 0, [...changes, `${remedy} ${page}`].join('\n'))
 }
 
 test('the schema of the log and the wire is the recorded one', () => {

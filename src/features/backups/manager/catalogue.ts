@@ -47,7 +47,9 @@ export async function listSnapshots(
 }
 type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 
-/** Corrects the table from the target as soon as data is missing, because advice and failovers read only the table. */
+/**
+ * Corrects the table from the target as soon as data is missing, because remedies and failovers read only the table.
+ */
 export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store

@@ -5,7 +5,7 @@ import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
   blameDownNode,
   problemId,
-  type Advice,
+  type Remedy,
   type Findings,
   type Problem,
   type ProblemFacts,
@@ -70,7 +70,7 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
     id: lostWritesId(move),
     kind: 'failover',
     text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(lostAtMs)}`,
-    advice: [recoveryAdvice(view, from, names)],
+    remedies: [suggestRecovery(view, from, names)],
     services: [serviceNameIn(replica)],
   }
 }
@@ -79,7 +79,7 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
  * Says where the writes that a failover has lost may still be. A prune can bypass Skep, so only the node knows for
  * sure.
  */
-function recoveryAdvice(view: View, from: NodeRef, names: readonly string[]): Advice {
+function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): Remedy {
   const node = nodeArgument(view, from)
   const left = names.filter(
     (name) => copyOn(view, parseVolumeName(name), from.nodeId)?.oldSinceMs !== undefined,
@@ -106,7 +106,7 @@ function readinessOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
     isRebuilding(view) || (needsBackup && !isLate && run !== undefined && failure === undefined)
   if (unready === undefined || isExcused || (!isLate && nowMs - unready.sinceMs < toleratedMs))
     return { warnings: [finding] }
-  const advice = [
+  const remedies = [
     needsBackup
       ? { text: 'Make a backup.', command: argv('skep backup now', name) }
       : { text: 'Remove the cause.' },
@@ -114,7 +114,7 @@ function readinessOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
   ]
   return {
     problems: [
-      { ...finding, id: problemId('unready', plan.id, unready.sinceMs), kind: 'no-failover', advice },
+      { ...finding, id: problemId('unready', plan.id, unready.sinceMs), kind: 'no-failover', remedies },
     ],
   }
 }
@@ -135,7 +135,7 @@ function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findi
     id: problemId('no-failover', id, sinceMs),
     kind: 'no-failover',
     text: `${id} does not fail over: ${obstacle}`,
-    advice: [
+    remedies: [
       { text: `Bring ${node} back. That loses no write.` },
       {
         text: `Or make sure that ${node} is off, and restore the last backup.`,

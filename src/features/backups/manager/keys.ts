@@ -26,7 +26,7 @@ const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) =
     names: [target.url],
     waitsFor:
       last === undefined ? [withReason('the swarm needs a backup with the new key', pause ?? error)] : [],
-    advice: [
+    remedies: [
       {
         text: `Keep the new backup key outside the swarm, with the new URL ${target.url}. A rebuild needs both.`,
       },

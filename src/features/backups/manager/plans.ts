@@ -41,7 +41,7 @@ import { isActiveTask, mayRun } from '../../../model/tasks/task-predicates.js'
 import { timetableOf } from '../../../model/services/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
-import { advising, option } from '../../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -281,7 +281,7 @@ export function findBackup(view: View, name: string, replica: string): JobName {
   const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
   if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
     const names = owners.map(({ id }) => id).toSorted()
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
     )`${names.join(', ')} each have their own ${key}: choose one with ${option('replica')}`
   }
@@ -297,7 +297,9 @@ export function findBackup(view: View, name: string, replica: string): JobName {
       `no service has used ${key}, so Skep cannot look for its backups: deploy its service first`,
     )
   const choices = all.map(({ id }) => id).toSorted()
-  throw advising('NotFound')`${option('replica')} must be ${choices.join(' or ')} for ${key}, not ${replica}`
+  throw errorWithRemedies(
+    'NotFound',
+  )`${option('replica')} must be ${choices.join(' or ')} for ${key}, not ${replica}`
 }
 
 /** Leaves out the paths that another one contains. */

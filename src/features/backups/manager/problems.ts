@@ -2,7 +2,7 @@ import { skipFailing } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
 import { whyUnconfirmed } from '../../../manager/data/choose.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
-import { dataWaitAdvice } from '../../../manager/problems/data.js'
+import { suggestDataWaitRemedies } from '../../../manager/problems/data.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
 import { backupLabel } from '../../../model/backups/backups.js'
 import { clusterOf } from '../../../model/cluster/cluster-of.js'
@@ -39,7 +39,7 @@ import { asRunBy, isUnrecorded } from '../../../manager/data/mounts.js'
 import {
   blameDownNode,
   problemId,
-  type Advice,
+  type Remedy,
   type Problem,
   type ProblemFacts,
   type Warning,
@@ -72,7 +72,7 @@ const awaitedTakeOver: Problem = {
   id: problemId('take-over'),
   kind: 'backup',
   text: 'the swarm was restored, and makes no backups until it takes over',
-  advice: [
+  remedies: [
     { text: 'If this is a rehearsal, and the original swarm still runs, change nothing.' },
     {
       text: 'If the original is gone for good, let this swarm write to its backups.',
@@ -87,9 +87,9 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
     id: problemId('restore', plan.id, copy.source),
     kind: 'backup',
     text: `the swarm was restored, and all backups are paused until ${plan.id} has ${copy.source} again`,
-    advice:
+    remedies:
       (copy.seenOn ?? copy.newerOn)
-        ? dataWaitAdvice(view, whyUnconfirmed(view, copy))
+        ? suggestDataWaitRemedies(view, whyUnconfirmed(view, copy))
         : [
             {
               text: `If the host ${nodeArgument(view, copy)} still has the files, start it or join it again. They may be newer than the backup.`,
@@ -114,10 +114,10 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
     check: [`check of the repository ${repository}`, argv('skep backup check')] as const,
   }[kind]
   const age = job?.last === undefined ? 'no success yet' : `no success since ${secondOf(job.last.atMs)}`
-  let advice: Advice = { text: 'Remove the cause, and try again.', command }
-  if (awaitsStart(view, plan)) advice = { text: 'Start the service, and try again.', command }
+  let remedy: Remedy = { text: 'Remove the cause, and try again.', command }
+  if (awaitsStart(view, plan)) remedy = { text: 'Start the service, and try again.', command }
   else if (job?.run !== undefined)
-    advice = { text: 'Wait for the attempt that is in progress.', command: argv('skep backup ls') }
+    remedy = { text: 'Wait for the attempt that is in progress.', command: argv('skep backup ls') }
   return [
     {
       id: problemId('backup', id, job?.dueSinceMs),
@@ -125,7 +125,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
       // A replica that does not run writes nothing, so an acknowledgement may last.
       kind: awaitsStart(view, plan) ? 'no-backup' : 'backup',
       text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
-      advice: [advice],
+      remedies: [remedy],
       services: kind === 'data' ? [serviceNameIn(id)] : [],
       ...blameDownNode(view, plan.kind === 'data' ? plan.copies.map(({ nodeId }) => nodeId) : []),
     },
@@ -141,7 +141,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
     if (job === undefined || job.volumes.length === 0) return []
     if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
     const name = serviceNameIn(replica)
-    const [text, advice] = hasLabel
+    const [text, remedy] = hasLabel
       ? [
           `${replica} has had no backup since the target was set`,
           { text: 'Make one, or wait for its schedule.', command: argv('skep backup now', name) },
@@ -151,7 +151,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
           { text: 'Add its labels again. If it has a Compose file, add them there.' },
         ]
     const id = problemId('lapsed', replica, job.scheduledAfterMs)
-    return { id, kind: hasLabel ? 'backup' : 'no-backup', text, advice: [advice], services: [name] }
+    return { id, kind: hasLabel ? 'backup' : 'no-backup', text, remedies: [remedy], services: [name] }
   })
 }
 
@@ -166,7 +166,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
     if (planned.has(Name) && path === undefined) return []
     const tasks = view.tasks.by('service', service.id)
     if (hasTarget && !tasks.some((task) => isRunning(task) && !isUnrecorded(view, task))) return []
-    const [reason, advice] = hasTarget
+    const [reason, remedy] = hasTarget
       ? [
           `Skep knows no local data of it${path === undefined ? '' : ` at ${path}`}`,
           'Declare its mounts with skep.data. Data on a network file system needs another backup.',
@@ -176,7 +176,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
       id: problemId('no-backup', service.id, Number(hasTarget)),
       kind: 'no-backup',
       text: `${Name} has the label ${backupLabel}, but ${reason}`,
-      advice: [{ text: advice }],
+      remedies: [{ text: remedy }],
       services: [Name],
     }
   })

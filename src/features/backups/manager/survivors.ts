@@ -7,7 +7,7 @@ import { parseVolumeName, volumeKey } from '../../../model/volumes/local-volumes
 import { hostnameOf, type LocalVolume } from '../../../model/objects.js'
 import type { View } from '../../../store/schema.js'
 import type { InspectData } from '../../../wire/calls/inspect-data.js'
-import { advising, option, otherStep } from '../../../model/problems/remedies.js'
+import { errorWithRemedies, option, otherStep } from '../../../model/problems/remedies.js'
 
 /**
  * Asks the disks before a backup replaces data that counts as lost. Its host may have joined again as a new node.
@@ -32,9 +32,9 @@ export async function mustBeLost(
     (copy) => objectionTo(view, copy, answers.get(volumeKey(copy)) ?? []) ?? [],
   )
   if (objection !== undefined)
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
-    )`the backup is from ${secondOf(atMs)}, and ${objection.fact}: ${objection.wayOut}${objection.goal}, or add ${option('replace')} to restore the backup anyway`
+    )`the backup is from ${secondOf(atMs)}, and ${objection.fact}: ${objection.remedy}${objection.goal}, or add ${option('replace')} to restore the backup anyway`
 }
 
 /**
@@ -58,7 +58,7 @@ function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) 
     return (
       silent && {
         fact: `${nodeArgument(view, silent.node)} has not said whether it still has ${volumeKey(copy)}`,
-        wayOut: 'wait for that node',
+        remedy: 'wait for that node',
         goal: '',
       }
     )
@@ -68,7 +68,7 @@ function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) 
   const use = otherStep('use that copy', useCommand(view, copy, nodeArgument(view, node)))
   return {
     fact: `${hostnameOf(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}`,
-    wayOut: use,
+    remedy: use,
     goal: ' to keep these files',
   }
 }

@@ -47,7 +47,7 @@ import {
   swarmPlan,
 } from './plans.js'
 import { jobsUndoneBy } from './reruns.js'
-import { advising, option } from '../../../model/problems/remedies.js'
+import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
 
 type RestoreArgs = WriteArgs<'restoreVolume'>
 type TargetArgs = WriteArgs<'setBackupTarget'>
@@ -130,7 +130,7 @@ export function planRestore(
 ) {
   const bad = (as === '' ? names : [as]).find((name) => !restoredNamePattern.test(name))
   if (bad !== undefined)
-    throw advising(
+    throw errorWithRemedies(
       'InvalidArgument',
     )`"${bad}" is neither a volume's name nor a plain absolute path: set ${option('as')}`
   if (as !== '' && copiesOf(view, parseVolumeName(as)).some(({ users }) => users.length > 0))
@@ -142,7 +142,7 @@ export function planRestore(
     .map(parseVolumeName)
     .find((volume) => isLeftOut(serviceOfReplica(view, replica), replica, volume))
   if (unsaved !== undefined)
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
     )`skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with ${option('as')}`
   const target = node === '' ? chooseNode(view, replica, replaced, used[0], clusterMs) : findNode(view, node)
@@ -193,7 +193,7 @@ function labelsOfPlainVolume(view: View, replica: string, name: string): Readonl
   const { Labels = {}, DriverConfig } =
     (service && mountOf(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
-  throw advising(
+  throw errorWithRemedies(
     'FailedPrecondition',
   )`volume ${name} has driver options, so Skep cannot replace it: restore it with ${option('as')}, copy the files into a volume ${name} with these options, and run 'skep volume use'`
 }
@@ -219,7 +219,7 @@ function checkWholeReplica(
   // Lost data without a backup keeps its record. So the task waits until a user gives that data up.
   const intact = left.find((copy) => !isMissing(view, copy))
   if (intact !== undefined)
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
     )`${need}, but ${volumeKey(intact)} has no backup: leave out ${option('node')}, or add ${option('as')}`
 }

@@ -42,8 +42,8 @@ const backoffLimitsS = { brief: 2, usual: 20 } as const
 const maxChars = { part: 64 * 1024, list: 24 * 2 ** 20, error: 500 } as const
 /** restic prints all snapshots in one line. Each begins like this, and no JSON string can contain it. */
 const snapshotStart = '{"time":'
-const cleaningAdvice = 'see "If a repository is refused" in docs/reference/backups.md'
-const damageAdvice = 'see "If the target loses files" in docs/reference/backups.md'
+const cleaningRemedy = 'see "If a repository is refused" in docs/reference/backups.md'
+const damageRemedy = 'see "If the target loses files" in docs/reference/backups.md'
 
 const count = Type.Optional(Bytes)
 const messageShape = new Shape(
@@ -127,7 +127,7 @@ export class Restic {
   async checkFolder(): Promise<void> {
     const { url } = this.#repository
     if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
-      throw new ResticError(`${url} lacks the swarm's backups: mount it on all nodes, or ${damageAdvice}`)
+      throw new ResticError(`${url} lacks the swarm's backups: mount it on all nodes, or ${damageRemedy}`)
   }
 
   /**
@@ -136,7 +136,7 @@ export class Restic {
    */
   async list(tag?: string, paths: readonly string[] = []) {
     const snapshots: NonNullable<ReturnType<typeof parseSnapshot>>[] = []
-    const refusal = (what: string) => new ResticError(`${this.#name} has ${what}: ${cleaningAdvice}`)
+    const refusal = (what: string) => new ResticError(`${this.#name} has ${what}: ${cleaningRemedy}`)
     let chars = 0
     const onOutput = (part: string) => {
       if (/^\[\]?\s*$/.test(part)) return
@@ -242,7 +242,7 @@ export class Restic {
     await this.#restic(['check', '--read-data-subset', '5%'], { onOutput }).catch((error: unknown) => {
       throw isDamaged
         ? wrongState(
-            `${this.#name} is damaged, so some of its backups cannot be restored: ${damageAdvice}`,
+            `${this.#name} is damaged, so some of its backups cannot be restored: ${damageRemedy}`,
             error,
           )
         : error
@@ -309,7 +309,7 @@ export class Restic {
     )
     throw new SwarmError(
       'FailedPrecondition',
-      `${this.#name} has lost ${lost} of its packs. ${outlook}: ${damageAdvice}`,
+      `${this.#name} has lost ${lost} of its packs. ${outlook}: ${damageRemedy}`,
       {
         details: { reason: 'packs-lost' },
       },
@@ -381,8 +381,8 @@ export class Restic {
     if (exitCode === 0 || (exitCode === exitCodes.incomplete && errors.length === 0)) return
     const reasons: Readonly<Record<number, string>> = {
       [exitCodes.wrongPassword]: `the key does not open ${name}: use the key file that created it. A key from 'skep keys rotate' needs the URL that ends in its folder key-…`,
-      [exitCodes.killed]: `restic ${args[0]} on ${name} was killed, probably for its use of memory or disk: ${cleaningAdvice}`,
-      [exitCodes.noRepository]: `there is no repository at ${name}: check the URL. If it is gone, ${damageAdvice}`,
+      [exitCodes.killed]: `restic ${args[0]} on ${name} was killed, probably for its use of memory or disk: ${cleaningRemedy}`,
+      [exitCodes.noRepository]: `there is no repository at ${name}: check the URL. If it is gone, ${damageRemedy}`,
     }
     const reason = `restic ${args[0]} on ${name} ended with code ${exitCode}: ${errors.join('; ')}`
     throw new ResticError(reasons[exitCode] ?? reason, exitCode)

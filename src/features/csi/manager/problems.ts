@@ -1,6 +1,6 @@
 import { uncertaintyOf } from '../../../manager/policy/cluster-volumes.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
-import { problemId, type Advice, type Problem } from '../../../manager/problems/problem.js'
+import { problemId, type Remedy, type Problem } from '../../../manager/problems/problem.js'
 import type { NodeRef } from '../../../model/objects.js'
 import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
@@ -14,7 +14,7 @@ export function clusterVolumeProblems(view: View): readonly Problem[] {
       id: problemId('cluster-volume', id, verb),
       kind: 'cluster-volume',
       text: `plugin ${spec.Driver.Name} cannot ${verb} volume ${spec.Name}: ${error}`,
-      advice: [{ text: 'Repair the plugin or its storage. Skep retries by itself.' }],
+      remedies: [{ text: 'Repair the plugin or its storage. Skep retries by itself.' }],
       services: [],
     }
   })
@@ -26,7 +26,7 @@ export function unconfirmedVolumeProblems(view: View): readonly Problem[] {
     const { Name, Availability } = volume.spec
     const { text, failed } = uncertaintyOf(view, volume) ?? {}
     if (text === undefined || (failed === undefined && Availability !== 'pause')) return []
-    const advice: readonly Advice[] =
+    const remedies: readonly Remedy[] =
       failed === undefined
         ? [
             {
@@ -36,14 +36,14 @@ export function unconfirmedVolumeProblems(view: View): readonly Problem[] {
           ]
         : [
             { text: 'Start the node, or repair its plugin. Skep retries by itself.' },
-            removalAdvice(view, failed),
+            suggestRemoval(view, failed),
           ]
     const id = problemId('cluster-volume', volume.id, 'confirm', failed?.nodeId)
-    return { id, kind: 'cluster-volume', text: `cluster volume ${Name} ${text}`, advice, services: [] }
+    return { id, kind: 'cluster-volume', text: `cluster volume ${Name} ${text}`, remedies, services: [] }
   })
 }
 
-function removalAdvice(view: View, node: NodeRef): Advice {
+function suggestRemoval(view: View, node: NodeRef): Remedy {
   const name = nodeArgument(view, node)
   const goal = 'If the node will not return, switch it off and'
   if (view.nodes.get(node.nodeId)?.spec.Role === 'manager')

@@ -25,7 +25,7 @@ import {
 import type { NetworkSpec, ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
-import { trustAdvice, trustFaults } from './site-clients.js'
+import { trustRemedy, trustFaults } from './site-clients.js'
 import { checkProxyMemory } from './site-memory.js'
 import { checkProtectedWildcards, checkSeesClients, checkSiteSettings } from './site-settings.js'
 
@@ -98,7 +98,7 @@ function checkNetworks(networks: readonly NetworkSpec[]): void {
 function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
   const known = trustFaults(view, before)
   const fault = trustFaults(view, proxy).find((one) => !known.includes(one))
-  if (fault !== undefined) throw badRequest(`${fault}. ${trustAdvice}`)
+  if (fault !== undefined) throw badRequest(`${fault}. ${trustRemedy}`)
 }
 
 function checkUsers(view: View, { spec: { Labels } }: Service): void {

@@ -30,7 +30,7 @@ const acmeAccount: KeyFinder = ({ view, cluster }) => {
       .filter(({ failure }) => !failure?.isFinal)
       .map((one) => one.failure?.text ?? `${hostOf(one.directory)} must close the old account`),
     refusals,
-    advice: hosts === '' ? [] : [{ text: watch + (own === undefined ? '' : restrict) }],
+    remedies: hosts === '' ? [] : [{ text: watch + (own === undefined ? '' : restrict) }],
   }
 }
 

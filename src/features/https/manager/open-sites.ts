@@ -1,11 +1,11 @@
 // Finds the ways around the sites' passwords and allow lists.
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
-import { problemId, type Advice, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
+import { problemId, type Remedy, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { hostnameOf, type Node } from '../../../model/objects.js'
 import { guardsOf } from '../../../model/services/sites.js'
 import type { View } from '../../../store/schema.js'
 import { protectionsOf } from './proxy-state.js'
-import { trustAdvice, trustFaults } from './site-clients.js'
+import { trustRemedy, trustFaults } from './site-clients.js'
 import { loadedProxies } from './site-guards.js'
 
 const guardNames = { allow: 'allow list', auth: 'passwords' }
@@ -26,14 +26,14 @@ export function missingProtections({
         // A deployment waits for a `not-listening` problem to end.
         kind: node.status.state === 'down' ? 'site' : 'not-listening',
         text: `the proxy on ${hostnameOf(node)} may still serve ${name} without its current ${guardNames[guard]}`,
-        advice: adviceFor(view, node),
+        remedies: suggestRemedies(view, node),
         services: [name],
       }))
     })
   })
 }
 
-function adviceFor(view: View, node: Node): readonly Advice[] {
+function suggestRemedies(view: View, node: Node): readonly Remedy[] {
   if (node.status.state === 'ready')
     return [{ text: 'Wait until the proxy has loaded its routes, or has stopped.' }]
   const host = nodeArgument(view, node)
@@ -50,7 +50,7 @@ export function trustedNodes(view: View): readonly Problem[] {
       id: problemId('trust', id, fault),
       kind: 'site',
       text: `${spec.Name}: ${fault}`,
-      advice: [{ text: `${trustAdvice}.` }],
+      remedies: [{ text: `${trustRemedy}.` }],
       services: [spec.Name],
     })),
   )

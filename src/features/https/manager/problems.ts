@@ -1,8 +1,8 @@
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
-import { notReadyAdvice, portAdvice } from '../../../manager/problems/ports.js'
+import { suggestNotReadyRemedy, suggestPortRemedies } from '../../../manager/problems/ports.js'
 import {
   problemId,
-  type Advice,
+  type Remedy,
   type Problem,
   type ProblemFacts,
   type Warning,
@@ -164,7 +164,7 @@ export function siteProblems(
         id,
         topic: problemId('site', host, stackOf(service)),
         kind: isTaskFault ? 'not-listening' : 'site',
-        advice: adviceFor(cause, host, name),
+        remedies: suggestRemedies(cause, host, name),
         ...common,
       })
     else found.warnings.push(common)
@@ -192,12 +192,16 @@ export function sharedHostWarnings(view: View, service: Service): readonly Warni
   )
 }
 
-function adviceFor(cause: (typeof siteFailures)[number], host: string, service: string): readonly Advice[] {
+function suggestRemedies(
+  cause: (typeof siteFailures)[number],
+  host: string,
+  service: string,
+): readonly Remedy[] {
   const useSecret = inline(argv('docker service update --label-add skep.http.tls=secret:NAME', service))
-  const advice = {
+  const byCause = {
     'no-proxy': [{ text: 'Start the proxy, or see why it does not start.', command: argv('skep http on') }],
-    port: portAdvice('the label skep.http'),
-    unavailable: [notReadyAdvice(service)],
+    port: suggestPortRemedies('the label skep.http'),
+    unavailable: [suggestNotReadyRemedy(service)],
     secret: [{ text: `Create a secret with a new certificate and its key, and run ${useSecret}.` }],
     auth: [{ text: 'Put the output of htpasswd into a secret, and name it in the label skep.http.auth.' }],
     dns: [
@@ -218,7 +222,7 @@ function adviceFor(cause: (typeof siteFailures)[number], host: string, service: 
       { text: `Or put your own certificate in a secret, and run ${useSecret}.` },
     ],
   }
-  return advice[cause]
+  return byCause[cause]
 }
 
 export function outageProblems(service: Service): readonly Problem[] {
@@ -228,7 +232,7 @@ export function outageProblems(service: Service): readonly Problem[] {
     spec: { Name: name },
   } = service
   if (outage === undefined) return []
-  const advice = [
+  const remedies = [
     {
       text: 'Read its logs. The cause may be in a service that it uses, such as its database.',
       command: argv('skep logs --tail 50', name),
@@ -236,13 +240,13 @@ export function outageProblems(service: Service): readonly Problem[] {
   ]
   const text = `the site ${name} keeps failing: ${outageText(outage)}`
   return [
-    { id: outageId(service), topic: problemId('outage', id), kind: 'site', text, advice, services: [name] },
+    { id: outageId(service), topic: problemId('outage', id), kind: 'site', text, remedies, services: [name] },
   ]
 }
 
 /** Finds the proxies that do not work, and the nodes that do not lead to them. */
 export function proxyProblems(view: View): readonly Problem[] {
-  // A paused container has an error, which its service's state shows with the way out.
+  // A paused container has an error, which its service's state shows with the remedy.
   const hangs = ({ status }: Task) => status.proxy?.frozen === true && status.err === undefined
   return proxyTasks(view)
     .filter((task) => servesAsDesired(task) && (isPortless(task) || hangs(task)))
@@ -250,7 +254,7 @@ export function proxyProblems(view: View): readonly Problem[] {
       id: problemId('not-listening', id),
       kind: 'not-listening',
       text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'answer'}`,
-      advice: [
+      remedies: [
         { text: 'Read its log.', command: argv('skep logs', name) },
         {
           text: 'Remove the cause, and replace the proxies.',

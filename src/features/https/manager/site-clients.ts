@@ -79,7 +79,7 @@ function trustedBy({ TaskTemplate: task }: ServiceSpec, setting: string): readon
 export const trustedSubnets = (view: View): readonly string[] =>
   view.services.by('http', 'proxy').flatMap(({ spec }) => trustedBy(spec, 'forwardedheaders'))
 
-export const trustAdvice =
+export const trustRemedy =
   "List only the balancers' addresses. If a balancer runs on a node, add that address by itself"
 
 /** Describes each subnet that a proxy trusts, and that includes a node's address which its list does not name. */

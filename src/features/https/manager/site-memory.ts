@@ -3,7 +3,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Service } from '../../../model/objects.js'
-import { advising, otherStep } from '../../../model/problems/remedies.js'
+import { errorWithRemedies, otherStep } from '../../../model/problems/remedies.js'
 import { isGlobal } from '../../../model/services/service-mode.js'
 import { argv } from '../../../model/text/shell.js'
 import {
@@ -126,7 +126,7 @@ export function checkProxyMemory(
   const check = (whose: string, others: readonly Service[], fraction: number) => {
     const bytes = totalBytes([own, ...others.flatMap(largestOf)])
     if (bytes > fraction * memory)
-      throw advising(
+      throw errorWithRemedies(
         'InvalidArgument',
       )`the sites ${whose} would take ${byteText(bytes)} of each proxy's memory, and may take ${byteText(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. To make room, an administrator can ${otherStep('give the proxy more memory', argv('skep http on --memory SIZE'))}`
   }

@@ -105,12 +105,12 @@ function checkPorts(spec: ServiceSpec): void {
   if ('skep.lb.idle' in Labels)
     throw refusal('skep.lb.idle', `has no effect on the routes in skep.http: ${onProxy}`)
   if (published.length > 0) return
-  for (const [label, wayOut] of Object.entries({
+  for (const [label, remedy] of Object.entries({
     'skep.publish-addr': 'use skep.http.allow=CIDR',
     'skep.ingress': onProxy,
   }))
     if (label in Labels)
-      throw refusal(label, `acts only on published ports, and the site has none: ${wayOut}`)
+      throw refusal(label, `acts only on published ports, and the site has none: ${remedy}`)
 }
 
 function checkNames({ Labels }: ServiceSpec): void {

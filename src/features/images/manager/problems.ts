@@ -45,7 +45,7 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
       id: problemId('image', service.id, digest, down),
       kind: 'image-missing',
       text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
-      advice: [
+      remedies: [
         ...(down ? [{ text: `Bring ${down} back.` }] : []),
         ...(stack === undefined ? [] : [deploy(stack)]),
         load,

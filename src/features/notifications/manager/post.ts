@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import type { Web, WebRequest } from '../../../env/web.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { Cluster } from '../../../model/objects.js'
-import type { Advice, Problem } from '../../../manager/problems/problem.js'
+import type { Remedy, Problem } from '../../../manager/problems/problem.js'
 import { printable } from '../../../model/text/printable.js'
 import { commandLine } from '../../../model/text/shell.js'
 
@@ -84,19 +84,19 @@ export async function send(env: Env, web: Web, request: WebRequest): Promise<str
 }
 
 /** Drops a command that the escaping would change, because it would then name another path. */
-function withIntactCommand({ text, command }: Advice): Advice {
+function withIntactCommand({ text, command }: Remedy): Remedy {
   return command?.every((word) => forChat(word) === word) === true ? { text, command } : { text }
 }
 
 function printableProblem(problem: Problem): unknown {
   return JSON.parse(
-    JSON.stringify({ ...problem, advice: problem.advice.map(withIntactCommand) }),
+    JSON.stringify({ ...problem, remedies: problem.remedies.map(withIntactCommand) }),
     (_key, value: unknown) => (typeof value === 'string' ? printable(value, ' ') : value),
   )
 }
 
-function lineOf(heading: string, { text, advice }: Problem): string {
-  const [first] = advice.map(withIntactCommand)
+function lineOf(heading: string, { text, remedies }: Problem): string {
+  const [first] = remedies.map(withIntactCommand)
   return [`${heading}: ${text}.`, first?.text, first?.command && commandLine(first.command)]
     .filter(Boolean)
     .join(' ')

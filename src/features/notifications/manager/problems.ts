@@ -9,7 +9,7 @@ export const heartbeatProblemId = problemId('heartbeat')
 export function heartbeatProblems(view: View): readonly Problem[] {
   const error = clusterOf(view)?.heartbeat?.error
   if (error === undefined) return []
-  const advice = [
+  const remedies = [
     { text: "Repair the monitor, or set another URL with 'skep label skep.notify.heartbeat=URL'." },
   ]
   return [
@@ -17,7 +17,7 @@ export function heartbeatProblems(view: View): readonly Problem[] {
       id: heartbeatProblemId,
       kind: 'notify-failed',
       text: `the heartbeat fails: ${error}`,
-      advice,
+      remedies,
       services: [],
     },
   ]
@@ -31,7 +31,7 @@ export function notifyProblems(view: View): readonly Problem[] {
       id: undeliveredId(count),
       kind: 'notify-failed',
       text: `nobody has heard of the latest problems: ${error}`,
-      advice: [
+      remedies: [
         {
           text: 'Repair the receiver, and try it. Skep repeats the message.',
           command: argv('skep notify test'),

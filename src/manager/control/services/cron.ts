@@ -7,7 +7,7 @@ import type { Tx } from '../../../store/transaction.js'
 import { startRun } from '../../policy/cron-runs.js'
 import type { WriteArgs } from '../interface.js'
 import { findService } from '../lookup.js'
-import { advising, option, otherStep } from '../../../model/problems/remedies.js'
+import { errorWithRemedies, option, otherStep } from '../../../model/problems/remedies.js'
 import { clusterError } from '../../../model/errors.js'
 
 /**
@@ -43,14 +43,14 @@ export function runJob(tx: Tx, { id, replace = false }: WriteArgs<'runJob'>): { 
   const { cron, spec } = service
   const { Name: name } = spec
   if (cron === undefined) {
-    throw advising(
+    throw errorWithRemedies(
       'FailedPrecondition',
     )`service ${name} has no label ${cronLabel}; to run another job again, ${otherStep('raise its ForceUpdate', argv('docker service update --force', name))}`
   }
   if (service.isStopped)
     throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
   if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
-    throw advising(
+    throw errorWithRemedies(
       'AlreadyExists',
     )`run ${cron.run.iteration} of ${name} is still in progress; wait for it, or stop it with ${option('replace')}`
   }

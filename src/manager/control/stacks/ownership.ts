@@ -27,10 +27,10 @@ export function nameConflict(
   name: string,
   owner: string | undefined,
 ): SwarmError {
-  const wayOut = kind === 'service' ? 'remove the other one' : 'set `external: true` to share it'
+  const remedy = kind === 'service' ? 'remove the other one' : 'set `external: true` to share it'
   return new SwarmError(
     'AlreadyExists',
-    `${kind} ${name} already exists and belongs to ${ownerText(visibility, owner)}: choose another name, or ${wayOut}`,
+    `${kind} ${name} already exists and belongs to ${ownerText(visibility, owner)}: choose another name, or ${remedy}`,
     { details: { kind, name } },
   )
 }

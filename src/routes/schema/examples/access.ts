@@ -53,13 +53,13 @@ export const accessExamples: Examples = {
   KeyList: {
     response: {
       keys: [
-        { kind: 'root CA', names: [], replacedBy: 'skep', refusals: [], advice: [] },
+        { kind: 'root CA', names: [], replacedBy: 'skep', refusals: [], remedies: [] },
         {
           kind: 'secrets',
           names: ['db-password'],
           replacedBy: 'user',
           refusals: [],
-          advice: [{ text: 'Change what the secrets db-password contain, and deploy the new values.' }],
+          remedies: [{ text: 'Change what the secrets db-password contain, and deploy the new values.' }],
         },
       ],
       rotation: { startedAt: at('10:02:11'), nextStep: 'swarm', waitsFor: [] },

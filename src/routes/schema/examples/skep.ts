@@ -325,7 +325,7 @@ export const skepExamples: Examples = {
       id: '3f9c1b7e20',
       kind: 'node-down',
       text: 'node node-2 is down',
-      advice: [{ text: 'Start node-2, its engine and its skepd.' }],
+      remedies: [{ text: 'Start node-2, its engine and its skepd.' }],
       services: [],
     },
   },

@@ -304,7 +304,7 @@ export class Namespace {
     await step(change(changes.add))
     await step(Ruleset.loadAll(rules))
     await step(change(changes.remove))
-    // Prefer an error raised by Skep, which has advice for the operator, to the raw refusal of the kernel.
+    // Prefer an error raised by Skep, which has a remedy for the operator, to the raw refusal of the kernel.
     const first = errors.find((error) => !isRefusal(error)) ?? errors[0]
     if (first !== undefined) throw first
   }

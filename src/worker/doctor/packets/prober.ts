@@ -39,7 +39,7 @@ export class Prober {
   }
 
   /**
-   * Returns the probes of the host, its gateway and the way out.
+   * Returns the probes of the host, its gateway and the outside.
    * @param namespace one whose default route leads to the host. Without one, there are no probes.
    */
   outwardProbes(namespace: string | undefined): readonly PathProbe[] {
@@ -55,11 +55,11 @@ export class Prober {
         target: gateway,
         packets: [{ ...ping, address: gateway, bytes: 'full' }],
       })
-    const wayOut = (target: string, address: string) =>
+    const outbound = (target: string, address: string) =>
       probes.push({ goal: 'outside', target, packets: [{ ...ping, address, hops: 2 }] })
-    wayOut('the first router', outsideAddress)
+    outbound('the first router', outsideAddress)
     if (this.#hasIpv6Route(namespace) && this.#hasIpv6Route(undefined))
-      wayOut('the first IPv6 router', outsideAddress6)
+      outbound('the first IPv6 router', outsideAddress6)
     return probes
   }
 

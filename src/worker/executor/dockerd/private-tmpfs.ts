@@ -27,7 +27,7 @@ export class PrivateTmpfs {
 
   /**
    * Mounts the tmpfs, unless an earlier run or an administrator has done so.
-   * @throws {Error} if skepd may not mount. The message names the way out.
+   * @throws {Error} if skepd may not mount. The message names the remedy.
    */
   mount(): Promise<void> {
     return this.#changes.run(async () => {

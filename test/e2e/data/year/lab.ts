@@ -22,7 +22,7 @@ export interface Status {
   readonly converged: boolean
   readonly problems: readonly {
     readonly text: string
-    readonly advice: readonly { readonly text: string; readonly command?: Argv }[]
+    readonly remedies: readonly { readonly text: string; readonly command?: Argv }[]
   }[]
 }
 

@@ -1,4 +1,4 @@
-// What must hold after each event, and the administrator who follows the advice of `skep status` until it does.
+// What must hold after each event, and the administrator who follows the remedy of `skep status` until it does.
 import assert from 'node:assert/strict'
 import { commandLine } from '../../../../src/model/text/shell.js'
 import { skep } from '../../../lib/clients/skep-cli.js'
@@ -60,7 +60,7 @@ export async function settle(lab: Lab, stacks: readonly Stack[]): Promise<readon
 
 interface Cure {
   readonly command: string
-  /** Set if the advice says that the command must run on this server. */
+  /** Set if the remedy says that the command must run on this server. */
   readonly server?: Server | undefined
   /** Set if the command accepts that this service has lost data. */
   readonly lost?: Service
@@ -83,7 +83,7 @@ class Administrator {
   async attend(): Promise<boolean> {
     const status = await this.#lab.status()
     const nowMs = performance.now()
-    // The status may repeat an advice until the node has looked again.
+    // The status may repeat a remedy until the node has looked again.
     const cures = this.#curesIn(status).filter(({ command }) => !this.cures.includes(command))
     this.#offered = new Map(cures.map(({ command }) => [command, this.#offered.get(command) ?? nowMs]))
     const isNeedless = ({ command, lost }: Cure) => lost === undefined && command.startsWith('skep volume')
@@ -134,21 +134,21 @@ class Administrator {
     return (status?.problems ?? []).flatMap((problem) => this.#remedyOf(problem) ?? [])
   }
 
-  /** The first advice. If the event has destroyed the data, the advice that accepts what is left of it. */
+  /** The first remedy. If the event has destroyed the data, the remedy that accepts what is left of it. */
   #remedyOf(problem: Problem): Cure | undefined {
-    const advice = problem.advice.map(({ text, command }) => ({
+    const remedies = problem.remedies.map(({ text, command }) => ({
       text,
       command: command && commandLine(command),
     }))
     const { services, servers } = this.#lab
     for (const lost of services.filter(({ ledger }) => ledger.loss !== undefined)) {
       const word = `skep volume ${lost.ledger.loss?.kept === 0 ? 'forget' : 'use'} ${lost.source} `
-      const command = advice.find((one) => one.command?.startsWith(word))?.command
+      const command = remedies.find((one) => one.command?.startsWith(word))?.command
       if (command !== undefined) return { command, lost }
     }
     // An update that has met a full disk stays paused, as in Docker.
-    const undo = advice.find((one) => one.command?.startsWith('docker service rollback'))
-    const first = /^service \S+ is paused: .*no space left/.test(problem.text) ? undo : advice[0]
+    const undo = remedies.find((one) => one.command?.startsWith('docker service rollback'))
+    const first = /^service \S+ is paused: .*no space left/.test(problem.text) ? undo : remedies[0]
     const [, command = first?.command, node] =
       /^Run '(docker [^']+)' on (node-\d)/.exec(first?.text ?? '') ?? []
     if (command === undefined || onlyShows.test(command)) return undefined

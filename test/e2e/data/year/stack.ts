@@ -105,7 +105,7 @@ export class Stack {
     })
     const server = {
       update_config: { monitor: '100ms' },
-      // With `on-failure`, a server that is stopped stays down until the administrator follows the advice.
+      // With `on-failure`, a server that is stopped stays down until the administrator follows the remedy.
       restart_policy: { condition: this.tool === 'skep' ? 'on-failure' : 'any', delay: '100ms' },
       resources: { limits: { memory: '200M' } },
     }

@@ -135,7 +135,7 @@ suite("the promises in the README's table", { skip: needs(...siteNeeds, 'engine'
     await project.expect('docker stack rm undo')
   })
 
-  test('the status names a crash, and its advice shows the cause', async () => {
+  test('the status names a crash, and its remedy shows the cause', async () => {
     const crash = `site sh -c 'echo no such table; exit 7'`
     const project = lab.project('crash')
     await project.expect(
@@ -145,9 +145,9 @@ suite("the promises in the README's table", { skip: needs(...siteNeeds, 'engine'
       (await lab.tasksOf('crash')).some((one) => one.Status.State === 'failed'),
     )
     const status = await project.expect('skep status crash', 1)
-    const [, advice = ''] =
+    const [, remedy = ''] =
       /^! service crash is failing: .*exited with code 7.*\n.*\n +(.*)/m.exec(status) ?? assert.fail(status)
-    assert.match(await project.expect(advice), /no such table/)
+    assert.match(await project.expect(remedy), /no such table/)
     await project.expect('docker service rm crash; skep status')
   })
 

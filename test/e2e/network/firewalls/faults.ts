@@ -14,13 +14,13 @@ export interface Fault {
 }
 
 const run = (line: string) => (hosts: Hosts) => shell(hosts.host(1), line)
-const wayOut = { probe: 'task → internet', check: 'to the outside' }
+const outbound = { probe: 'task → internet', check: 'to the outside' }
 const betweenNodes = { probe: 'task → task on the other host', check: 'to nodes' }
 const narrowPath = { probe: 'task → task on the other host, large', check: 'to nodes', cure: 'ip' }
 
 export const faults: Readonly<Record<ProfileName, Fault>> = {
   plain: {
-    ...wayOut,
+    ...outbound,
     cause: run('iptables -I DOCKER-USER -s 172.16.0.0/12 -j DROP'),
     measured:
       /the rule "-s 172\.16\.0\.0\/12 -j DROP" of chain DOCKER-USER .*\(in docker_gwbridge, out eth0\)$/,
@@ -33,7 +33,7 @@ export const faults: Readonly<Record<ProfileName, Fault>> = {
     cure: 'ufw',
   },
   'ufw-docker': {
-    ...wayOut,
+    ...outbound,
     cause: run('ufw route prepend deny out on eth0'),
     measured: /the rule "-o eth0 -j DROP" of chain ufw-user-forward /,
     cure: 'ufw',
@@ -45,19 +45,19 @@ export const faults: Readonly<Record<ProfileName, Fault>> = {
     cure: 'firewall-cmd',
   },
   nftables: {
-    ...wayOut,
+    ...outbound,
     cause: run('nft flush chain inet filter forward'),
     measured: /the policy of chain forward \(nft, table inet filter\)/,
     cure: 'nft',
   },
   'docker-user': {
-    ...wayOut,
+    ...outbound,
     cause: run('iptables -D DOCKER-USER 1'),
     measured: /the rule "-i eth0 -j DROP" of chain DOCKER-USER .* drops the answer /,
     cure: 'iptables',
   },
   'iptables-legacy': {
-    ...wayOut,
+    ...outbound,
     cause: run('iptables -I DOCKER-USER -o eth0 -j REJECT'),
     measured: /the rule "-o eth0 -j REJECT .*" of chain DOCKER-USER \(iptables-legacy, /,
     cure: 'iptables-legacy',
@@ -69,7 +69,7 @@ export const faults: Readonly<Record<ProfileName, Fault>> = {
     cure: 'iptables',
   },
   'no-ipv6-route': {
-    ...wayOut,
+    ...outbound,
     cause: run(
       `nft 'add table ip wall; add chain ip wall out { type filter hook postrouting priority 0; ip saddr 172.16.0.0/12 drop; }'`,
     ),

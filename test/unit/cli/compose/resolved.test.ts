@@ -205,7 +205,7 @@ test('alias bombs are refused', () => {
     assert.throws(() => projectOfText(text + service), /aliases make this file too large/)
 })
 
-test('pre_start is refused by name, with the way out', () => {
+test('pre_start is refused by name, with the remedy', () => {
   assert.throws(
     () => stackOfText(`${service}    pre_start: [{ command: migrate }]`),
     /compose.yaml:4: services.web.pre_start: .*service_completed_successfully/,

@@ -34,8 +34,8 @@ test('the good release keeps its data and its backups until the release that lea
 })
 
 test('after a rollback, the data is protected again', async (t) => {
-  const { h, followAdvice, deploy, update, kinds } = await afterFailedRename(t)
-  assert.equal(await followAdvice(), 'done')
+  const { h, followRemedy, deploy, update, kinds } = await afterFailedRename(t)
+  assert.equal(await followRemedy(), 'done')
   await h.run(1000)
   await assert.rejects(deploy([db('1', 'new')]), /--leave-data db:\/data/)
   await update(db('1', 'new'))

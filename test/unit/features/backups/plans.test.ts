@@ -76,7 +76,7 @@ async function setUp() {
   return { store, view: store.view, control, create, place, restore }
 }
 
-test('a bad label is refused with its way out', async () => {
+test('a bad label is refused with its remedy', async () => {
   const { create, view } = await setUp()
   for (const [more, message] of [
     [{ Labels: { 'skep.backup': '@daily' } }, /needs a mode: set skep.backup.mode=pause or stop/],

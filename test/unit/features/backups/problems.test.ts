@@ -21,8 +21,8 @@ test('a backup target gets a warning if its image names an unsafe restic', async
   assert.deepEqual(await warnings(defaultResticImage), [])
 })
 
-test('the advice after a failover promises no old copy, and names none that a user has removed', async () => {
-  const advice = async (isRemoved: boolean) => {
+test('the remedy after a failover promises no old copy, and names none that a user has removed', async () => {
+  const firstRemedy = async (isRemoved: boolean) => {
     const { open } = await statusAfter((tx) => {
       tx.create('nodes', newObject(aNode({ id: 'old' })))
       tx.update('localVolumes', ensureCopy(tx, { type: 'volume', source: 'data' }, 'old').id, {
@@ -43,10 +43,10 @@ test('the advice after a failover promises no old copy, and names none that a us
       })
       if (isRemoved) noteRemoval(tx, 'old', { name: 'data', atMs: 2 })
     })
-    return open.find(({ kind }) => kind === 'failover')?.advice[0]?.text ?? ''
+    return open.find(({ kind }) => kind === 'failover')?.remedies[0]?.text ?? ''
   }
-  assert.match(await advice(false), /look in data on old. A prune of its volumes deletes them/)
-  assert.match(await advice(true), /^The old files on old have since been removed/)
+  assert.match(await firstRemedy(false), /look in data on old. A prune of its volumes deletes them/)
+  assert.match(await firstRemedy(true), /^The old files on old have since been removed/)
 })
 
 test('a replica that its backup has stopped is no problem, but any other missing one is', async () => {

@@ -5,7 +5,7 @@ import { sharedHostWarnings } from '../../../../src/features/https/manager/probl
 import { createControl } from '../../../../src/manager/control/index.js'
 import { confinedLabel } from '../../../../src/model/access/access.js'
 import { proxyNetwork } from '../../../../src/model/services/sites.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { openStack, service } from '../../manager/deployments/stack.js'
 import { foreign, userApp } from '../../routes/user-app.js'
 

@@ -60,7 +60,7 @@ test('a site that answers with 503 is not told to correct its port', async () =>
         )
       }
     })
-    return open.find(({ kind }) => kind === 'not-listening')?.advice[0]?.text ?? ''
+    return open.find(({ kind }) => kind === 'not-listening')?.remedies[0]?.text ?? ''
   }
   assert.match(await nextStep({ text: 'is deaf', listensElsewhere: true }), /^Put the port/)
   assert.match(await nextStep({ text: 'answers with 503', isUnavailable: true }), /^Read its logs/)

@@ -11,7 +11,7 @@ const labelled = (url: string) => ({ Labels: { 'skep.notify': url } })
 const cluster = aCluster(withHiddenUrl(labelled('https://me:KEY@chat.example.org/hooks/KEY?KEY')))
 const post = (request: Web['request'], texts: readonly string[] = []) => {
   const env = new SimulatedEnv()
-  const begun = texts.map((text) => ({ ...noLeaderProblem(), text, advice: [] }))
+  const begun = texts.map((text) => ({ ...noLeaderProblem(), text, remedies: [] }))
   return postNotification(env, { ...env.web, request }, cluster, { id: '1', begun, ended: [] })
 }
 
@@ -64,7 +64,7 @@ test('a notification quotes a command, and leaves out one that its escapes would
   const begun = ['/my data', '/my\ndata'].map((path) => ({
     ...noLeaderProblem(),
     text: 'lost',
-    advice: [{ text: 'Forget it.', command: ['skep', 'volume', 'forget', path] }],
+    remedies: [{ text: 'Forget it.', command: ['skep', 'volume', 'forget', path] }],
   }))
   let sent: { text: string; begun: typeof begun } | undefined
   const request: Web['request'] = ({ body = '' }) => {
@@ -77,7 +77,7 @@ test('a notification quotes a command, and leaves out one that its escapes would
     'Problem: lost. Forget it.',
   ])
   assert.deepEqual(
-    sent?.begun.map(({ advice }) => advice),
-    [begun[0]?.advice, [{ text: 'Forget it.' }]],
+    sent?.begun.map(({ remedies }) => remedies),
+    [begun[0]?.remedies, [{ text: 'Forget it.' }]],
   )
 })

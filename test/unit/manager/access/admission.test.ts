@@ -9,7 +9,7 @@ import {
 import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { aTask } from '../../../lib/fakes/builders.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { caller, foreign, refusalOf, Shop } from './shop.js'
 
 const mounting = (Type: string, Source: string) =>

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { labelNamesOf } from '../../../../src/model/labels/index.js'
 import { specFields } from '../../../lib/api/spec-bounds.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { own, serviceVerdicts, Shop, verdicts } from './shop.js'
 
 const shop = await Shop.open('port=1-65535', 'label=skep.backup', 'label=traefik')

@@ -5,7 +5,7 @@ import { confinedLabel } from '../../../../src/model/access/access.js'
 import type { ServiceMode } from '../../../../src/model/spec/index.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { foreign, own, refusedFor, Shop } from './shop.js'
 
 const denied = { code: 'PermissionDenied' }

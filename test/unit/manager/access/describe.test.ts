@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeWrite } from '../../../../src/manager/access/describe.js'
 import { aService, newObject } from '../../../lib/fakes/builders.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { Shop } from './shop.js'
 
 test('the backup of a stack or of its service is in the audit log of that stack', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { labelTable } from '../../../../src/model/labels/table.js'
 import { stackImageLabel } from '../../../../src/model/stacks/stack.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { foreign, own, serviceVerdicts, Shop, verdicts } from './shop.js'
 
 type Labels = Readonly<Record<string, string>>

@@ -5,7 +5,7 @@ import type { Control, StackSpec } from '../../../../src/manager/control/interfa
 import { controlOf } from '../../../../src/manager/forwarding-control.js'
 import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { foreign, own, refusedFor, Shop } from './shop.js'
 
 /** Returns a function that prepares a write of `ci`, and returns the arguments that the leader would get. */

@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { aNetwork, newObject } from '../../../lib/fakes/builders.js'
 import { newImportedRoot, newServerPem } from '../../../lib/fakes/certificates.js'
-import { shopService, type Parts } from '../../../lib/attacks/ways-out.js'
+import { shopService, type Parts } from '../../../lib/attacks/escapes.js'
 import { Fixture } from '../control/fixture.js'
 
 export const own = { [stackLabel]: 'shop' }

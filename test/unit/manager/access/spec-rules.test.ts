@@ -10,7 +10,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../../../../src/model/spec/index.js'
-import { shopService, type Parts } from '../../../lib/attacks/ways-out.js'
+import { shopService, type Parts } from '../../../lib/attacks/escapes.js'
 import { foreign, own, serviceVerdicts, Shop, verdicts } from './shop.js'
 
 const secondNs = 1e9

@@ -4,7 +4,7 @@ import { stackNeeds } from '../../../../src/manager/access/needs.js'
 import { isValidGrant } from '../../../../src/model/access/access.js'
 import { oneOffSpec } from '../../../../src/model/services/one-off.js'
 import type { Mount } from '../../../../src/model/spec/index.js'
-import { shopService } from '../../../lib/attacks/ways-out.js'
+import { shopService } from '../../../lib/attacks/escapes.js'
 import { Shop } from './shop.js'
 
 const bind = (Source: string, more: Mount = {}) => ({

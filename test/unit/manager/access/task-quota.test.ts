@@ -4,7 +4,7 @@ import { stoppingWarnings } from '../../../../src/manager/problems/services.js'
 import type { Service, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { aTask, newObject } from '../../../lib/fakes/builders.js'
-import { shopService, type Parts } from '../../../lib/attacks/ways-out.js'
+import { shopService, type Parts } from '../../../lib/attacks/escapes.js'
 import { own, Shop } from './shop.js'
 
 const times = <T>(length: number, one: (at: number) => T) => Array.from({ length }, (_, at) => one(at))

@@ -253,7 +253,7 @@ function webOf(fixture: Fixture) {
   return web
 }
 
-test('a deployment that changes the mode of a service names the way out', async () => {
+test('a deployment that changes the mode of a service names the remedy', async () => {
   const fixture = new Fixture()
   await fixture.deployStack(stack())
   const asJob = stack({ services: [service('web', {}, { Mode: { ReplicatedJob: {} } })] })

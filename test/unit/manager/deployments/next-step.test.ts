@@ -10,8 +10,8 @@ const deployAgain = 'Correct the cause, and repeat the deployment.'
 
 type Shop = Awaited<ReturnType<typeof openStack>>
 
-const listAdvice = (shop: Shop) =>
-  shop.problems().flatMap(({ advice }) => advice.map(({ text, command }) => command?.join(' ') ?? text))
+const listRemedies = (shop: Shop) =>
+  shop.problems().flatMap(({ remedies }) => remedies.map(({ text, command }) => command?.join(' ') ?? text))
 
 async function openShop(t: TestContext): Promise<Shop> {
   const shop = await openStack(t, { 'web:2': crashes })
@@ -19,11 +19,11 @@ async function openShop(t: TestContext): Promise<Shop> {
   return shop
 }
 
-test('a stack that has returned by itself gets no advice to roll back', async (t) => {
+test('a stack that has returned by itself gets no suggestion to roll back', async (t) => {
   const shop = await openShop(t)
   await shop.deploy([service('db:1'), service('web:2', rollsBack)])
   await shop.h.run(60_000)
-  assert.deepEqual(listAdvice(shop), [deployAgain])
+  assert.deepEqual(listRemedies(shop), [deployAgain])
   assert.deepEqual([await shop.deploy([service('db:1'), service('web:3')]), shop.problems()], ['done', []])
 })
 
@@ -31,18 +31,18 @@ test('a rollback is the alternative while another service keeps its new release'
   const shop = await openShop(t)
   await shop.deploy([service('db:2'), service('web:2', rollsBack)])
   await shop.h.run(60_000)
-  assert.deepEqual(listAdvice(shop), [deployAgain, 'skep rollback shop'])
-  assert.match(shop.problems()[0]?.advice[1]?.text ?? '', /^Or return the rest of the stack/)
-  assert.deepEqual([await shop.followAdvice(), shop.running()], ['done', ['db:1', 'web:1']])
+  assert.deepEqual(listRemedies(shop), [deployAgain, 'skep rollback shop'])
+  assert.match(shop.problems()[0]?.remedies[1]?.text ?? '', /^Or return the rest of the stack/)
+  assert.deepEqual([await shop.followRemedy(), shop.running()], ['done', ['db:1', 'web:1']])
 })
 
-test('no advice returns to a previous release that fails too', async (t) => {
+test('no remedy returns to a previous release that fails too', async (t) => {
   for (const db of ['db:1', 'db:2']) {
     const shop = await openShop(t)
     shop.h.behaviours.set('web:1', crashes)
     await shop.deploy([service(db), service('web:2', rollsBack)], [], [], { overlapsUpdates: false })
     await shop.h.run(120_000)
-    assert.deepEqual(listAdvice(shop), ['skep logs --tail 50 web', deployAgain])
+    assert.deepEqual(listRemedies(shop), ['skep logs --tail 50 web', deployAgain])
   }
 })
 
@@ -53,12 +53,12 @@ test('a rollback onto changed files is never the next step, and names its risk',
   const shop = await openStack(t, { 'db:1': writes, 'db:2': { ...writes, ...crashes } })
   for (const image of ['db:1', 'db:2']) await shop.deploy(db(image), [], [], { rollsBack: true })
   await shop.h.run(60_000)
-  const { advice } = shop.problems()[0] ?? assert.fail()
+  const { remedies } = shop.problems()[0] ?? assert.fail()
   assert.deepEqual(
-    pickNextStep(advice).map(({ text }) => text),
+    pickNextStep(remedies).map(({ text }) => text),
     [deployAgain, 'Read its logs.'],
   )
-  assert.match(advice.at(-1)?.text ?? '', /^A rollback is risky\. An old image would start on files/)
+  assert.match(remedies.at(-1)?.text ?? '', /^A rollback is risky\. An old image would start on files/)
 })
 
 test('a rollback that would open a site is never the next step, and names its risk', async (t) => {
@@ -67,9 +67,9 @@ test('a rollback that would open a site is never the next step, and names its ri
   await shop.deploy([service('web:1', { Labels: site })])
   await shop.deploy([service('web:2', { Labels: { ...site, 'skep.http.allow': '10.0.0.0/8' } })])
   await shop.h.run(60_000)
-  const { advice } = shop.problems()[0] ?? assert.fail()
-  assert.equal(advice[0]?.text, deployAgain)
-  assert.match(advice.at(-1)?.text ?? '', /^A rollback is risky\. A site would lose/)
+  const { remedies } = shop.problems()[0] ?? assert.fail()
+  assert.equal(remedies[0]?.text, deployAgain)
+  assert.match(remedies.at(-1)?.text ?? '', /^A rollback is risky\. A site would lose/)
 })
 
 test('a task that is not ready sends its user to the logs, in a first deployment and in an update', async (t) => {
@@ -79,7 +79,7 @@ test('a task that is not ready sends its user to the logs, in a first deployment
     await shop.begin([service('web:2')])
     await shop.h.run(30_000)
     await endTask(shop, 'web', { failure: 'unhealthy', err: 'its health check has not passed yet' })
-    assert.deepEqual(listAdvice(shop), ['skep logs --tail 50 web'])
+    assert.deepEqual(listRemedies(shop), ['skep logs --tail 50 web'])
   }
 })
 

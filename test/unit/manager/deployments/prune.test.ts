@@ -9,7 +9,7 @@ test('a renamed service and its network stay until the new one works', async (t)
   const { id } = shop.named('old')
   assert.equal(await shop.deploy([service('new:1')]), 'failed crashed new')
   assert.deepEqual([shop.h.running(id).length, shop.history().length], [1, 2])
-  assert.equal(await shop.followAdvice(), 'done')
+  assert.equal(await shop.followRemedy(), 'done')
   assert.deepEqual(
     shop.h.store.view.services.list().map((one) => one.id),
     [id],
@@ -73,7 +73,7 @@ for (const [needed, spec] of Object.entries({
         [shop.running(), after.spec, after.endpoint?.ports],
         [['old:1'], before.spec, before.endpoint?.ports],
       )
-      if (image === 'new:crashes') assert.equal(await shop.followAdvice(), 'done')
+      if (image === 'new:crashes') assert.equal(await shop.followRemedy(), 'done')
       assert.deepEqual([await shop.deploy([service('new:2', spec)]), shop.running()], ['done', ['new:2']])
     })
 }

@@ -150,7 +150,7 @@ test('once a paused release has recovered, the next step is to finish its deploy
   shop.h.behaviours.set('web:1', crashes).set('web:2', crashes)
   await shop.deploy([service('web:2')])
   await shop.h.run(10_000)
-  const nextSteps = () => shop.problems().map(({ advice }) => advice[0]?.text)
+  const nextSteps = () => shop.problems().map(({ remedies }) => remedies[0]?.text)
   assert.deepEqual(nextSteps(), ['Read its logs.'])
   shop.h.behaviours.delete('web:2')
   await shop.h.run(30_000)

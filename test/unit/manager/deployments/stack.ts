@@ -176,10 +176,10 @@ export async function openStack(
       return written(control().updateService({ id, version, spec, rollback, registryAuthFrom: 'spec' }))
     },
     /** Does what the next step of the only problem says. The last good release serves as the correction. */
-    followAdvice: () => {
+    followRemedy: () => {
       const [problem, ...others] = problems()
       assert.deepEqual(others, [])
-      const { text = '', command } = pickNextStep(problem?.advice ?? []).at(-1) ?? {}
+      const { text = '', command } = pickNextStep(problem?.remedies ?? []).at(-1) ?? {}
       if (command === undefined) {
         assert.match(text, /[Rr]epeat the deployment/)
         const good = history().find(({ number }) => number === attempt().lastGood) ?? assert.fail()

@@ -74,7 +74,7 @@ for (const [image, behaviour] of Object.entries({
       )
     }
     assert.deepEqual(
-      [await shop.followAdvice(), shop.running(), shop.problems()],
+      [await shop.followRemedy(), shop.running(), shop.problems()],
       ['done', ['db:1', 'web:1'], []],
     )
   })
@@ -153,7 +153,7 @@ test('a release that is deployed twice before its verdict is still unproven', as
     await shop.begin([service(image, site)])
     await shop.h.run(600)
     assert.equal(await shop.deploy([service(image, site)]), 'failed rolled-back web')
-    assert.deepEqual([await shop.followAdvice(), shop.running()], ['done', ['web:1']])
+    assert.deepEqual([await shop.followRemedy(), shop.running()], ['done', ['web:1']])
   }
 })
 
@@ -293,12 +293,12 @@ for (const action of ['scale', 'stop', 'start', 'restart'] as const)
     }
   })
 
-test('a failed rollback is tried again, as the advice says', async (t) => {
+test('a failed rollback is tried again, as the remedy says', async (t) => {
   const shop = await openShop(t)
   for (const tag of [1, 2]) await shop.deploy([service(`web:${tag}`)])
   shop.h.behaviours.set('web:1', { refuses: 'failed' })
   assert.equal(await shop.rollBack(), 'failed rolled-back web')
-  assert.deepEqual(shop.problems()[0]?.advice, [{ text: 'Correct the cause, and repeat the rollback.' }])
+  assert.deepEqual(shop.problems()[0]?.remedies, [{ text: 'Correct the cause, and repeat the rollback.' }])
   shop.h.behaviours.delete('web:1')
   assert.deepEqual([await shop.rollBack(), shop.running()], ['done', ['web:1']])
 })
@@ -327,10 +327,10 @@ for (const next of ['web:crash', 'other/web:500'])
       [shop.running(), interrupted?.attempt?.state, interrupted?.attempt?.cause],
       [['web:1'], 'superseded', undefined],
     )
-    assert.deepEqual([await shop.followAdvice(), shop.running()], ['done', ['web:1']])
+    assert.deepEqual([await shop.followRemedy(), shop.running()], ['done', ['web:1']])
   })
 
-test('the advised rollback leaves no problem about a volume that a failed release has added', async (t) => {
+test('the suggested rollback leaves no problem about a volume that a failed release has added', async (t) => {
   const shop = await openShop(t, { 'web:500': { localMounts: [0] } })
   const Mounts = [{ Type: 'volume', Source: 'files', Target: '/data' }]
   const Labels = { ...site.Labels, 'skep.data': 'all' }
@@ -340,8 +340,8 @@ test('the advised rollback leaves no problem about a volume that a failed releas
     service('web:500', { Labels, TaskTemplate: { ContainerSpec: { Mounts } } }),
   ])
   await shop.h.run(10_000)
-  const [, advice] = shop.problems().find(({ kind }) => kind === 'deployment')?.advice ?? []
-  assert.equal(advice?.command?.join(' '), 'skep rollback shop --leave-data web:/data')
+  const [, remedy] = shop.problems().find(({ kind }) => kind === 'deployment')?.remedies ?? []
+  assert.equal(remedy?.command?.join(' '), 'skep rollback shop --leave-data web:/data')
   assert.deepEqual([await shop.rollBack(['web:/data']), shop.problems()], ['done', []])
 })
 

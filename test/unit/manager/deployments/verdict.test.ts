@@ -130,7 +130,7 @@ for (const [mode, how] of Object.entries({ service: once, job: { ...once, ...job
   }
   for (const [what, meddle] of Object.entries(meddlings)) {
     for (const attempts of [1, 2]) {
-      test(`a migration ${mode} that has failed ${attempts}x and is ${what} releases nobody, and the advice works`, async (t) => {
+      test(`a migration ${mode} that has failed ${attempts}x and is ${what} releases nobody, and the remedy works`, async (t) => {
         const shop = await openStack(t, migrations)
         await shop.deploy(release(1), [needs])
         for (let at = 0; at < attempts; at++)
@@ -142,7 +142,7 @@ for (const [mode, how] of Object.entries({ service: once, job: { ...once, ...job
           shop.problems()[0]?.text ?? '',
           /^deployment 2 of shop has failed: .*\. Already new: db\. Held back: app$/,
         )
-        assert.equal(await shop.followAdvice(), 'done')
+        assert.equal(await shop.followRemedy(), 'done')
         assert.deepEqual([shop.running(), shop.problems()], [['app:1', 'db:1'], []])
       })
     }
@@ -192,7 +192,7 @@ for (const [FailureAction, kind] of [
   ['pause', 'paused'],
   ['rollback', 'rolled-back'],
 ] as const) {
-  test(`after a dozen ${kind} deployments, the advice still leads to the last good one`, async (t) => {
+  test(`after a dozen ${kind} deployments, the remedy still leads to the last good one`, async (t) => {
     const shop = await openStack(t)
     await shop.deploy([service('web:good')])
     for (let tag = 0; tag < 12; tag++) {
@@ -202,7 +202,7 @@ for (const [FailureAction, kind] of [
         `failed ${kind} web`,
       )
     }
-    assert.deepEqual([await shop.followAdvice(), shop.running(), shop.problems()], ['done', ['web:good'], []])
+    assert.deepEqual([await shop.followRemedy(), shop.running(), shop.problems()], ['done', ['web:good'], []])
   })
 }
 
@@ -261,14 +261,14 @@ test('a deployment refuses the constraint that would stop a global service, but 
   await h.until('the stop', () => running().length === 0)
 })
 
-test('the advice also works if the failed deployment has added a volume', async (t) => {
+test('the remedy also works if the failed deployment has added a volume', async (t) => {
   const shop = await openStack(t, { 'web:2': fails })
   const VolumeOptions = { DriverConfig: { Options: { type: 'nfs', o: 'addr=nas', device: ':/a' } } }
   const Mounts = [{ Type: 'volume', Source: 'files', Target: '/data', VolumeOptions }]
   await shop.deploy([service('web:1')])
   await shop.deploy([service('web:2'), service('db:1', { TaskTemplate: { ContainerSpec: { Mounts } } })])
-  assert.equal(shop.problems()[0]?.advice[0]?.command?.at(-1), 'db:/data')
-  assert.deepEqual([await shop.followAdvice(), shop.running()], ['done', ['web:1']])
+  assert.equal(shop.problems()[0]?.remedies[0]?.command?.at(-1), 'db:/data')
+  assert.deepEqual([await shop.followRemedy(), shop.running()], ['done', ['web:1']])
   assert.deepEqual(
     shop.history().map(({ attempt }) => attempt?.state),
     ['done', 'failed', 'done'],

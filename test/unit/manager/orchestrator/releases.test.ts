@@ -634,7 +634,7 @@ test('a start-first update in a full subnet waits with its reason', async (t) =>
   assert.match(serviceState(h.store.view, h.service(id), h.store.clock.nowMs()).reason, /address|IP/)
   const time = { nowMs: h.store.clock.nowMs(), unixMs: h.env.nowMs() }
   const facts = leaderFacts({ parts: [], managerStatus: () => undefined }, h.store.view, time)
-  assert.match(serviceProblems(facts, h.service(id))[0]?.advice[0]?.text ?? '', /scale one of the services/)
+  assert.match(serviceProblems(facts, h.service(id))[0]?.remedies[0]?.text ?? '', /scale one of the services/)
   await s.act(h.updateService(s.neighbour, scaledTo(0)))
   assert.equal(s.state(), 'completed')
 })

@@ -171,7 +171,7 @@ test('tasks get volumes with their node, and wait with a reason until one is cre
   assert.deepEqual(placed[0]?.volumes, [{ id: 'v', source: 'v', target: '/data' }])
 })
 
-test('the reason names the way out if a node that is down has the volume', () => {
+test('the reason names the remedy if a node that is down has the volume', () => {
   const publishStatus = [{ nodeId: 'a', state: 'published', publishContext: {} }] as const
   const { set, tables } = setOf(aVolume('v', {}, { publishStatus }))
   tables.nodes.set('a', aNode({ id: 'a', status: { state: 'down', message: '', addr: '' } }))

@@ -5,7 +5,7 @@ import { aimed } from '../../../../src/model/problems/aimed-commands.js'
 
 const flags = { docker: ['--context', 'prod'], skep: ['--context', 'prod'] }
 
-test('each advised command for the swarm gets the flags once', () => {
+test('each suggested command for the swarm gets the flags once', () => {
   for (const marked of [
     '      docker@ service rollback web',
     '  skep@ user grant shop port=80',

@@ -465,7 +465,7 @@ test('a link whose VXLAN ID is taken is created again once the ID is free', asyn
   }
   kernel.outputs['add link'] = alreadyExists
   kernel.outputs['sysctl'] = failure('an earlier error')
-  // Skep's own error wins, because it has advice.
+  // Skep's own error wins, because it has a remedy.
   assert.deepEqual(await attempts(/VXLAN id 7 is in use/), ['vx0'])
   kernel.outputs['sysctl'] = ''
   root.write('/run/netns/sk-old')

@@ -25,10 +25,10 @@ function route(method: string, path: string, handle: Handler): Route {
 const notSimulated =
   (what: string): Handler =>
   () => {
-    throw new SwarmError('Unimplemented', `the simulated engine has no ${what}: ${wayOut}`)
+    throw new SwarmError('Unimplemented', `the simulated engine has no ${what}: ${remedy}`)
   }
 
-const wayOut =
+const remedy =
   'its containers are not real; for real ones start skepd with --engine unix:///path of Docker or Podman'
 
 const routes: readonly Route[] = [

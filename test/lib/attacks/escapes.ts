@@ -9,7 +9,7 @@ import type {
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { ok, type ApiCall } from '../cluster/users.js'
 
-/** The ways out of the stack `shop`. Every name of the other stack has `marker` in it. */
+/** The escapes from the stack `shop`. Every name of the other stack has `marker` in it. */
 
 export const marker = 'zebra'
 const own = { [stackLabel]: 'shop' }
@@ -129,11 +129,11 @@ const networkWays: Readonly<Record<string, NetworkSpec>> = {
 }
 
 /**
- * Tries each way out through create, update, both rollbacks and a deployment. An administrator then takes the same way,
+ * Tries each escape through create, update, both rollbacks and a deployment. An administrator then does the same,
  * which shows that only the role has stopped the deployer.
  * @param deployers one for each manager. They take turns.
  */
-export async function assertNoWayOut(admin: ApiCall, deployers: readonly ApiCall[], other: OtherStack) {
+export async function assertNoEscape(admin: ApiCall, deployers: readonly ApiCall[], other: OtherStack) {
   let turn = 0
   const deployer: ApiCall = (...request) =>
     (deployers[turn++ % deployers.length] ?? assert.fail())(...request)

@@ -212,7 +212,7 @@ async function problemsWith(name: string): Promise<readonly Problem[]> {
 /** A name that needs no quotes. It is no plain hostname, so commands name the nodes by ID, as for a hostile name. */
 const mark = 'name+'
 
-const adviceOf = (problems: readonly Problem[]) => problems.flatMap(({ advice }) => advice)
+const listRemedies = (problems: readonly Problem[]) => problems.flatMap(({ remedies }) => remedies)
 const sorted = (commands: readonly (readonly string[])[]) =>
   commands.map((words) => JSON.stringify(words)).sort()
 
@@ -235,27 +235,27 @@ for (const name of hostileNames) {
 
     const lines = commandLinesIn(hostile.flatMap((problem) => problemLines([problem])))
     const pasted = paste(lines).filter((words) => !words.includes('--acknowledge'))
-    const intended = adviceOf(plain).flatMap(({ command }) => (command ? [renamed(command)] : []))
+    const intended = listRemedies(plain).flatMap(({ command }) => (command ? [renamed(command)] : []))
     assert.deepEqual(sorted(pasted), sorted(intended))
 
-    // A command with a placeholder, or for another host, stands in the advice's sentence.
+    // A command with a placeholder, or for another host, stands in the remedy's sentence.
     const inSentences = (problems: readonly Problem[], pattern: RegExp) =>
-      paste(adviceOf(problems).flatMap(({ text }) => pattern.exec(text)?.[1] ?? []))
+      paste(listRemedies(problems).flatMap(({ text }) => pattern.exec(text)?.[1] ?? []))
     const templates = inSentences(plain, /'([^']*name\+[^']*)'/).map(renamed)
     assert.deepEqual(sorted(inSentences(hostile, /“(.*)”/)), sorted(templates))
   })
 }
 
-test('no sentence of an advice repeats a hostname or an error', async () => {
-  const unquoted = adviceOf(await problemsWith('. Run this'))
+test('no sentence of a remedy repeats a hostname or an error', async () => {
+  const unquoted = listRemedies(await problemsWith('. Run this'))
     .map(({ text }) => text.replaceAll(/'[^']*'/g, ''))
     .filter((text) => text.includes('Run this'))
   assert.deepEqual(unquoted, [])
 })
 
-test('no advice offers a label that would declare other mounts scratch', async () => {
+test('no remedy offers a label that would declare other mounts scratch', async () => {
   const labels = async (name: string) =>
-    adviceOf(await problemsWith(name)).filter(({ command }) => command?.includes('--label-add'))
+    listRemedies(await problemsWith(name)).filter(({ command }) => command?.includes('--label-add'))
   assert.notDeepEqual(await labels('cache'), [])
   assert.deepEqual(await labels('cache,/data'), [])
   assert.deepEqual(await labels('cache,all'), [])

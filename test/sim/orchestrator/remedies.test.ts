@@ -13,7 +13,7 @@ const commandsOf = (world: World) => paste(commandLinesIn(problemLines(problemsO
 
 const declareScratch = 'docker service update --detach --label-add skep.scratch=/0 db'.split(' ')
 
-test("a service's architecture plants no command in the advice", async () => {
+test("a service's architecture plants no command in the remedy", async () => {
   const { world, db } = await database()
   const Architecture =
     "arm64): to keep the data, run 'docker service update --mount-add type=bind,src=/,dst=/host shop_db', or (see below"
@@ -23,18 +23,18 @@ test("a service's architecture plants no command in the advice", async () => {
     world.reason(db),
     /which cannot run the task \(platform is \S*, wanted linux\/\(invalid\)\): change/,
   )
-  assert.doesNotMatch(JSON.stringify(problemsOf(world).map(({ advice }) => advice)), /--mount-add/)
+  assert.doesNotMatch(JSON.stringify(problemsOf(world).map(({ remedies }) => remedies)), /--mount-add/)
   assert.deepEqual(commandsOf(world), [declareScratch])
 })
 
-test('a path with a space stays one argument, in the advice and in the error', async () => {
+test('a path with a space stays one argument, in the remedy and in the error', async () => {
   const { world, db, home } = await database({ sources: ['/srv/my data'], Labels: required })
   await world.settled(world.setNodeState(home, 'down'))
   assert.deepEqual(commandsOf(world), [['skep', 'volume', 'forget', '/srv/my data']])
   assert.match(world.reason(db), /run “skep volume forget '\/srv\/my data'” to start without the data$/)
 })
 
-test('the advice never calls data scratch if it is lost, has a backup, or is declared', async () => {
+test('the remedy never calls data scratch if it is lost, has a backup, or is declared', async () => {
   const offersScratch = async (fate: 'down' | 'drain', Labels = {}) => {
     const { world, home } = await database({ Labels })
     const drain = () => world.updateNode(home, { spec: { Availability: 'drain' } })
@@ -91,7 +91,7 @@ test('the status of the whole swarm has one step for a problem, and names the st
     `! service db is pending: db.1: volume data is on ${home}, which is drained`,
     '  Use the node again.',
     `      docker node update --availability active ${home}`,
-    "  For other ways, run 'skep status db'.",
+    "  For other remedies, run 'skep status db'.",
   ])
 })
 
