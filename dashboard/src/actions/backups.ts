@@ -1,7 +1,7 @@
 import { argv } from '../../../src/model/text/shell.js'
 import { call } from '../api/http.js'
 import type { BackupSnapshot, BackupState } from '../api/types.js'
-import { ownerOf, volumesText } from '../model/backups.js'
+import { getServiceName, volumesText } from '../model/backups.js'
 import { dateText, listText } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
@@ -12,7 +12,9 @@ export function backUp(service = ''): Action {
     verb: 'Back up',
     preview: async () => {
       const { backups } = await call('GET /skep/v1/backups')
-      const chosen = backups.filter((one) => one.mode !== undefined && ['', ownerOf(one)].includes(service))
+      const chosen = backups.filter(
+        (one) => one.mode !== undefined && ['', getServiceName(one)].includes(service),
+      )
       const present = chosen.filter(({ lost }) => lost.length === 0)
       const missing = chosen.filter(({ lost }) => lost.length > 0)
       return {

@@ -72,14 +72,14 @@ async function previewAvailability(node: Node, availability: Availability): Prom
 
 /** Returns one sentence for each group of tasks that have the same fate. */
 function fateTexts(tasks: readonly DrainedTask[]): readonly string[] {
-  return [...group(tasks, fateOf)].map(([fate, same]) => {
+  return [...group(tasks, describeDrainOutcome)].map(([fate, same]) => {
     const names = same.map(({ taskName }) => withoutTaskId(taskName))
     const more = names.length > 3 ? ` and ${names.length - 3} more` : ''
     return `${names.slice(0, 3).join(', ')}${more} will ${fate}.`
   })
 }
 
-function fateOf({ outcome, reason, hostnames }: DrainedTask): string {
+function describeDrainOutcome({ outcome, reason, hostnames }: DrainedTask): string {
   const places = hostnames.length > 3 ? `one of ${hostnames.length} nodes` : hostnames.join(' or ')
   if (outcome === 'move') return `move to ${places}`
   return outcome === 'move without its data'

@@ -35,7 +35,7 @@ function updating(
   }
 }
 
-export const replicasOf = ({ Spec }: Service): number | undefined =>
+export const getReplicaCount = ({ Spec }: Service): number | undefined =>
   Spec.Mode?.Replicated === undefined ? undefined : (Spec.Mode.Replicated.Replicas ?? 1)
 
 export function scale(service: Service): Action {
@@ -43,7 +43,7 @@ export function scale(service: Service): Action {
   return {
     title: `Scale ${name}`,
     fields: [
-      { name: 'replicas', label: 'Replicas', kind: 'number', value: String(replicasOf(service) ?? 1) },
+      { name: 'replicas', label: 'Replicas', kind: 'number', value: String(getReplicaCount(service) ?? 1) },
     ],
     verb: 'Scale',
     ...updating(service, (spec, { replicas }) => ({

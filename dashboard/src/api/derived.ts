@@ -3,7 +3,7 @@ import { getTraits } from '../../../src/model/problems/problem-kinds.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { group } from '../model/group.js'
 import { isSettled } from '../model/marks.js'
-import { hasFailed, isActive, isInCrashLoop, slotsOf } from '../model/slots.js'
+import { hasFailed, isActive, isInCrashLoop, groupBySlot } from '../model/slots.js'
 import { swarm, tables } from './live.js'
 import type { Node, Service, ServiceState } from './types.js'
 
@@ -23,7 +23,7 @@ export const isOneHost = computed(() => tables.node.value.size <= 1)
 export const services = computed(() =>
   [...tables.service.value.values()].sort((a, b) => byName(serviceName(a), serviceName(b))),
 )
-export const servicesByStack = computed(() => group(services.value, stackOf))
+export const servicesByStack = computed(() => group(services.value, getStackName))
 export const serviceNamed = computed(() => new Map(services.value.map((one) => [serviceName(one), one])))
 /** The names of the services that have an open problem. */
 export const troubled = computed(
@@ -58,7 +58,7 @@ export const stateOf = computed(
 export const statesByStack = computed(() => group(swarm.value?.services ?? [], ({ stackName }) => stackName))
 
 export const slotsOfService = (id: string) =>
-  slotsOf(tasksByService.value.get(id) ?? [], tables.service.value.get(id)?.Spec.Mode)
+  groupBySlot(tasksByService.value.get(id) ?? [], tables.service.value.get(id)?.Spec.Mode)
 
 /** The IDs of the tasks that run at the moment, but whose replica keeps crashing. */
 export const crashLooping = computed(() => {
@@ -77,7 +77,7 @@ export const hostname = ({ ID, Description }: Node): string => Description.Hostn
 export const nodeAddress = ({ Status, ManagerStatus }: Node): string =>
   ManagerStatus?.Addr?.replace(/:\d+$/, '') ?? Status.Addr ?? ''
 export const serviceName = ({ ID, Spec }: Service): string => Spec.Name ?? ID
-export const stackOf = ({ Spec }: Service): string | undefined => Spec.Labels?.[stackLabel] || undefined
+export const getStackName = ({ Spec }: Service): string | undefined => Spec.Labels?.[stackLabel] || undefined
 
 /** Returns a node's name, or its ID if the node no longer exists. */
 export function nodeName(id: string | undefined): string {
@@ -86,7 +86,7 @@ export function nodeName(id: string | undefined): string {
   return node === undefined ? `${id.slice(0, 12)} (removed)` : hostname(node)
 }
 
-export const taskCountOn = (nodeId: string): number =>
+export const countNodeTasks = (nodeId: string): number =>
   tasksByNode.value.get(nodeId)?.filter(isActive).length ?? 0
 
 const newest = (objects: Iterable<{ readonly Version: { readonly Index?: number } }>): number => {

@@ -66,7 +66,7 @@ export async function open(route: ApiRoute, request: AnyRequest = {}): Promise<R
   }
   if (response.ok) return response
   const text = await response.text()
-  const message = messageOf(text) ?? `${response.status} ${response.statusText}`
+  const message = parseErrorMessage(text) ?? `${response.status} ${response.statusText}`
   throw new ApiError(response.status, message, response.headers.has('Retry-After'))
 }
 
@@ -79,7 +79,7 @@ export async function call<R extends ApiRoute>(
   return (text === '' ? undefined : JSON.parse(text)) as AnswerOf<R>
 }
 
-function messageOf(text: string): string | undefined {
+function parseErrorMessage(text: string): string | undefined {
   try {
     const { message } = JSON.parse(text) as { readonly message?: unknown }
     return typeof message === 'string' ? message : undefined

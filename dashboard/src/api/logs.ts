@@ -1,4 +1,4 @@
-import { linesOf, type LogLine } from '../model/log-lines.js'
+import { parseLogLines, type LogLine } from '../model/log-lines.js'
 import { open } from './http.js'
 
 export interface LogTarget {
@@ -32,7 +32,7 @@ export async function readLogs(
     rest = join(rest, value)
     const lines: LogLine[] = []
     for (let length = frameLength(rest); length !== undefined; length = frameLength(rest)) {
-      lines.push(...linesOf(text.decode(rest.subarray(headerLength, length)), rest[0] === stderr))
+      lines.push(...parseLogLines(text.decode(rest.subarray(headerLength, length)), rest[0] === stderr))
       rest = rest.slice(length)
     }
     onLines(lines)

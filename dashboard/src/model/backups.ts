@@ -4,7 +4,7 @@ import { group } from './group.js'
 import type { Mark } from './marks.js'
 
 /** Returns the name of the service that has the data: `db` for the replica `db.1`. */
-export const ownerOf = ({ name }: Pick<BackupState, 'name'>): string => name.replace(/\.\d+$/, '')
+export const getServiceName = ({ name }: Pick<BackupState, 'name'>): string => name.replace(/\.\d+$/, '')
 
 export const isRestoring = ({ lastRestore }: BackupState): boolean =>
   lastRestore !== undefined && !hasEnded(lastRestore)
@@ -46,11 +46,11 @@ export function dataRows(backups: readonly BackupState[]): readonly DataRow[] {
     ({ copy }) => copy,
   )
   return backups.flatMap((backup) => {
-    const usersOf = (volume: string) =>
+    const listUsers = (volume: string) =>
       byCopy.get(`${backup.hostname} ${volume}`)?.map((use) => use.backup.name) ?? []
-    const isOwn = (volume: string) => (usersOf(volume)[0] ?? backup.name) === backup.name
+    const isOwn = (volume: string) => (listUsers(volume)[0] ?? backup.name) === backup.name
     const volumes = backup.volumes.filter(isOwn)
-    const sharedWith = [...new Set(volumes.flatMap((volume) => usersOf(volume).slice(1)))]
+    const sharedWith = [...new Set(volumes.flatMap((volume) => listUsers(volume).slice(1)))]
     return volumes.length === 0
       ? []
       : { ...backup, volumes, leftOut: backup.leftOut?.filter(isOwn) ?? [], sharedWith }

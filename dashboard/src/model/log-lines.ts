@@ -12,7 +12,7 @@ export interface LogLine {
 const escapes = /\u001b(\[[0-9;?]*[A-Za-z]|\][^\u0007\u001b]*(\u0007|\u001b\\))/g
 
 /** Parses log lines, which start with their time and origin: `2026-… com.docker.swarm.node.id=…,…task.id=… text`. */
-export function linesOf(content: string, isError: boolean): readonly LogLine[] {
+export function parseLogLines(content: string, isError: boolean): readonly LogLine[] {
   return content
     .replace(/\r?\n$/, '')
     .split(/\r?\n/)

@@ -1,5 +1,5 @@
 import type { ServiceState, StateName, Task } from '../api/types.js'
-import { hasFailed, isInCrashLoop, lastFailureOf, type Slot } from './slots.js'
+import { hasFailed, isInCrashLoop, findLastFailure, type Slot } from './slots.js'
 
 /** A status icon with its own shape and colour. It always has a word beside it, or in its title. */
 export type Mark = 'ok' | 'done' | 'busy' | 'wait' | 'fail' | 'pause' | 'back' | 'off'
@@ -36,7 +36,7 @@ export function markOfTask({ NodeID, Status }: Pick<Task, 'NodeID' | 'Status'>):
 export function markOfSlot(slot: Slot, state?: StateName): Mark {
   const hasExited = state === 'exited' && slot.current.Status.State === 'complete'
   const isToBlame = state === 'failing' && hasFailed(slot.earlier[0]?.Status.State ?? '')
-  return hasExited || isToBlame || isInCrashLoop(slot, state) || lastFailureOf(slot) !== undefined
+  return hasExited || isToBlame || isInCrashLoop(slot, state) || findLastFailure(slot) !== undefined
     ? 'fail'
     : markOfTask(slot.current)
 }

@@ -24,7 +24,7 @@ function slotKey({ Slot: slot, NodeID, ID }: Task, mode: Service['Spec']['Mode']
 }
 
 /** Groups tasks by replica. Omits tasks that were stopped because they were no longer needed. */
-export function slotsOf(tasks: readonly Task[], mode: Service['Spec']['Mode']): readonly Slot[] {
+export function groupBySlot(tasks: readonly Task[], mode: Service['Spec']['Mode']): readonly Slot[] {
   const byKey = new Map<string, Task[]>()
   for (const task of tasks) {
     const key = slotKey(task, mode)
@@ -46,7 +46,7 @@ export function slotsOf(tasks: readonly Task[], mode: Service['Spec']['Mode']): 
 }
 
 /** Returns the previous task if it failed and the current task is not running yet. */
-export function lastFailureOf({ current, earlier }: Slot): Task | undefined {
+export function findLastFailure({ current, earlier }: Slot): Task | undefined {
   const [last] = earlier
   const isStarting = isActive(current) && current.Status.State !== 'running' && current.NodeID !== undefined
   return isStarting && last !== undefined && hasFailed(last.Status.State) ? last : undefined

@@ -22,7 +22,7 @@ export interface Moment {
 }
 
 /** Converts an event to a timeline entry. Returns undefined for events that do not matter to users. */
-export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment | undefined {
+export function toMoment({ Type, Action, Actor, timeNano }: SwarmEvent): Moment | undefined {
   const { ID, Attributes: attributes } = Actor
   const made = (mark: Mark, text: string, detail = '', href?: string): Moment => ({
     time: timeNano / 1e6,
@@ -35,7 +35,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
   const { name = ID } = attributes
   switch (Type) {
     case 'service': {
-      if (Action !== 'update') return made('off', name, `${Action}d`, linkOf('services', ID, Action))
+      if (Action !== 'update') return made('off', name, `${Action}d`, buildLink('services', ID, Action))
       const detail = serviceDetail(attributes)
       // Skip updates without a visible change, because managers also update services internally.
       return detail === '' ? undefined : made(markOfUpdate(attributes), name, detail, `/ui/services/${ID}`)
@@ -46,7 +46,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
           'off',
           `node ${name}`,
           Action === 'create' ? 'joined' : 'removed',
-          linkOf('nodes', ID, Action),
+          buildLink('nodes', ID, Action),
         )
       const isDown = attributes['state.new'] === 'down'
       const isBack = attributes['state.old'] === 'down'
@@ -80,7 +80,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
   }
 }
 
-const linkOf = (kind: string, id: string, action: string) =>
+const buildLink = (kind: string, id: string, action: string) =>
   action === 'remove' ? undefined : `/ui/${kind}/${id}`
 
 function serviceDetail(attributes: Readonly<Record<string, string>>): string {

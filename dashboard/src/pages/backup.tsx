@@ -4,7 +4,7 @@ import { call } from '../api/http.js'
 import type { BackupSnapshot, BackupState } from '../api/types.js'
 import { useLoaded } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
-import { isRestoring, ownerOf, volumesText } from '../model/backups.js'
+import { isRestoring, getServiceName, volumesText } from '../model/backups.js'
 import { bytes, dateText, listText } from '../model/format.js'
 import type { Mark } from '../model/marks.js'
 import { BackUpButton, BackupMark, LastSuccess, Schedule, useBackups } from '../parts/data.js'
@@ -27,7 +27,7 @@ export function BackupPage({ id }: { readonly id: string }) {
 
 function Details({ backup }: { readonly backup: BackupState }) {
   const { name, hostname, problem, lastRestore } = backup
-  const service = serviceNamed.value.get(ownerOf(backup))
+  const service = serviceNamed.value.get(getServiceName(backup))
   return (
     <>
       <header>
@@ -38,7 +38,9 @@ function Details({ backup }: { readonly backup: BackupState }) {
         </div>
       </header>
       <dl class="facts">
-        <Fact name="Service">{service && <a href={`/ui/services/${service.ID}`}>{ownerOf(backup)}</a>}</Fact>
+        <Fact name="Service">
+          {service && <a href={`/ui/services/${service.ID}`}>{getServiceName(backup)}</a>}
+        </Fact>
         <Fact name="Data">
           {volumesText(backup)} {!isOneHost.value && <small>on {hostname}</small>}
         </Fact>

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 import { lastChange, lastFailure } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { useLoaded } from '../api/use.js'
-import { momentOf, timeline } from '../model/timeline.js'
+import { toMoment, timeline } from '../model/timeline.js'
 import { Failures } from '../parts/failures.js'
 import { Filter, matchesFilter } from '../parts/filter.js'
 import { Timeline } from '../parts/timeline.js'
@@ -17,7 +17,7 @@ export function ChangesPage() {
   const { data, error } = useLoaded(`${lastChange.value} ${withFailures ? lastFailure.value : ''}`, () =>
     eventsSince(Date.now() - weekMs, { type: types }),
   )
-  const all = (data ?? []).flatMap((event) => momentOf(event) ?? [])
+  const all = (data ?? []).flatMap((event) => toMoment(event) ?? [])
   const moments = timeline(all).filter(({ text, detail }) => matchesFilter(text, detail))
   return (
     <>

@@ -20,7 +20,7 @@ interface Endpoint {
 const withoutMask = (address = '') => address.replace(/\/\d+$/, '')
 
 /** Virtual addresses of services, and the addresses of their tasks. */
-function endpointsOf(networkId: string): readonly Endpoint[] {
+function listEndpoints(networkId: string): readonly Endpoint[] {
   const virtual = services.value.flatMap((service) =>
     (service.Endpoint.VirtualIPs ?? [])
       .filter(({ NetworkID, Addr = '' }) => NetworkID === networkId && Addr !== '')
@@ -66,7 +66,7 @@ const columns: readonly Column<Network>[] = [
   { title: 'Network', cell: ({ Id, Name }) => <a href={`/ui/networks/${Id}`}>{Name}</a> },
   { title: 'Driver', cell: ({ Driver }) => Driver },
   { title: 'Subnet', cell: subnets },
-  { title: 'Endpoints', kind: 'number', cell: ({ Id }) => endpointsOf(Id).length },
+  { title: 'Endpoints', kind: 'number', cell: ({ Id }) => listEndpoints(Id).length },
   { title: 'Notes', kind: 'wide', cell: traits },
 ]
 
@@ -100,7 +100,7 @@ const endpointColumns: readonly Column<Endpoint>[] = [
 export function NetworkPage({ id }: { readonly id: string }) {
   const network = tables.network.value.get(id)
   if (network === undefined) return <p>This network does not exist. It may have been removed.</p>
-  const endpoints = endpointsOf(id)
+  const endpoints = listEndpoints(id)
   const found = endpoints.filter(({ name, address, place }) => matchesFilter(name, address, place))
   const users = [
     ...new Set(endpoints.map(({ serviceId }) => tables.service.value.get(serviceId)?.Spec.Name ?? '')),

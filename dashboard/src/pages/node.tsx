@@ -13,11 +13,11 @@ import { Table, type Column } from '../parts/table.js'
 import { navigate } from '../router.js'
 import { NodeState, roleText } from './nodes.js'
 
-const nameOf = (task: Task) =>
+const getTaskName = (task: Task) =>
   slotName(tables.service.value.get(task.ServiceID ?? '')?.Spec.Name ?? task.ID, task)
 
 const columns: readonly Column<Task>[] = [
-  { title: 'Task', cell: (task) => <a href={`/ui/services/${task.ServiceID ?? ''}`}>{nameOf(task)}</a> },
+  { title: 'Task', cell: (task) => <a href={`/ui/services/${task.ServiceID ?? ''}`}>{getTaskName(task)}</a> },
   { title: 'State', cell: (task) => <TaskState task={task} /> },
   ...usageColumns(({ ID }: Task) => usageOfTask.value.get(ID)),
   { title: 'Look inside', cell: (task) => <TaskButtons task={task} /> },
@@ -30,7 +30,7 @@ export function NodePage({ id }: { readonly id: string }) {
   const tasks = (tasksByNode.value.get(id) ?? []).toSorted(
     (a, b) =>
       Number(isActive(b)) - Number(isActive(a)) ||
-      nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }),
+      getTaskName(a).localeCompare(getTaskName(b), 'en', { numeric: true }),
   )
   const { Description, Spec, Status } = node
   const used = usageOfNode.value.get(id)

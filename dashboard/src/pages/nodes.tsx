@@ -1,4 +1,4 @@
-import { hostname, nodeAddress, nodes, shortOfRoom, taskCountOn } from '../api/derived.js'
+import { hostname, nodeAddress, nodes, shortOfRoom, countNodeTasks } from '../api/derived.js'
 import type { Node } from '../api/types.js'
 import { usageOfNode, useUsage } from '../api/usage.js'
 import type { Mark } from '../model/marks.js'
@@ -32,7 +32,7 @@ const columns: readonly Column<Node>[] = [
   { title: 'Node', cell: (node) => <a href={`/ui/nodes/${node.ID}`}>{hostname(node)}</a> },
   { title: 'State', cell: (node) => <NodeState node={node} /> },
   { title: 'Role', needsHosts: true, cell: roleText },
-  { title: 'Tasks', kind: 'number', cell: ({ ID }) => taskCountOn(ID) },
+  { title: 'Tasks', kind: 'number', cell: ({ ID }) => countNodeTasks(ID) },
   ...usageColumns(({ ID }: Node) => usageOfNode.value.get(ID)),
   { title: 'Disk', kind: 'usage', cell: ({ ID }) => <DiskMeter disk={usageOfNode.value.get(ID)?.disk} /> },
   { title: 'Address', cell: nodeAddress },

@@ -30,7 +30,7 @@ function usersBy(keysOf: (service: Service) => readonly (string | undefined)[]) 
   return (key: string) => byKey.get(key)?.map(({ service }) => service) ?? []
 }
 
-const containerOf = ({ Spec }: Service) => Spec.TaskTemplate?.ContainerSpec
+const getContainerSpec = ({ Spec }: Service) => Spec.TaskTemplate?.ContainerSpec
 
 function dataItems(
   kind: 'secret' | 'config',
@@ -50,7 +50,9 @@ function dataItems(
 
 function clusterVolumes(): readonly Item[] {
   const usersOf = usersBy((service) =>
-    (containerOf(service)?.Mounts ?? []).flatMap(({ Type, Source }) => (Type === 'cluster' ? Source : [])),
+    (getContainerSpec(service)?.Mounts ?? []).flatMap(({ Type, Source }) =>
+      Type === 'cluster' ? Source : [],
+    ),
   )
   return Array.from(tables.volume.value.values(), ({ Name, CreatedAt = '' }) => ({
     kind: 'volume',
@@ -108,13 +110,13 @@ export function ObjectsPage() {
     {
       title: 'Secrets',
       items: dataItems('secret', tables.secret.value.values(), (service) =>
-        (containerOf(service)?.Secrets ?? []).map(({ SecretID }) => SecretID),
+        (getContainerSpec(service)?.Secrets ?? []).map(({ SecretID }) => SecretID),
       ),
     },
     {
       title: 'Configs',
       items: dataItems('config', tables.config.value.values(), (service) =>
-        (containerOf(service)?.Configs ?? []).map(({ ConfigID }) => ConfigID),
+        (getContainerSpec(service)?.Configs ?? []).map(({ ConfigID }) => ConfigID),
       ),
     },
     ...(tables.volume.value.size === 0 ? [] : [{ title: 'Cluster volumes', items: clusterVolumes() }]),

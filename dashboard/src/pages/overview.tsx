@@ -1,11 +1,11 @@
-import { hostname, lastChange, nodes, taskCountOn } from '../api/derived.js'
+import { hostname, lastChange, nodes, countNodeTasks } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { swarm } from '../api/live.js'
 import type { Node } from '../api/types.js'
 import { usageOfNode, useUsage } from '../api/usage.js'
 import { useLoaded } from '../api/use.js'
 import { bytes, count, cpus } from '../model/format.js'
-import { momentOf, timeline } from '../model/timeline.js'
+import { toMoment, timeline } from '../model/timeline.js'
 import { Applications } from '../parts/applications.js'
 import { Spark } from '../parts/chart.js'
 import { UsageWarnings } from '../parts/charts.js'
@@ -40,7 +40,7 @@ interface Load {
   readonly minutes: readonly number[] | undefined
 }
 
-function loadsOf({ ID }: Node): Readonly<Record<'cpu' | 'memory' | 'disk', Load>> {
+function computeLoads({ ID }: Node): Readonly<Record<'cpu' | 'memory' | 'disk', Load>> {
   const { nanoCpus, memoryBytes, disk, lastHour } = usageOfNode.value.get(ID) ?? {}
   const space = disk && { used: disk.totalBytes - disk.freeBytes, limit: disk.totalBytes }
   return {
@@ -71,21 +71,21 @@ const capacityColumns: readonly Column<Node>[] = [
     cell: (node) => (
       <>
         <a href={`/ui/nodes/${node.ID}`}>{hostname(node)}</a>{' '}
-        <small>{count(taskCountOn(node.ID), 'task')}</small>
+        <small>{count(countNodeTasks(node.ID), 'task')}</small>
       </>
     ),
   },
   { title: 'State', cell: (node) => <NodeState node={node} /> },
-  { title: 'CPUs', cell: (node) => <Gauge {...loadsOf(node).cpu} text={cpus} /> },
-  { title: 'Memory', cell: (node) => <Gauge {...loadsOf(node).memory} text={bytes} /> },
-  { title: 'Disk', cell: (node) => <Gauge {...loadsOf(node).disk} text={bytes} /> },
+  { title: 'CPUs', cell: (node) => <Gauge {...computeLoads(node).cpu} text={cpus} /> },
+  { title: 'Memory', cell: (node) => <Gauge {...computeLoads(node).memory} text={bytes} /> },
+  { title: 'Disk', cell: (node) => <Gauge {...computeLoads(node).disk} text={bytes} /> },
 ]
 
 /** Shows what the busiest hosts really use, now and in the last hour. */
 function Capacity() {
   useUsage({ lastHour: true })
   const share = (node: Node) =>
-    Math.max(...Object.values(loadsOf(node)).map(({ used = 0, limit = Infinity }) => used / limit))
+    Math.max(...Object.values(computeLoads(node)).map(({ used = 0, limit = Infinity }) => used / limit))
   const all = nodes.value
   const fullest =
     all.length <= busiestNodes ? all : all.toSorted((a, b) => share(b) - share(a)).slice(0, busiestNodes)
@@ -115,7 +115,7 @@ function LastChanges() {
   if (error !== undefined) return <p class="error">{error}</p>
   return (
     <>
-      <Timeline moments={timeline(data.flatMap((event) => momentOf(event) ?? [])).slice(0, shownChanges)} />
+      <Timeline moments={timeline(data.flatMap((event) => toMoment(event) ?? [])).slice(0, shownChanges)} />
       <p>
         <a href="/ui/changes">All changes</a>
       </p>

@@ -1,6 +1,6 @@
 import { commandLine } from '../../../src/model/text/shell.js'
-import { changeImage, removeService, replicasOf, rollBack, scale } from '../actions/services.js'
-import { now, serviceName, stackOf, stateOf, tasksByService } from '../api/derived.js'
+import { changeImage, removeService, getReplicaCount, rollBack, scale } from '../actions/services.js'
+import { now, serviceName, getStackName, stateOf, tasksByService } from '../api/derived.js'
 import { eventsSince } from '../api/events.js'
 import { call } from '../api/http.js'
 import { tables } from '../api/live.js'
@@ -10,8 +10,8 @@ import { useLoaded } from '../api/use.js'
 import { lastRunText, scheduleText } from '../model/cron.js'
 import { ago, bytes, count, cpus, dateText, shortImage } from '../model/format.js'
 import { isSettled } from '../model/marks.js'
-import { hasFailed, slotsOf } from '../model/slots.js'
-import { momentOf, momentOfRevision, timeline } from '../model/timeline.js'
+import { hasFailed, groupBySlot } from '../model/slots.js'
+import { toMoment, momentOfRevision, timeline } from '../model/timeline.js'
 import { Charts } from '../parts/charts.js'
 import { ActionButton, ask, mayAct } from '../parts/dialog.js'
 import { LogsButton } from '../parts/drawer.js'
@@ -42,8 +42,8 @@ function Details({ service }: { readonly service: Service }) {
   )
   useUsage({ name: id })
   const revisions = history.data?.revisions ?? []
-  const slots = slotsOf(tasks, service.Spec.Mode)
-  const replicas = replicasOf(service)
+  const slots = groupBySlot(tasks, service.Spec.Mode)
+  const replicas = getReplicaCount(service)
   const hasWhy = state !== undefined && !isSettled(state.state)
   return (
     <>
@@ -100,7 +100,7 @@ function Facts({ service }: { readonly service: Service }) {
       .filter(Boolean)
       .join(', ')
   const command = [...(container.Command ?? []), ...(container.Args ?? [])]
-  const stack = stackOf(service)
+  const stack = getStackName(service)
   const networks = template.Networks ?? []
   return (
     <dl class="facts">
@@ -144,7 +144,7 @@ function modeText(service: Service): string {
   if (GlobalJob !== undefined) return 'once on every node'
   if (ReplicatedJob !== undefined)
     return `${count(ReplicatedJob.TotalCompletions ?? 1, 'task')} to completion`
-  return count(replicasOf(service) ?? 1, 'replica')
+  return count(getReplicaCount(service) ?? 1, 'replica')
 }
 
 function portText({ PublishedPort, TargetPort, Protocol = 'tcp', PublishMode }: Port): string {
@@ -171,7 +171,7 @@ function History({ service, revisions }: HistoryProps) {
       eventsSince(since, { type: ['task'], service: [ID] }),
       eventsSince(since, { type: ['node'], event: ['update'] }),
     ])
-    return [...tasks, ...nodes].flatMap((event) => momentOf(event) ?? [])
+    return [...tasks, ...nodes].flatMap((event) => toMoment(event) ?? [])
   })
   if (events.error !== undefined) return <p class="error">{events.error}</p>
   return (

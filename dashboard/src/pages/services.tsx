@@ -1,4 +1,4 @@
-import { byName, now, serviceName, services, stackOf, stateOf } from '../api/derived.js'
+import { byName, now, serviceName, services, getStackName, stateOf } from '../api/derived.js'
 import type { Service } from '../api/types.js'
 import { usageOfService, useUsage } from '../api/usage.js'
 import { swarm } from '../api/live.js'
@@ -17,7 +17,7 @@ export const serviceColumns: readonly Column<Service>[] = [
   {
     title: 'Service',
     cell: (service) => (
-      <a href={`/ui/services/${service.ID}`}>{nameInStack(serviceName(service), stackOf(service))}</a>
+      <a href={`/ui/services/${service.ID}`}>{nameInStack(serviceName(service), getStackName(service))}</a>
     ),
   },
   {
@@ -56,13 +56,13 @@ export function ServicesPage() {
     const state = stateOf.value.get(service.ID)
     return matchesFilter(
       serviceName(service),
-      stackOf(service),
+      getStackName(service),
       state?.state,
       state && stateWord(state),
       service.Spec.TaskTemplate?.ContainerSpec?.Image,
     )
   })
-  const stacks = found.toSorted((a, b) => byName(stackOf(a) ?? '', stackOf(b) ?? ''))
+  const stacks = found.toSorted((a, b) => byName(getStackName(a) ?? '', getStackName(b) ?? ''))
   return (
     <>
       <header>
@@ -74,7 +74,7 @@ export function ServicesPage() {
         columns={columns}
         rows={stacks}
         keyOf={({ ID }) => ID}
-        headingOf={(service) => stackOf(service) ?? ''}
+        headingOf={(service) => getStackName(service) ?? ''}
         heading={(stack) => (stack === '' ? 'Without a stack' : <StackLink name={stack} />)}
         empty={services.value.length === 0 ? 'There are no services.' : 'No service matches.'}
       />

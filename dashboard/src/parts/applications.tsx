@@ -1,4 +1,4 @@
-import { byName, services, stateOf, statesByStack, stackOf, troubled } from '../api/derived.js'
+import { byName, services, stateOf, statesByStack, getStackName, troubled } from '../api/derived.js'
 import { tables } from '../api/live.js'
 import type { ServiceState } from '../api/types.js'
 import { count, shortImage } from '../model/format.js'
@@ -24,8 +24,8 @@ const shownUrls = 2
 
 const needsAttention = ({ state, serviceName }: ServiceState) =>
   !isSettled(state) || troubled.value.has(serviceName)
-const faultsOf = ({ states }: Application) => states.filter(needsAttention).length
-const urlsOf = ({ states }: Application) =>
+const countFaults = ({ states }: Application) => states.filter(needsAttention).length
+const listUrls = ({ states }: Application) =>
   states.flatMap(({ sites = [] }) => sites.flatMap(({ url, redirectTo }) => (redirectTo ? [] : url)))
 
 /** A stack has the state of its worst service. */
@@ -41,13 +41,13 @@ export function Applications() {
   const all: readonly Application[] = [
     ...Array.from(statesByStack.value, ([name, states]) => ({ name, states })),
     ...services.value
-      .filter((one) => stackOf(one) === undefined && one.Spec.Labels?.['skep.http.proxy'] === undefined)
+      .filter((one) => getStackName(one) === undefined && one.Spec.Labels?.['skep.http.proxy'] === undefined)
       .flatMap(({ ID }) => stateOf.value.get(ID) ?? [])
       .map((state) => ({ name: state.serviceName, states: [state], serviceId: state.serviceId })),
   ]
   const found = all
-    .filter((one) => matchesFilter(one.name, ...urlsOf(one)))
-    .sort((a, b) => faultsOf(b) - faultsOf(a) || byName(a.name, b.name))
+    .filter((one) => matchesFilter(one.name, ...listUrls(one)))
+    .sort((a, b) => countFaults(b) - countFaults(a) || byName(a.name, b.name))
   return (
     <>
       <header>
@@ -77,7 +77,7 @@ export function Applications() {
 
 function Card(application: Application) {
   const { name, states, serviceId } = application
-  const urls = urlsOf(application)
+  const urls = listUrls(application)
   const own = states.flatMap((state) => tables.service.value.get(state.serviceId) ?? [])
   const ports = own
     .flatMap(({ Endpoint }) => Endpoint.Ports ?? [])

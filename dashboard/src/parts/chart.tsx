@@ -5,16 +5,16 @@ import { count } from '../model/format.js'
 const headroom = 1.08
 
 /** Returns the minutes that a graph spans. It grows in tens, so that a short history is no sliver. */
-const spanOf = (values: readonly number[], stepSeconds: number) =>
+const getSpanMinutes = (values: readonly number[], stepSeconds: number) =>
   10 * Math.max(1, Math.ceil((values.length * stepSeconds) / 600))
 
 /** In each graph, x counts steps up to 0, which is now. y is a percent of the height. */
-const yOf = (amount: number, top: number) => (100 * (1 - amount / (headroom * top))).toFixed(1)
+const scaleY = (amount: number, top: number) => (100 * (1 - amount / (headroom * top))).toFixed(1)
 
 function Area({ values, top }: { readonly values: readonly number[]; readonly top: number }) {
   // The first value also marks the beginning of its step.
   const points = [...values.slice(0, 1), ...values]
-    .map((value, at) => `${at - values.length},${yOf(value, top)}`)
+    .map((value, at) => `${at - values.length},${scaleY(value, top)}`)
     .join(' ')
   return (
     <>
@@ -26,7 +26,7 @@ function Area({ values, top }: { readonly values: readonly number[]; readonly to
 
 /** A small graph of one value per minute, whose full height stands for `top`. */
 export function Spark({ values, top }: { readonly values: readonly number[]; readonly top: number }) {
-  const minutes = spanOf(values, 60)
+  const minutes = getSpanMinutes(values, 60)
   const peak = Math.round((100 * Math.max(0, ...values)) / top)
   return (
     <svg class="plot" role="img" viewBox={`${-minutes} 0 ${minutes} 100`} preserveAspectRatio="none">
@@ -66,7 +66,7 @@ export function Chart({
   const [pointedX, setPointedX] = useState(0)
   const peak = Math.max(current ?? 0, ...values)
   const top = Math.max(1, peak, ...lines.map(({ amount }) => amount))
-  const minutes = spanOf(values, stepSeconds)
+  const minutes = getSpanMinutes(values, stepSeconds)
   const width = (minutes * 60) / stepSeconds
   const marks = deployments.map((age) => -age / stepSeconds).filter((x) => x >= -width)
   const shown = pointedX < 0 ? values.at(pointedX - 1) : current
@@ -100,7 +100,7 @@ export function Chart({
       >
         <Area values={values} top={top} />
         {lines.map(({ kind, amount }) => (
-          <path key={kind} class={kind} d={`M0,${yOf(amount, top)}H${-width}`} />
+          <path key={kind} class={kind} d={`M0,${scaleY(amount, top)}H${-width}`} />
         ))}
         <path class="deployment" d={marks.map((x) => `M${x},0V100`).join('')} />
         {pointedX < 0 && <path class="pointer" d={`M${pointedX},0V100`} />}

@@ -14,7 +14,7 @@ interface ChartsProps {
 export function Charts({ of, limitName }: ChartsProps) {
   const { nanoCpus = [], memoryBytes = [], stepSeconds = 1 } = usage.value.data?.history ?? {}
   if (of?.memoryBytes.used === undefined && memoryBytes.length === 0) return <UsageWarnings />
-  const propsOf = (now: ResourceUsage | undefined) => ({
+  const buildProps = (now: ResourceUsage | undefined) => ({
     stepSeconds,
     current: now?.used,
     lines: [
@@ -25,8 +25,8 @@ export function Charts({ of, limitName }: ChartsProps) {
   return (
     <Section title="Usage">
       <div class="charts">
-        <Chart title="CPUs" values={nanoCpus} text={cpus} {...propsOf(of?.nanoCpus)} />
-        <Chart title="Memory" values={memoryBytes} text={bytes} {...propsOf(of?.memoryBytes)} />
+        <Chart title="CPUs" values={nanoCpus} text={cpus} {...buildProps(of?.nanoCpus)} />
+        <Chart title="Memory" values={memoryBytes} text={bytes} {...buildProps(of?.memoryBytes)} />
       </div>
       <UsageWarnings />
     </Section>

@@ -3,7 +3,14 @@ import { now } from '../api/derived.js'
 import type { BackupState } from '../api/types.js'
 import { usePolled } from '../api/use.js'
 import { isAdministrator } from '../api/user.js'
-import { backupStatus, dataRows, isRestoring, ownerOf, volumesText, type DataRow } from '../model/backups.js'
+import {
+  backupStatus,
+  dataRows,
+  isRestoring,
+  getServiceName,
+  volumesText,
+  type DataRow,
+} from '../model/backups.js'
 import { scheduleText } from '../model/cron.js'
 import { ahead, bytes, dateText, listText } from '../model/format.js'
 import { ActionButton, mayAdminister } from './dialog.js'
@@ -14,7 +21,7 @@ import { call } from '../api/http.js'
 
 export const useBackups = () => usePolled('backups', () => call('GET /skep/v1/backups'), 2000)
 
-const pageOf = ({ name }: BackupState) => `/ui/backups/${encodeURIComponent(name)}`
+const getPageUrl = ({ name }: BackupState) => `/ui/backups/${encodeURIComponent(name)}`
 
 export function BackupMark(backup: BackupState) {
   const [mark, text] = backupStatus(backup)
@@ -54,7 +61,7 @@ export function BackUpButton({
     backup.activity === 'idle' &&
     !isRestoring(backup)
   return mayAdminister && canRun ? (
-    <ActionButton look={look} action={backUp(ownerOf(backup))}>
+    <ActionButton look={look} action={backUp(getServiceName(backup))}>
       Back up now
     </ActionButton>
   ) : null
@@ -79,7 +86,7 @@ const columns: readonly Column<DataRow>[] = [
     title: 'Data of',
     cell: (backup) => (
       <>
-        <a href={pageOf(backup)}>{backup.name}</a>
+        <a href={getPageUrl(backup)}>{backup.name}</a>
         {backup.sharedWith.length > 0 && `, shared with ${listText(backup.sharedWith)}`}{' '}
         <small>{volumesText(backup)}</small>
       </>
@@ -93,7 +100,7 @@ const columns: readonly Column<DataRow>[] = [
     cell: (backup) => (
       <>
         <BackUpButton backup={backup} look="quiet" />
-        {mayAdminister && backup.saved.length > 0 && <a href={pageOf(backup)}>Restore…</a>}
+        {mayAdminister && backup.saved.length > 0 && <a href={getPageUrl(backup)}>Restore…</a>}
       </>
     ),
   },
@@ -116,7 +123,7 @@ export function DataTable({ backups }: { readonly backups: readonly DataRow[] })
 export function DataSection({ of }: { readonly of: readonly string[] }) {
   const loaded = useBackups()
   const rows = dataRows(loaded.data?.backups ?? []).filter((row) =>
-    [row.name, ...row.sharedWith].some((name) => of.includes(ownerOf({ name }))),
+    [row.name, ...row.sharedWith].some((name) => of.includes(getServiceName({ name }))),
   )
   if (rows.length === 0 && loaded.error === undefined) return null
   return (

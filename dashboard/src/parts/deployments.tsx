@@ -25,8 +25,8 @@ const results = {
 } as const
 
 /** Changes of single services get no verdict. */
-const resultOf = ({ status }: Deployment) => (status ? results[status] : (['off', 'changed'] as const))
-const titleOf = ({ deployment, message, returnsTo }: Deployment) =>
+const describeResult = ({ status }: Deployment) => (status ? results[status] : (['off', 'changed'] as const))
+const formatTitle = ({ deployment, message, returnsTo }: Deployment) =>
   message || (returnsTo === undefined ? `Deployment ${deployment}` : `Rollback to #${returnsTo}`)
 
 function useHistory(stack: string) {
@@ -44,11 +44,11 @@ export function LatestDeployment({ stack }: StackProps) {
   const { data, error } = useHistory(stack)
   const latest = data?.deployments[0]
   if (latest === undefined) return <span class="message error">{error}</span>
-  const [mark, result] = resultOf(latest)
+  const [mark, result] = describeResult(latest)
   return (
     <>
       <MarkIcon mark={mark} title={result} />
-      <span class="message">{titleOf(latest)}</span>
+      <span class="message">{formatTitle(latest)}</span>
       <Ago time={latest.setAt} />
     </>
   )
@@ -80,13 +80,13 @@ export function Deployments({ stack }: StackProps) {
 
 function Summary(of: Deployment) {
   const { deployment, setAt, startedAt, endedAt, author } = of
-  const [mark, result] = resultOf(of)
+  const [mark, result] = describeResult(of)
   return (
     <summary>
       <span class="quiet">#{deployment}</span>
       <State mark={mark}>{result}</State>
       <span class="message" title={of.message}>
-        {titleOf(of)}
+        {formatTitle(of)}
       </span>
       <span class="about">
         <span class="message">{author}</span>

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { rebalance, setAvailability } from '../actions/nodes.js'
-import { changeImage, replicasOf, scale } from '../actions/services.js'
+import { changeImage, getReplicaCount, scale } from '../actions/services.js'
 import { hostname, nodes, serviceName, services, servicesByStack } from '../api/derived.js'
 import { pages } from '../menu.js'
 import { navigate } from '../router.js'
@@ -29,7 +29,7 @@ function allEntries(): readonly Entry[] {
     ? services.value.flatMap((service) => {
         const name = serviceName(service)
         return [
-          ...(replicasOf(service) === undefined
+          ...(getReplicaCount(service) === undefined
             ? []
             : [{ text: `Scale ${name}`, kind: 'action', run: () => ask(scale(service)) }]),
           { text: `Change the image of ${name}`, kind: 'action', run: () => ask(changeImage(service)) },

@@ -84,7 +84,7 @@ function Certificate({ certificate, expiresAt }: Site) {
 }
 
 function Traffic({ requests = [], errors = [], deployedAt = [] }: Partial<TrafficHistory['sites'][number]>) {
-  const propsOf = (values: readonly number[]) => ({
+  const buildProps = (values: readonly number[]) => ({
     values,
     current: values.at(-1),
     stepSeconds: 60,
@@ -93,8 +93,8 @@ function Traffic({ requests = [], errors = [], deployedAt = [] }: Partial<Traffi
   })
   return (
     <div class="charts">
-      <Chart title="Requests per minute" {...propsOf(requests)} />
-      <Chart title="Errors per minute" {...propsOf(errors)} isBad={errors.some((number) => number > 0)} />
+      <Chart title="Requests per minute" {...buildProps(requests)} />
+      <Chart title="Errors per minute" {...buildProps(errors)} isBad={errors.some((number) => number > 0)} />
     </div>
   )
 }

@@ -4,7 +4,7 @@ import type { Task } from '../api/types.js'
 import { usageOfTask } from '../api/usage.js'
 import { ago } from '../model/format.js'
 import { markOfTask } from '../model/marks.js'
-import { hasFailed, isActive, lastFailureOf, slotName, type Slot } from '../model/slots.js'
+import { hasFailed, isActive, findLastFailure, slotName, type Slot } from '../model/slots.js'
 import { mayAct } from './dialog.js'
 import { showLogs, showTerminal } from './drawer.js'
 import { State } from './mark.js'
@@ -52,7 +52,7 @@ export function Slots({ name, slots }: { readonly name: string; readonly slots: 
   )
 }
 
-export const endOf = ({ Status }: Task) =>
+export const describeEnd = ({ Status }: Task) =>
   endWords({
     state: Status.State,
     error: Status.Err,
@@ -61,8 +61,8 @@ export const endOf = ({ Status }: Task) =>
   })
 
 function failureText(slot: Slot): string {
-  const failed = lastFailureOf(slot)
-  return failed === undefined ? '' : ` again, after it ${endOf(failed)}`
+  const failed = findLastFailure(slot)
+  return failed === undefined ? '' : ` again, after it ${describeEnd(failed)}`
 }
 
 const NodeLink = ({ id }: { readonly id: string | undefined }) =>
@@ -77,7 +77,7 @@ export function TaskState({ task }: { readonly task: Task }) {
       ) : (
         <State mark={markOfTask(task)}>{state}</State>
       )}
-      {Err !== '' && <span class="err"> {hasFailed(state) ? endOf(task) : Err}</span>}
+      {Err !== '' && <span class="err"> {hasFailed(state) ? describeEnd(task) : Err}</span>}
     </span>
   )
 }

@@ -45,7 +45,7 @@ export function Table<T>(props: TableProps<T>) {
 
 function Rows<T>({ label, columns, rows, keyOf, headingOf, heading = String, most, empty }: TableProps<T>) {
   const body = useRef<HTMLTableSectionElement>(null)
-  const lines = linesOf(rows, keyOf, headingOf)
+  const lines = layOutRows(rows, keyOf, headingOf)
   const isVirtual = most === undefined && lines.length >= virtualFrom
   const [first, last] = useVisible(body, lines.length, isVirtual)
   if (rows.length === 0) return <p class="quiet">{empty}</p>
@@ -85,7 +85,7 @@ function Rows<T>({ label, columns, rows, keyOf, headingOf, heading = String, mos
   )
 }
 
-function linesOf<T>(
+function layOutRows<T>(
   rows: readonly T[],
   keyOf: (row: T) => string,
   headingOf: ((row: T) => string) | undefined,

@@ -2,7 +2,7 @@ import type { NodeVolumeList } from '../../../src/routes/schema/local-volumes.js
 import { serviceNamed } from '../api/derived.js'
 import { call } from '../api/http.js'
 import { usePolled } from '../api/use.js'
-import { ownerOf } from '../model/backups.js'
+import { getServiceName } from '../model/backups.js'
 import { bytes, sourceText } from '../model/format.js'
 import { matchesFilter } from './filter.js'
 import { Await, Section } from './layout.js'
@@ -16,16 +16,16 @@ type NodeVolume = NodeVolumeList['volumes'][number]
 /** Each request makes all nodes measure their volumes. */
 const refreshMs = 60_000
 
-const replicasOf = ({ users, removedUsers }: NodeVolume) =>
+const listReplicas = ({ users, removedUsers }: NodeVolume) =>
   users.filter((name) => !removedUsers.includes(name))
-const isUnused = (volume: NodeVolume) => replicasOf(volume).length + volume.containers.length === 0
+const isUnused = (volume: NodeVolume) => listReplicas(volume).length + volume.containers.length === 0
 
 function Users(volume: NodeVolume) {
   if (isUnused(volume)) return <State mark="off">unused</State>
   return (
     <>
-      {replicasOf(volume).map((name) => {
-        const service = serviceNamed.value.get(ownerOf({ name }))
+      {listReplicas(volume).map((name) => {
+        const service = serviceNamed.value.get(getServiceName({ name }))
         return (
           service && (
             <a key={name} href={`/ui/services/${service.ID}`}>

@@ -12,7 +12,7 @@ import { Changes } from './changes.js'
 import { ask, mayAct, mayAdminister, type Action } from './dialog.js'
 import { MarkIcon } from './mark.js'
 import { LastLines } from './last-lines.js'
-import { endOf } from './slots.js'
+import { describeEnd } from './slots.js'
 import { Table, type Column } from './table.js'
 
 interface WhyProps {
@@ -35,7 +35,7 @@ export function Why({ service, revisions, state, slots }: WhyProps) {
       <p>{state.reason}</p>
       {state.lastChange?.cause !== 'failure' && <LatestChange service={service} revisions={revisions} />}
       {waiting !== undefined && <Placement service={service} task={waiting} count={withoutNode.length} />}
-      {state.state === 'rolled-back' && last !== undefined && <p>Its new task {endOf(last)}.</p>}
+      {state.state === 'rolled-back' && last !== undefined && <p>Its new task {describeEnd(last)}.</p>}
       {waiting === undefined && last?.Status.Failure === 'image' && mayAct && (
         <button type="button" onClick={() => ask(changeImage(service))}>
           Change the image

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { linesOf } from '../../../dashboard/src/model/log-lines.js'
+import { parseLogLines } from '../../../dashboard/src/model/log-lines.js'
 
 const time = '2026-01-01T00:00:00.000000000Z'
 
@@ -12,7 +12,7 @@ test('a line loses its control characters, and keeps its time and its task', () 
     '\tat main': '\tat main',
   }
   for (const [written, text] of Object.entries(texts))
-    assert.deepEqual(linesOf(`${time} com.docker.swarm.task.id=t1 ${written}\n`, false), [
+    assert.deepEqual(parseLogLines(`${time} com.docker.swarm.task.id=t1 ${written}\n`, false), [
       { time, taskId: 't1', isError: false, text },
     ])
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Task } from '../../../dashboard/src/api/types.js'
 import { markOfSlot } from '../../../dashboard/src/model/marks.js'
-import { slotsOf } from '../../../dashboard/src/model/slots.js'
+import { groupBySlot } from '../../../dashboard/src/model/slots.js'
 
 const task = (
   ID: string,
@@ -25,7 +25,7 @@ const task = (
 })
 
 const summary = (tasks: readonly Task[]) =>
-  slotsOf(tasks, {}).map(
+  groupBySlot(tasks, {}).map(
     (slot) => `${slot.key}: ${slot.current.ID} ${markOfSlot(slot)}, ${slot.earlier.length} before`,
   )
 
@@ -53,12 +53,12 @@ test('the runs of a job with one replica share a slot, whichever node they ran o
     const { Slot: _omitted, ...run } = task(NodeID, 0, 'complete', 'complete')
     return { ...run, NodeID }
   })
-  assert.equal(slotsOf(tasks, { ReplicatedJob: {} }).length, 1)
-  assert.equal(slotsOf(tasks, { GlobalJob: {} }).length, 2)
+  assert.equal(groupBySlot(tasks, { ReplicatedJob: {} }).length, 1)
+  assert.equal(groupBySlot(tasks, { GlobalJob: {} }).length, 2)
 })
 
 test('a task that runs after a crash is not green until its service has recovered', () => {
-  const slots = slotsOf([task('1', 1, 'failed', 'shutdown'), task('2', 1, 'running', 'running')], {})
+  const slots = groupBySlot([task('1', 1, 'failed', 'shutdown'), task('2', 1, 'running', 'running')], {})
   const marks = (['failing', 'converged'] as const).flatMap((state) =>
     slots.map((slot) => markOfSlot(slot, state)),
   )
@@ -66,7 +66,7 @@ test('a task that runs after a crash is not green until its service has recovere
 })
 
 test('the old task that outlives a paused update stays green', () => {
-  const slots = slotsOf([task('1', 1, 'running', 'running'), task('2', 1, 'failed', 'shutdown')], {})
+  const slots = groupBySlot([task('1', 1, 'running', 'running'), task('2', 1, 'failed', 'shutdown')], {})
   assert.deepEqual(
     slots.map((slot) => markOfSlot(slot, 'paused')),
     ['ok'],

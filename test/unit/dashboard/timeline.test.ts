@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SwarmEvent } from '../../../dashboard/src/api/types.js'
-import { momentOf, timeline } from '../../../dashboard/src/model/timeline.js'
+import { toMoment, timeline } from '../../../dashboard/src/model/timeline.js'
 
 type Attributes = Readonly<Record<string, string>>
 
@@ -22,7 +22,7 @@ const death = (service: string, seconds: number) =>
   })
 
 const lines = (events: readonly SwarmEvent[]) =>
-  timeline(events.flatMap((one) => momentOf(one) ?? [])).map(
+  timeline(events.flatMap((one) => toMoment(one) ?? [])).map(
     ({ text, detail, times }) => `${text} ${detail} x${times}`,
   )
 
