@@ -4,15 +4,15 @@ import { badRequest } from '../model/errors.js'
 import type { TLSInfo } from '../model/spec/index.js'
 import { algorithmByOid, verify, type SignatureAlgorithm } from './algorithms.js'
 import {
-  bitsOf,
-  bytesOf,
+  decodeBits,
+  decodeBytes,
   children,
   fromDer,
   isBoolean,
   isContext,
-  oidOf,
-  textOf,
-  timeOf,
+  decodeOid,
+  decodeText,
+  decodeTime,
   toDer,
   type Asn1,
 } from './der.js'
@@ -132,7 +132,7 @@ export function isSelfSigned(certificate: Certificate): boolean {
  * Finds the issuer of the first certificate in `chainPem` among the intermediates and the roots. Falls back to the
  * first root if none of them signed it.
  */
-export function issuerOf(chainPem: string, rootPem: string): Certificate {
+export function findIssuer(chainPem: string, rootPem: string): Certificate {
   const [leaf, ...intermediates] = parseCertificates(chainPem)
   const roots = parseCertificates(rootPem)
   const signed = (issuer: Certificate) =>
@@ -141,9 +141,9 @@ export function issuerOf(chainPem: string, rootPem: string): Certificate {
 }
 
 /** Computes the subject key identifier: the SHA-1 of the public key's bits (RFC 5280 4.2.1.2, method 1). */
-export function keyIdOf(publicKeyDer: Uint8Array): Buffer {
+export function computeKeyId(publicKeyDer: Uint8Array): Buffer {
   const [, bits] = children(fromDer(publicKeyDer))
-  return createHash('sha1').update(bitsOf(bits)).digest()
+  return createHash('sha1').update(decodeBits(bits)).digest()
 }
 
 /**
@@ -174,31 +174,31 @@ function parse(der: Buffer): Certificate {
   const extensionItems = readExtensions(fields.slice(6))
   const extensions = parseExtensions(extensionItems)
   const publicKeyDer = toDer(publicKeyInfo)
-  const signatureAlgorithmOid = oidOf(children(algorithm)[0])
+  const signatureAlgorithmOid = decodeOid(children(algorithm)[0])
   const constraints = parseBasicConstraints(extensions.get(extensionOids.basicConstraints))
   const subjectKeyId = extensions.get(extensionOids.subjectKeyIdentifier)
   let publicKey: KeyObject | undefined
   return {
     der,
     pem: formatPem('CERTIFICATE', der),
-    serialNumber: bytesOf(serialNumber),
+    serialNumber: decodeBytes(serialNumber),
     subject: parseName(subject),
     subjectDer: toDer(subject),
     issuerDer: toDer(issuer),
-    notBeforeMs: timeOf(notBefore),
-    notAfterMs: timeOf(notAfter),
+    notBeforeMs: decodeTime(notBefore),
+    notAfterMs: decodeTime(notAfter),
     get publicKey() {
       return (publicKey ??= readKey(publicKeyDer))
     },
     publicKeyDer,
-    subjectKeyId: subjectKeyId && bytesOf(subjectKeyId),
+    subjectKeyId: subjectKeyId && decodeBytes(subjectKeyId),
     ...constraints,
     keyUsage: parseFlags(extensions.get(extensionOids.keyUsage)),
     dnsNames: parseDnsNames(extensions.get(extensionOids.subjectAltName)),
     extensions: extensionItems,
     signatureAlgorithm: algorithmByOid(signatureAlgorithmOid),
     signatureAlgorithmOid,
-    signature: bitsOf(signature),
+    signature: decodeBits(signature),
     tbsDer: toDer(tbs),
     tbs: items,
   }
@@ -217,7 +217,7 @@ function parseName(name: Asn1): DistinguishedName {
   for (const relative of children(name)) {
     for (const pair of children(relative)) {
       const [type, value] = children(pair)
-      found.set(oidOf(type), textOf(value))
+      found.set(decodeOid(type), decodeText(value))
     }
   }
   const present = Object.entries(nameOids).filter(([, dotted]) => found.has(dotted))
@@ -235,7 +235,7 @@ function parseExtensions(items: readonly Asn1[]): Map<string, Asn1> {
   for (const extension of items) {
     const parts = children(extension)
     // The value is the last item, because the `critical` flag before it is optional.
-    found.set(oidOf(parts[0]), fromDer(bytesOf(parts.at(-1))))
+    found.set(decodeOid(parts[0]), fromDer(decodeBytes(parts.at(-1))))
   }
   return found
 }
@@ -243,14 +243,14 @@ function parseExtensions(items: readonly Asn1[]): Map<string, Asn1> {
 function parseBasicConstraints(value: Asn1 | undefined): Pick<Certificate, 'isCa' | 'maxPathLength'> {
   if (value === undefined) return { isCa: false, maxPathLength: undefined }
   const [first, second] = children(value)
-  const isCa = isBoolean(first) && bytesOf(first)[0] !== 0
+  const isCa = isBoolean(first) && decodeBytes(first)[0] !== 0
   const length = isBoolean(first) ? second : first
-  return { isCa, maxPathLength: length && bytesOf(length).at(-1) }
+  return { isCa, maxPathLength: length && decodeBytes(length).at(-1) }
 }
 
 function parseFlags(value: Asn1 | undefined): ReadonlySet<number> | undefined {
   if (value === undefined) return undefined
-  const [, ...bytes] = bytesOf(value)
+  const [, ...bytes] = decodeBytes(value)
   const flags = bytes.flatMap((byte, at) =>
     [0, 1, 2, 3, 4, 5, 6, 7].filter((bit) => byte & (0x80 >> bit)).map((bit) => at * 8 + bit),
   )
@@ -261,5 +261,5 @@ function parseDnsNames(value: Asn1 | undefined): readonly string[] {
   if (value === undefined) return []
   return children(value)
     .filter((name) => isContext(name, 2))
-    .map(textOf)
+    .map(decodeText)
 }

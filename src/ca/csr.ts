@@ -3,12 +3,12 @@ import { badRequest, type SwarmError } from '../model/errors.js'
 import { algorithmByOid, algorithmOfKey, verify } from './algorithms.js'
 import type { Certificate } from './certificate.js'
 import {
-  bitsOf,
+  decodeBits,
   children,
   explicit,
   fromDer,
   oid,
-  oidOf,
+  decodeOid,
   sequence,
   set,
   toDer,
@@ -73,8 +73,8 @@ function readCsr(der: Buffer): { body: Buffer; keyDer: Buffer; algorithmOid: str
     return {
       body: toDer(info),
       keyDer: toDer(key),
-      algorithmOid: oidOf(children(algorithm)[0]),
-      signature: bitsOf(signature),
+      algorithmOid: decodeOid(children(algorithm)[0]),
+      signature: decodeBits(signature),
     }
   } catch (error) {
     throw invalid('malformed', error)

@@ -109,30 +109,30 @@ export function children(value: Asn1 | undefined): Asn1[] {
 }
 
 /** Returns the bytes of a primitive value. @throws {DerError} if the value is constructed. */
-export function bytesOf(value: Asn1 | undefined): Buffer {
+export function decodeBytes(value: Asn1 | undefined): Buffer {
   if (value === undefined || typeof value.value !== 'string') throw new DerError('expected a plain value')
   return Buffer.from(value.value, 'latin1')
 }
 
 /** The bytes of a BIT STRING whose length is a multiple of eight. */
-export function bitsOf(value: Asn1 | undefined): Buffer {
-  const bytes = bytesOf(value)
+export function decodeBits(value: Asn1 | undefined): Buffer {
+  const bytes = decodeBytes(value)
   if (bytes[0] !== 0) throw new DerError('expected a bit string of whole bytes')
   return bytes.subarray(1)
 }
 
-export function oidOf(value: Asn1 | undefined): string {
+export function decodeOid(value: Asn1 | undefined): string {
   if (value === undefined || !isUniversal(value, tag.OID)) throw new DerError('expected an object identifier')
-  return asn1.derToOid(bytesOf(value).toString('latin1'))
+  return asn1.derToOid(decodeBytes(value).toString('latin1'))
 }
 
-export function textOf(value: Asn1 | undefined): string {
-  return bytesOf(value).toString('utf8')
+export function decodeText(value: Asn1 | undefined): string {
+  return decodeBytes(value).toString('utf8')
 }
 
 /** Decodes a UTCTime or GeneralizedTime to Unix ms. @throws {DerError} for other types or time zones. */
-export function timeOf(value: Asn1 | undefined): number {
-  const digits = bytesOf(value).toString('latin1')
+export function decodeTime(value: Asn1 | undefined): number {
+  const digits = decodeBytes(value).toString('latin1')
   const utc = value !== undefined && isUniversal(value, tag.UTCTIME)
   const century = !utc ? '' : digits >= '50' ? '19' : '20'
   const [, year, ...rest] = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(century + digits) ?? []

@@ -9,8 +9,8 @@ import { SwarmError, errorText } from '../model/errors.js'
 import { tryParseJson } from '../model/text/json.js'
 import { extensionOids, parseCertificates } from './certificate.js'
 import { createRootCsr } from './csr.js'
-import { bytesOf, children, isBoolean, oidOf } from './der.js'
-import { dnsNamesOf, organizationalUnit, type NodeIdentity } from './identity.js'
+import { decodeBytes, children, isBoolean, decodeOid } from './der.js'
+import { listDnsNames, organizationalUnit, type NodeIdentity } from './identity.js'
 import type { Signer } from './issue.js'
 import type { NodeCredentials } from './key-read-writer.js'
 import { trustAnchors } from './tls.js'
@@ -59,7 +59,7 @@ export class ExternalCa {
   signNode(csrPem: string, identity: NodeIdentity): Promise<string> {
     const { nodeId, role, clusterId } = identity
     return this.#sign({
-      hosts: dnsNamesOf(identity),
+      hosts: listDnsNames(identity),
       certificate_request: csrPem,
       subject: { CN: nodeId, names: [{ OU: organizationalUnit(role), O: clusterId }] },
       profile: '',
@@ -73,7 +73,7 @@ export class ExternalCa {
    */
   crossSign({ certificate, key }: Signer): Promise<string> {
     const constraints = certificate.extensions.find(
-      (extension) => oidOf(children(extension)[0]) === extensionOids.basicConstraints,
+      (extension) => decodeOid(children(extension)[0]) === extensionOids.basicConstraints,
     )
     const { commonName: CN = '', organization: O, organizationalUnit: OU } = certificate.subject
     const parts = constraints === undefined ? [] : children(constraints)
@@ -87,7 +87,7 @@ export class ExternalCa {
         {
           id: extensionOids.basicConstraints,
           critical: isBoolean(parts[1]),
-          value: bytesOf(parts.at(-1)).toString('hex'),
+          value: decodeBytes(parts.at(-1)).toString('hex'),
         },
       ],
     })

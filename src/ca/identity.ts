@@ -21,7 +21,7 @@ export function organizationalUnit(role: NodeRole): string {
 }
 
 /** The DNS names in a node's certificate: its role and its ID. Managers also get the name of the CA. */
-export function dnsNamesOf({ nodeId, role }: Pick<NodeIdentity, 'nodeId' | 'role'>): readonly string[] {
+export function listDnsNames({ nodeId, role }: Pick<NodeIdentity, 'nodeId' | 'role'>): readonly string[] {
   const unit = organizationalUnit(role)
   return role === 'manager' ? [unit, nodeId, caName] : [unit, nodeId]
 }

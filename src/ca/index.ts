@@ -1,4 +1,4 @@
-export { issuerOf, parseCertificate, parseCertificates, tlsInfo, type Certificate } from './certificate.js'
+export { findIssuer, parseCertificate, parseCertificates, tlsInfo, type Certificate } from './certificate.js'
 export { verifyChain } from './chain.js'
 export { createCsr, parseCsr } from './csr.js'
 export { ExternalCa } from './external-ca.js'
@@ -16,7 +16,7 @@ export {
 export { checkRootDigest, createJoinToken, joinTokenRole, parseJoinToken } from './join-token.js'
 export { formatKeyFile, parseKeyFile, type DataKey } from './key-file.js'
 export { KeyReadWriter, type LoadOutcome, type NodeCredentials } from './key-read-writer.js'
-export { fingerprintOf, generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
+export { computeFingerprint, generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 export { normalizePem } from './pem.js'
 export { renewalDelayMs } from './renewal.js'
 export {

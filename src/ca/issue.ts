@@ -5,7 +5,7 @@ import { parseIp } from '../model/networks/ip.js'
 import { algorithmIdentifier, algorithmOfKey, type SignatureAlgorithm } from './algorithms.js'
 import {
   extensionOids,
-  keyIdOf,
+  computeKeyId,
   nameOids,
   parseCertificate,
   type Certificate,
@@ -22,7 +22,7 @@ import {
   isContext,
   octetString,
   oid,
-  oidOf,
+  decodeOid,
   sequence,
   set,
   text,
@@ -31,7 +31,7 @@ import {
   unsignedInteger,
   type Asn1,
 } from './der.js'
-import { caName, dnsNamesOf, organizationalUnit, type NodeIdentity } from './identity.js'
+import { caName, listDnsNames, organizationalUnit, type NodeIdentity } from './identity.js'
 import { generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './keys.js'
 import { formatPem } from './pem.js'
 
@@ -93,7 +93,7 @@ export function createRootCa(
         ...(options.servesTls ? [keyUsageFlag.digitalSignature] : []),
       ),
       extension(extensionOids.basicConstraints, true, sequence(boolean(true))),
-      extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(spki))),
+      extension(extensionOids.subjectKeyIdentifier, false, octetString(computeKeyId(spki))),
     ),
   ])
   return { certPem: formatPem('CERTIFICATE', der), keyPem: privateKeyPem(key) }
@@ -115,7 +115,7 @@ export interface NodeCertificateRequest extends NodeIdentity {
 export function issueNodeCertificate(env: Env, signer: Signer, request: NodeCertificateRequest): string {
   const { nodeId, role, clusterId, expiryMs, previous } = request
   const unit = organizationalUnit(role)
-  const names = dnsNamesOf(request)
+  const names = listDnsNames(request)
   const subject = distinguishedName({
     organization: clusterId,
     organizationalUnit: unit,
@@ -169,7 +169,7 @@ function issueLeaf(
       keyUsage(keyUsageFlag.digitalSignature, keyUsageFlag.keyEncipherment),
       extension(extensionOids.extendedKeyUsage, false, sequence(...uses.map(oid))),
       extension(extensionOids.basicConstraints, true, sequence()),
-      extension(extensionOids.subjectKeyIdentifier, false, octetString(keyIdOf(spki))),
+      extension(extensionOids.subjectKeyIdentifier, false, octetString(computeKeyId(spki))),
       authorityKeyId(signer),
       ...(names.length > 0 ? [altNames(names)] : []),
     ),
@@ -205,7 +205,7 @@ export function crossSign(signer: Signer, certificate: Certificate): string {
   }
   const { authorityKeyIdentifier, subjectKeyIdentifier } = extensionOids
   const kept = certificate.extensions.filter((item) => {
-    const dotted = oidOf(children(item)[0])
+    const dotted = decodeOid(children(item)[0])
     return dotted !== authorityKeyIdentifier && dotted !== subjectKeyIdentifier
   })
   const der = signedDer(signer.algorithm, signer.key, [
@@ -269,7 +269,7 @@ function validity(nowMs: number, expiryMs: number, previous?: Pick<Certificate, 
 
 /** A user-supplied root may lack a subject key ID. We then compute it, because issued certificates refer to it. */
 function keyIdOfCertificate({ subjectKeyId: named, publicKeyDer: spki }: Certificate): Buffer {
-  return named ?? keyIdOf(spki)
+  return named ?? computeKeyId(spki)
 }
 
 function subjectKeyId(certificate: Certificate): Asn1 {

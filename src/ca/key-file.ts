@@ -63,7 +63,7 @@ export function formatKeyFile(file: KeyFile, unlockKey: Buffer | undefined): str
   if (unlockKey === undefined) {
     return formatPem(clearLabel, file.key.export({ type: 'pkcs8', format: 'der' }), headers)
   }
-  const passphrase = passphraseOf(unlockKey)
+  const passphrase = derivePassphrase(unlockKey)
   const der = file.key.export({ type: 'pkcs8', format: 'der', cipher: 'aes-256-cbc', passphrase })
   return formatPem(lockedLabel, der, headers)
 }
@@ -91,7 +91,7 @@ function readBlock({ der, headers }: PemBlock, unlockKey: Buffer | undefined): K
     key: der,
     format: 'der',
     type: 'pkcs8',
-    ...(unlockKey !== undefined && { passphrase: passphraseOf(unlockKey) }),
+    ...(unlockKey !== undefined && { passphrase: derivePassphrase(unlockKey) }),
   })
   const readKey = (name: string): DataKey | undefined => {
     const value = headers.get(name)
@@ -115,7 +115,7 @@ function open(unlockKey: Buffer, sealed: Buffer, name: string): Buffer {
   return Buffer.from(Sealer.of(unlockKey).open(sealed, name))
 }
 
-function passphraseOf(unlockKey: Buffer): string {
+function derivePassphrase(unlockKey: Buffer): string {
   return unlockKey.toString('base64').replace(/=+$/, '')
 }
 

@@ -50,6 +50,6 @@ export function publicKeyDer(key: KeyObject): Buffer {
 }
 
 /** Identifies a public key by the SHA-256 of its SubjectPublicKeyInfo, in hex. */
-export function fingerprintOf(spki: Uint8Array): string {
+export function computeFingerprint(spki: Uint8Array): string {
   return createHash('sha256').update(spki).digest('hex')
 }

@@ -3,7 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from 'node:tls'
 import {
   createSigner,
-  fingerprintOf,
+  computeFingerprint,
   generateKey,
   issueApiCertificate,
   peerCertificate,
@@ -117,7 +117,7 @@ export class UserPort {
     try {
       const certificate = peerCertificate(socket)
       if (certificate === undefined) throw new Error('this port needs the certificate of a user')
-      const fingerprint = fingerprintOf(certificate.publicKeyDer)
+      const fingerprint = computeFingerprint(certificate.publicKeyDer)
       const from = socket.remoteAddress?.replace(/^::ffff:/, '') ?? ''
       // A user may have as many connections as a worker.
       if (this.#unauthenticated.proven(socket, { nodeId: fingerprint, role: 'worker', clusterId: '' }))

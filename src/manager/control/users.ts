@@ -1,4 +1,10 @@
-import { createRootCa, createSigner, fingerprintOf, issueApiCertificate, parseCsr } from '../../ca/index.js'
+import {
+  createRootCa,
+  createSigner,
+  computeFingerprint,
+  issueApiCertificate,
+  parseCsr,
+} from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
 import {
   grantForms,
@@ -54,7 +60,7 @@ export async function addUser(
       tx.remove('users', name)
     }
     const expiresAtMs = tx.nowMs + lifetimeMs
-    tx.create('users', { id: name, role, stacks, expiresAtMs, fingerprint: fingerprintOf(publicKeyDer) })
+    tx.create('users', { id: name, role, stacks, expiresAtMs, fingerprint: computeFingerprint(publicKeyDer) })
     for (const stack of stacks) checkStackName(tx, stack)
     forgetFormerUsers(tx)
     const { certPem, keyPem } = accessCaOf(env, tx)

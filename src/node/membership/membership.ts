@@ -1,6 +1,6 @@
 import {
   certificateIdentity,
-  issuerOf,
+  findIssuer,
   parseCertificates,
   tlsInfo,
   verifyChain,
@@ -101,7 +101,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
   /** Adds the trusted root CA and the certificate's issuer, so that the leader can track a CA rotation. */
   describe(description: NodeDescription): NodeDescription {
     const { certificatePem, rootPem } = this.keys.credentials
-    return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }
+    return { ...description, TLSInfo: tlsInfo(rootPem, findIssuer(certificatePem, rootPem)) }
   }
 
   /** Handles a `session` message from the manager. The worker or witness code that holds the session calls this. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { certificateIdentity, issuerOf, parseCertificate } from '../../../src/ca/index.js'
+import { certificateIdentity, findIssuer, parseCertificate } from '../../../src/ca/index.js'
 import { newImportedRoot } from '../../lib/fakes/certificates.js'
 import { CfsslServer } from '../../lib/servers/cfssl-server.js'
 import { TestCluster, type ClusterNode } from '../../lib/cluster/cluster.js'
@@ -62,6 +62,6 @@ function certificateOf({ skepd }: ClusterNode) {
 
 function isIssuedBy(node: ClusterNode, rootPem: string): boolean {
   const certificate = certificateOf(node)
-  const issuer = issuerOf(certificate.pem, rootPem)
+  const issuer = findIssuer(certificate.pem, rootPem)
   return issuer.subjectDer.equals(certificate.issuerDer)
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { createCsr, fingerprintOf, generateKey, publicKeyDer } from '../../../src/ca/index.js'
+import { createCsr, computeFingerprint, generateKey, publicKeyDer } from '../../../src/ca/index.js'
 import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
@@ -16,7 +16,7 @@ import { pause } from './world.js'
 
 const build = { ...program, clusterVersion: latestClusterVersion }
 const key = generateKey({ randomBytes })
-const ci = { name: 'ci', from: '203.0.113.7', fingerprint: fingerprintOf(publicKeyDer(key)) }
+const ci = { name: 'ci', from: '203.0.113.7', fingerprint: computeFingerprint(publicKeyDer(key)) }
 
 async function addDeployer(cluster: Cluster): Promise<void> {
   const added = await cluster.call('add ci', async ({ view, control }) => {

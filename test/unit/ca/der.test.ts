@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fromDer, textOf, time, timeOf, toDer } from '../../../src/ca/der.js'
+import { fromDer, decodeText, time, decodeTime, toDer } from '../../../src/ca/der.js'
 import { seededRandom } from '../../lib/fakes/simulated-env.js'
 
 test('dates agree with those of JavaScript', () => {
@@ -20,13 +20,13 @@ test('dates agree with those of JavaScript', () => {
       .replace(/\.000Z$/, 'Z')
       .replace(/[-:T]/g, '')
     const hasCentury = expected < '1950' || expected >= '2050'
-    assert.equal(textOf(time(unixMs)), expected.slice(hasCentury ? 0 : 2))
-    assert.equal(timeOf(fromDer(toDer(time(unixMs)))), unixMs)
+    assert.equal(decodeText(time(unixMs)), expected.slice(hasCentury ? 0 : 2))
+    assert.equal(decodeTime(fromDer(toDer(time(unixMs)))), unixMs)
   }
 })
 
 test('a date that does not exist is refused', () => {
-  const read = (digits: string) => timeOf(fromDer(Buffer.from(`\x17\x0d${digits}`)))
+  const read = (digits: string) => decodeTime(fromDer(Buffer.from(`\x17\x0d${digits}`)))
   for (const digits of ['260229000000Z', '261301000000Z', '260001000000Z', '260101240000Z', '260101000060Z'])
     assert.throws(() => read(digits), /no such date/, digits)
   assert.equal(read('240229000000Z'), Date.UTC(2024, 1, 29))

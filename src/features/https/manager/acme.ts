@@ -9,7 +9,7 @@ import type { Web, WebRequest, WebResponse } from '../../../env/web.js'
 import { Shape } from '../../../model/validation/shape.js'
 import { parseHttpDate, parseTime } from '../../../model/text/time.js'
 import { extensionOids, parseCertificate } from '../../../ca/certificate.js'
-import { bytesOf, children, fromDer, isContext, oidOf } from '../../../ca/der.js'
+import { decodeBytes, children, fromDer, isContext, decodeOid } from '../../../ca/der.js'
 import { parsePrivateKey } from '../../../ca/keys.js'
 
 /** A client of ACME (RFC 8555) with the challenge HTTP-01, and of its renewal information (RFC 9773). */
@@ -159,9 +159,11 @@ export class AcmeClient {
     const { renewalInfo } = await this.#directory()
     if (renewalInfo === undefined) return undefined
     const { serialNumber, extensions } = parseCertificate(chainPem)
-    const issuer = extensions.map(children).find(([id]) => oidOf(id) === extensionOids.authorityKeyIdentifier)
-    const keyId = children(fromDer(bytesOf(issuer?.at(-1)))).find((part) => isContext(part, 0))
-    const id = [bytesOf(keyId), serialNumber].map((bytes) => bytes.toString('base64url')).join('.')
+    const issuer = extensions
+      .map(children)
+      .find(([id]) => decodeOid(id) === extensionOids.authorityKeyIdentifier)
+    const keyId = children(fromDer(decodeBytes(issuer?.at(-1)))).find((part) => isContext(part, 0))
+    const id = [decodeBytes(keyId), serialNumber].map((bytes) => bytes.toString('base64url')).join('.')
     const { start, end } = bodyOf(
       await this.#send('GET', `${renewalInfo}/${id}`),
       shapes.renewal,
