@@ -50,13 +50,13 @@ function fileChangeTexts(
   { before, after }: SpecChange,
   shipped: ShippedPaths | undefined,
 ): readonly string[] {
-  const nameOf = ({ ConfigName, SecretName = '', File }: FileReference) => {
+  const getFileName = ({ ConfigName, SecretName = '', File }: FileReference) => {
     if (ConfigName !== undefined) return `config ${withoutHash(ConfigName)}`
     // A history does not know the project's paths, so it names the path in the container.
     const target = /-[0-9a-f]{6}\.[0-9a-f]{8}$/.test(SecretName) ? File?.Name : undefined
     return shipped?.get(withoutHash(SecretName)) ?? target ?? `secret ${withoutHash(SecretName)}`
   }
-  const byName = (list: unknown) => groupBy((list ?? []) as readonly FileReference[], nameOf)
+  const byName = (list: unknown) => groupBy((list ?? []) as readonly FileReference[], getFileName)
   const [old, now] = [byName(before), byName(after)]
   return [...new Set([...old.keys(), ...now.keys()])]
     .filter((name) => !isDeepStrictEqual(old.get(name), now.get(name)))

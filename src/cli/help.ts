@@ -31,11 +31,11 @@ const firstCommands = Object.entries({
 /** Formats `skep --help`, which must fit a screen of 80 by 24. */
 export function shortHelp(program: CommandUnknownOpts): string {
   // A build may lack the command of a feature.
-  const rowsOf = (name: string) =>
+  const buildRows = (name: string) =>
     program.commands.filter((one) => one.name() === name).map((one) => `  ${name.padEnd(10)}${one.summary()}`)
   return [
     'Usage: skep COMMAND [OPTIONS]',
-    ...firstCommands.flatMap(([heading, names]) => ['', heading, ...names.flatMap(rowsOf)]),
+    ...firstCommands.flatMap(([heading, names]) => ['', heading, ...names.flatMap(buildRows)]),
     '',
     "Compose's commands and flags work too, such as up, down, run, -f and -p.",
     "Run 'skep help --all' for all commands.",

@@ -53,12 +53,12 @@ export class ProgressView {
     const changed = lines.filter(({ text }, at) => !isDeepStrictEqual(text, this.#lines[at]?.text))
     const hasShrunk = this.isLive && lines.length < this.#lines.length
     this.#lines = lines
-    if (changed.length > 0 || hasShrunk) this.#draw(this.isLive ? this.#fitted() : changed.map(spansOf))
+    if (changed.length > 0 || hasShrunk) this.#draw(this.isLive ? this.#fitted() : changed.map(toSpans))
   }
 
   /** Leaves lines on a terminal, at their full length. Otherwise, the next output erases them. */
   keep(lines = this.#lines): void {
-    if (this.isLive) this.#draw(lines.map(spansOf))
+    if (this.isLive) this.#draw(lines.map(toSpans))
     this.#lines = []
     this.#height = 0
   }
@@ -69,7 +69,7 @@ export class ProgressView {
     const open = this.#lines.filter(({ isDone }) => !isDone).slice(0, height - 1)
     const rest = { text: `and ${this.#lines.length - open.length} more` }
     return (this.#lines.length <= height ? this.#lines : [...open, rest]).map((line) =>
-      cut(spansOf(line), width),
+      cut(toSpans(line), width),
     )
   }
 
@@ -82,7 +82,7 @@ export class ProgressView {
   readonly #erase = () => this.show([])
 }
 
-function spansOf({ text }: ProgressLine): readonly Span[] {
+function toSpans({ text }: ProgressLine): readonly Span[] {
   const spans = typeof text === 'string' ? [{ text }] : text
   return spans.map((span) => ({ ...span, text: aimedText(span.text) }))
 }

@@ -40,11 +40,11 @@ export async function complete(
   namesOf: NamesOf,
 ): Promise<Completion> {
   const typed = words.at(-1) ?? ''
-  const found = await candidatesFor(program, words.slice(0, -1), typed.startsWith('-'), namesOf)
+  const found = await listCandidates(program, words.slice(0, -1), typed.startsWith('-'), namesOf)
   return { ...found, candidates: found.candidates.filter(({ value }) => value.startsWith(typed)) }
 }
 
-function candidatesFor(
+function listCandidates(
   program: CommandUnknownOpts,
   before: readonly string[],
   isFlag: boolean,
@@ -57,15 +57,15 @@ function candidatesFor(
     const subcommand = command.commands.find((each) => [each.name(), ...each.aliases()].includes(word))
     if (needsValue !== undefined) needsValue = undefined
     else if (word.startsWith('-'))
-      needsValue = optionsOf(command).find(
+      needsValue = listOptions(command).find(
         ({ required, optional, short, long }) => (required || optional) && [short, long].includes(word),
       )
     else if (subcommand === undefined) position++
     else command = subcommand
   }
-  if (needsValue !== undefined) return valuesOf(needsValue.flags.replace(/.*[<[]|[>\]]/g, ''), namesOf)
+  if (needsValue !== undefined) return listValues(needsValue.flags.replace(/.*[<[]|[>\]]/g, ''), namesOf)
   if (isFlag) {
-    const candidates = optionsOf(command).map(({ long = '', description }) => ({
+    const candidates = listOptions(command).map(({ long = '', description }) => ({
       value: long,
       summary: description,
     }))
@@ -73,7 +73,7 @@ function candidatesFor(
   }
   const argument =
     command.registeredArguments[position] ?? command.registeredArguments.find(({ variadic }) => variadic)
-  if (argument !== undefined) return valuesOf(argumentValues(argument), namesOf)
+  if (argument !== undefined) return listValues(argumentValues(argument), namesOf)
   const subcommands = position === 0 ? command.commands : []
   return {
     candidates: subcommands.map((each) => ({ value: each.name(), summary: each.summary() })),
@@ -81,7 +81,7 @@ function candidatesFor(
   }
 }
 
-function optionsOf(command: CommandUnknownOpts): readonly Option[] {
+function listOptions(command: CommandUnknownOpts): readonly Option[] {
   const help = command.createHelp()
   return [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)]
 }
@@ -90,7 +90,7 @@ function optionsOf(command: CommandUnknownOpts): readonly Option[] {
  * Lists the values for a placeholder: names from the swarm for `SERVICE|STACK`, the words themselves for `text|json`,
  * paths for `FILE` and the like, and the left side for `KEY=VALUE` or `SERVICE=N`.
  */
-async function valuesOf(pattern: string, namesOf: NamesOf): Promise<Completion> {
+async function listValues(pattern: string, namesOf: NamesOf): Promise<Completion> {
   if (['FILE', 'DIR', 'SOURCE', 'TARGET'].includes(pattern)) return { candidates: [], files: true }
   const found = pattern.split('|').map(async (word): Promise<readonly Candidate[]> => {
     const kind = word.replace(/=.*/, '')

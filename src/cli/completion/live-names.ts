@@ -3,7 +3,7 @@ import { labelNamesOf } from '../../model/labels/index.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { listServices, projectHere } from '../names/index.js'
-import { namedObjectsIn } from '../names/resolve.js'
+import { listNamedObjects } from '../names/resolve.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
 
@@ -60,7 +60,7 @@ export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
 
 async function objectNames(api: DaemonClient, kind: string, summary = kind) {
   const here = projectHere()
-  return namedObjectsIn(await listServices(api))
+  return listNamedObjects(await listServices(api))
     .filter((one) => one.kind === kind)
     .flatMap(({ name, stack, short }) => (short && stack === here?.stack ? [short, name] : name))
     .map((value) => ({ value, summary }))

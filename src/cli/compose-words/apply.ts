@@ -6,7 +6,7 @@ import { composeWords } from './table.js'
 const plainFlags = ['--no-ansi', '--ansi never', '--progress plain', '--no-color']
 
 /** Turns a list of flags from the table into options that the help does not show. */
-export function optionsIn(list = ''): readonly Option[] {
+export function toHiddenOptions(list = ''): readonly Option[] {
   return (list.match(/\S+/g) ?? []).map((flags) =>
     new Option(flags.replace(',', ', ').replace('=', ' <VALUE>')).hideHelp(),
   )
@@ -30,7 +30,7 @@ function addFlags(command: CommandUnknownOpts, verb: string): void {
   if (typeof row !== 'object') return
   // The commands are constants of their modules, so an earlier call may have added the flags.
   const lacking = (list?: string) =>
-    optionsIn(list).filter(({ long }) => !command.options.some((one) => one.long === long))
+    toHiddenOptions(list).filter(({ long }) => !command.options.some((one) => one.long === long))
   for (const option of [row.idle, row.hidden].flatMap(lacking))
     command.addOption(option).on(`option:${option.name()}`, (value = '') => {
       if (plainFlags.includes(`${option.long} ${value}`.trim())) usePlainOutput()

@@ -125,7 +125,7 @@ class DocumentReader {
 
   #list(items: readonly unknown[], path: Path): Value {
     return items
-      .filter((item) => tagOf(this.#resolve(item, path)) !== '!reset')
+      .filter((item) => getTag(this.#resolve(item, path)) !== '!reset')
       .map((item, index) => {
         this.#note(item, [...path, String(index)])
         return this.#value(this.#resolve(item, path), [...path, String(index)])
@@ -145,7 +145,7 @@ class DocumentReader {
       const inner = [...path, name]
       this.#note(key, inner)
       const node = this.#resolve(value, inner)
-      const tag = tagOf(node)
+      const tag = getTag(node)
       if (tag === '!reset' || tag === '!override') this.#resets.push(inner)
       if (tag === '!reset') entries.delete(name)
       else entries.set(name, this.#value(node, inner))
@@ -169,7 +169,7 @@ class DocumentReader {
   }
 }
 
-function tagOf(node: unknown): string | undefined {
+function getTag(node: unknown): string | undefined {
   return (node as Node | null)?.tag
 }
 

@@ -3,7 +3,7 @@ import type { Environment } from '../../compose/model.js'
 import { interpolate, type Lookup } from './interpolate.js'
 
 /** Returns a lookup for the variables in `environment`. */
-export function lookupIn(environment: Readonly<Record<string, string | null>>): Lookup {
+export function createLookup(environment: Readonly<Record<string, string | null>>): Lookup {
   return (name) => ownValue(environment, name) ?? undefined
 }
 

@@ -19,7 +19,7 @@ import {
 } from '../../compose/tree.js'
 import { mapValues } from '../../env/own.js'
 import { parseDocuments } from './document.js'
-import { lookupIn, parseEnvFile } from './env-file.js'
+import { createLookup, parseEnvFile } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { extendedDefaults, longForms } from '../../compose/long-forms.js'
 import { merge, uniqueItems } from './merge.js'
@@ -68,7 +68,7 @@ function documents(file: string, { readFile, environment, directory, warn }: Loa
   const content = readFile(file)
   if (content === undefined) throw new ComposeError(`cannot find ${file}`)
   return parseDocuments(file, content.toString('utf8'), warn).map((written) => {
-    const lookup = lookupIn(environment)
+    const lookup = createLookup(environment)
     const missing = (name: string) =>
       warn(`variable ${name} is not set: ${file} gets an empty text in its place`)
     const layer = changed(written, (value) =>
@@ -213,7 +213,7 @@ export function loadEnvironment(
     const content = readFile(file)
     if (content === undefined) throw new ComposeError(`cannot find ${file}`)
     try {
-      return parseEnvFile(content.toString('utf8'), lookupIn(outer), earlier)
+      return parseEnvFile(content.toString('utf8'), createLookup(outer), earlier)
     } catch (error) {
       throw new ComposeError(`${file}: ${(error as Error).message}`)
     }
@@ -226,7 +226,7 @@ export function loadEnvironment(
  * declared without a value, and the content of secrets and configs that name a variable.
  */
 function fromVariables(environment: Environment): PathRules<Rewrite> {
-  const lookup = lookupIn(environment)
+  const lookup = createLookup(environment)
   const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)
   const withContent = ofMappings((source) => {
     const content = lookup(textOf(source['environment']) ?? '')

@@ -31,13 +31,13 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
   const absolute = (path: string) => posix.resolve(workingDirectory, path)
   const flagged = invocation.files.map(absolute)
   const envFiles = (
-    invocation.envFiles.length > 0 ? invocation.envFiles : listIn(outer['COMPOSE_ENV_FILES'], ',')
+    invocation.envFiles.length > 0 ? invocation.envFiles : splitList(outer['COMPOSE_ENV_FILES'], ',')
   ).map(absolute)
   const directory = invocation.directory === undefined ? undefined : absolute(invocation.directory)
   const start = directory ?? (flagged[0] === undefined ? workingDirectory : posix.dirname(flagged[0]))
   // `COMPOSE_FILE` in this folder's `.env` may point to another folder. `loadProject` then reads the `.env` there too.
   const environment = projectEnvironment(start, { ...invocation, envFiles })
-  const listed = listIn(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
+  const listed = splitList(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
   const named = flagged.length > 0 ? flagged : listed.map(absolute)
   for (const file of named) if (readFile(file) === undefined) throw new ComposeError(`cannot find ${file}`)
   const files = named.length > 0 ? named : standardFiles(start, readFile)
@@ -71,12 +71,12 @@ export function projectEnvironment(directory: string, source: ProjectFiles) {
 }
 
 export function chooseEnvFiles(directory: string, { envFiles, environment, readFile }: ProjectFiles) {
-  const usesStandard = envFiles.length === 0 && !isOn(environment['COMPOSE_DISABLE_ENV_FILE'])
+  const usesStandard = envFiles.length === 0 && !isTrue(environment['COMPOSE_DISABLE_ENV_FILE'])
   return usesStandard ? standardEnvFiles(directory, readFile) : envFiles
 }
 
 /** Splits a list-valued variable such as `COMPOSE_FILE` into its items. */
-function listIn(value: string | undefined, separator: string): readonly string[] {
+function splitList(value: string | undefined, separator: string): readonly string[] {
   return (value ?? '')
     .split(separator)
     .map((item) => item.trim())
@@ -84,7 +84,7 @@ function listIn(value: string | undefined, separator: string): readonly string[]
 }
 
 /** Whether a boolean variable such as `COMPOSE_DISABLE_ENV_FILE` is true. */
-export function isOn(value: string | undefined): boolean {
+export function isTrue(value: string | undefined): boolean {
   return /^(1|t|true|y)$/i.test(value ?? '')
 }
 

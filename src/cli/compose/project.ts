@@ -3,12 +3,12 @@ import { ownValue } from '../../env/own.js'
 import { completeModel } from '../../compose/complete.js'
 import type { Project, ProjectInputs } from '../../compose/project.js'
 import { parseDocuments } from './document.js'
-import { lookupIn, parseEnvFile, parseRawEnvFile } from './env-file.js'
+import { createLookup, parseEnvFile, parseRawEnvFile } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { loadFiles } from './load.js'
 import {
   chooseEnvFiles,
-  isOn,
+  isTrue,
   locateHere,
   projectEnvironment,
   type ProjectFiles,
@@ -27,9 +27,9 @@ import { textOf, valueAt, type Value } from '../../compose/tree.js'
 export function loadProject(source: ProjectSource): Project & { readonly inputs: ProjectInputs } {
   const { files, readFile } = source
   const warnings = new Set<string>()
-  const directory = directoryOf(source)
+  const directory = getProjectDirectory(source)
   const variables = projectEnvironment(directory, source)
-  const name = source.name ?? projectNameOf(source)
+  const name = source.name ?? resolveProjectName(source)
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
   const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((one) => one.trim())
@@ -62,7 +62,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   )
   const isNamedAfterFolder = !(source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name'])
   const envFiles = chooseEnvFiles(directory, source).map((path) => {
-    const names = Object.keys(parseEnvFile(read(path) ?? '', lookupIn(variables)))
+    const names = Object.keys(parseEnvFile(read(path) ?? '', createLookup(variables)))
     return { path, variables: names.filter((one) => words.has(one)) }
   })
   const namesFiles = source.namesFiles ?? true
@@ -89,18 +89,18 @@ export function readProject(named: readonly string[] = []): Project {
   return project
 }
 
-export const removesOrphans = ({ environment }: Project) => isOn(environment['COMPOSE_REMOVE_ORPHANS'])
+export const removesOrphans = ({ environment }: Project) => isTrue(environment['COMPOSE_REMOVE_ORPHANS'])
 
 /** Adds variables to the `environment` of each service. The service's own take precedence, even without a value. */
 export function withDefaultVariables(project: Project, variables: Environment): Project {
   return editServices(project, ({ environment }) => ({ environment: { ...variables, ...environment } }))
 }
 
-const directoryOf = ({ directory, files }: ProjectFiles) => directory ?? posix.dirname(files[0] ?? '')
+const getProjectDirectory = ({ directory, files }: ProjectFiles) => directory ?? posix.dirname(files[0] ?? '')
 
 /** Returns the name that a project has by default, without loading its services. @throws {ComposeError} */
-export function projectNameOf(source: ProjectFiles): string {
-  const directory = directoryOf(source)
+export function resolveProjectName(source: ProjectFiles): string {
+  const directory = getProjectDirectory(source)
   const variables = projectEnvironment(directory, source)
   return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory))
     .toLowerCase()
@@ -108,7 +108,7 @@ export function projectNameOf(source: ProjectFiles): string {
     .replace(/^[_-]+/, '')
 }
 
-const layersOf = ({ files, readFile }: ProjectFiles) =>
+const parseLayers = ({ files, readFile }: ProjectFiles) =>
   files.flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
 
 /**
@@ -116,21 +116,21 @@ const layersOf = ({ files, readFile }: ProjectFiles) =>
  * only CI has its variables, returns the entry as the project's own files spell it.
  * @throws {ComposeError} if a file that mentions the key is not YAML.
  */
-export function declarationOf(
+export function findDeclaration(
   source: ProjectFiles,
   section: 'services' | 'volumes',
   key: string,
 ): Value | undefined {
   const { files, readFile } = source
   try {
-    const directory = directoryOf(source)
+    const directory = getProjectDirectory(source)
     const variables = projectEnvironment(directory, source)
-    const environment = { ...variables, COMPOSE_PROJECT_NAME: projectNameOf(source) }
+    const environment = { ...variables, COMPOSE_PROJECT_NAME: resolveProjectName(source) }
     const { tree } = loadFiles(files, { readFile, environment, directory, including: [], warn: () => {} })
     return valueAt(tree, [section, key])
   } catch (error) {
     if (!(error instanceof ComposeError)) throw error
-    return layersOf({ ...source, files: files.filter((file) => readFile(file)?.includes(key)) })
+    return parseLayers({ ...source, files: files.filter((file) => readFile(file)?.includes(key)) })
       .map(({ tree }) => valueAt(tree, [section, key]))
       .findLast((value) => value !== undefined)
   }
@@ -144,10 +144,10 @@ function writtenName(source: ProjectFiles, environment: Environment): string | u
   // Most commands need only the name, and loading the YAML parser would take a fifth of their time.
   const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
   const { tree, positions } =
-    layersOf({ ...source, files }).findLast((layer) => textOf(layer.tree['name'])) ?? {}
+    parseLayers({ ...source, files }).findLast((layer) => textOf(layer.tree['name'])) ?? {}
   return (
     positions &&
-    located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', lookupIn(environment)))
+    located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', createLookup(environment)))
   )
 }
 
@@ -173,7 +173,7 @@ function readServiceFiles(
     if (text === undefined) throw new Error(`cannot find ${path}`)
     return text
   }
-  const [ofProject, ofService] = [lookupIn(environment), lookupIn(own)]
+  const [ofProject, ofService] = [createLookup(environment), createLookup(own)]
   const lookup = (name: string) => ofProject(name) ?? ofService(name)
   const variables = envFiles.reduce<Environment>((earlier, { path, format, required }) => {
     if (!required && read(path) === undefined) return earlier

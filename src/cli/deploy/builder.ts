@@ -2,7 +2,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { stripVTControlCharacters } from 'node:util'
 import type { ImageInspect } from '../../client/responses.js'
-import { basesOf, mergedBuilds, type ImageBuild } from '../compose/builds/builds.js'
+import { findBases, mergedBuilds, type ImageBuild } from '../compose/builds/builds.js'
 import { env } from '../env.js'
 import { readIfThere } from '../files.js'
 import { announce, secondsText } from '../progress-view.js'
@@ -73,7 +73,7 @@ export class Builder implements ImageBuilder {
     const remember = async (tag: string) => this.#formerIds.set(tag, (await this.#images.find(tag))?.Id)
     await Promise.all(builds.flatMap(({ tags }) => tags).map(remember))
     const planned = builds.map(
-      (build, at) => [build, basesOf(build, builds.slice(0, at), readIfThere)] as const,
+      (build, at) => [build, findBases(build, builds.slice(0, at), readIfThere)] as const,
     )
     const failure = new AbortController()
     const running = new Map<ImageBuild, Promise<void>>()

@@ -90,10 +90,10 @@ function chooseFiles(here: Checkout, comparisons: readonly Comparison[]) {
 
 /** Returns the sources of the services that a command would replace or remove. A new service is judged by its project's. */
 function findSources({ model, inactive }: Project, deployments: Deployments, { selected, prune }: SourceUse) {
-  const nameOf = (key: string) => serviceNameOf(model.name, key)
-  const declared = Object.keys({ ...model.services, ...inactive }).map(nameOf)
+  const getServiceName = (key: string) => serviceNameOf(model.name, key)
+  const declared = Object.keys({ ...model.services, ...inactive }).map(getServiceName)
   const deployed = listDeployed(deployments)
-  const chosen = selected.map(nameOf)
+  const chosen = selected.map(getServiceName)
   const affected = new Set(chosen.every((name) => deployed.includes(name)) ? chosen : declared)
   if (prune) for (const name of deployed) if (!declared.includes(name)) affected.add(name)
 

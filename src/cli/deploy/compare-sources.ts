@@ -115,7 +115,7 @@ function locateFiles(
   const expected = paths.map((path) => (path === standardInput ? path : resolve(directory, path)))
   const others = new Set(given.filter((path) => !expected.includes(path)))
 
-  function takesPlaceOf(path: string, other: string): boolean {
+  function isSameOrParent(path: string, other: string): boolean {
     const isGone = createdAtMs(path) === undefined
     const isStandard = (one: string) => dirname(one) === directory && standardNames.includes(basename(one))
     if (isInside(directory, path)) return isGone && isStandard(path) && isStandard(other)
@@ -129,7 +129,7 @@ function locateFiles(
     const staysPut = !isInside(directory, path) && createdAtMs(original) !== undefined
     const own = staysPut && createdAtMs(path) === undefined ? original : path
     if (given.includes(own)) return own
-    const other = [...others].find((one) => takesPlaceOf(path, one))
+    const other = [...others].find((one) => isSameOrParent(path, one))
     if (other !== undefined) others.delete(other)
     return other ?? own
   })

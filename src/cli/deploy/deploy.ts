@@ -11,7 +11,7 @@ import { call } from '../../routes/call.js'
 import type { ServiceNote } from '../../compose/service-note.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import type { Stack } from '../../compose/stack/stack.js'
-import { buildsFor, splitBuilds, type ImageBuild } from '../compose/builds/builds.js'
+import { selectBuilds, splitBuilds, type ImageBuild } from '../compose/builds/builds.js'
 import { withDefaultVariables } from '../compose/project.js'
 import { editServices, selectServices } from '../compose/select.js'
 import { readIfThere } from '../files.js'
@@ -27,7 +27,7 @@ import {
 import { awaitDaemon } from './timeout.js'
 import { Builder, isBuilt } from './builder.js'
 import { checkSources, type SourceUse } from './check-sources.js'
-import { historyOf } from './history.js'
+import { fetchHistory } from './history.js'
 import { readPath } from './read-path.js'
 import { withPosition } from './refusals.js'
 import { pullHeaders } from './registry-headers.js'
@@ -97,7 +97,7 @@ export async function deploy(
   await awaitDaemon(api, parseDurationMs(options.timeout))
   const isWhole = named.length === 0 && !options.keepsImages
   const [{ isDeployer, images, user, environment }, source] = await Promise.all([
-    engineOf(api, options.buildOn),
+    getBuildEngine(api, options.buildOn),
     mustKeepSources(api, loaded, { ...options, selected, isWhole }),
   ])
   const proxied = withDefaultVariables(loaded, proxyVariables(getTarget().variables))
@@ -142,7 +142,7 @@ async function mustKeepSources(
   project: Project,
   options: SourceUse & Pick<DeployOptions, 'changeFiles'>,
 ) {
-  const history = options.changeFiles ? { deployments: [] } : await historyOf(api, project.model.name)
+  const history = options.changeFiles ? { deployments: [] } : await fetchHistory(api, project.model.name)
   const { obstacle, source } = checkSources(project, history, options)
   if (obstacle === undefined) return source
   throw new Error(`${obstacle}\nNothing has changed. If you mean to change the files, add --change-files`)
@@ -206,7 +206,7 @@ async function chooseBuilds(
   const { builds: all, project } = splitBuilds(whole, (path) => !mustHaveFiles || existsSync(path))
   const builds: ImageBuild[] = []
   const reused = new Set<string>()
-  for (const build of buildsFor(all, project.model, selected)) {
+  for (const build of selectBuilds(all, project.model, selected)) {
     const { service, image } = build
     const mayReuse =
       options.keepsImages && whole.model.services[service]?.pull_policy !== 'build' && build.pull !== 'always'
@@ -223,7 +223,7 @@ async function chooseBuilds(
 }
 
 /** Returns the engine on which the user builds: that of the manager, or a deployer's own. */
-export async function engineOf(api: DaemonClient, buildOn = 'default') {
+export async function getBuildEngine(api: DaemonClient, buildOn = 'default') {
   const isDeployer = (await call(api, 'GET /skep/v1/whoami')).role !== 'admin'
   const engine = isDeployer
     ? ownEngine(buildOn)

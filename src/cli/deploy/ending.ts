@@ -5,7 +5,7 @@ import { counted } from '../../model/text/units.js'
 import type { Visitors } from '../../routes/schema/sites.js'
 import { isLive, type Output } from '../output.js'
 import { announce, secondsText } from '../progress-view.js'
-import { sitesIn, type ListedSite } from '../status/site-table.js'
+import { listSites, type ListedSite } from '../status/site-table.js'
 import { formatRemedy, problemLines, warningLine } from '../status/text.js'
 import type { Result } from './follow.js'
 import type { Report } from './progress.js'
@@ -96,7 +96,7 @@ export function printEnding(
 
 /** Lists the routes that reach a task, the shortest first, because that is usually the front page. */
 function listServedSites({ services }: Report): readonly ListedSite[] {
-  return sitesIn(services)
+  return listSites(services)
     .filter(
       ({ tasks, cause, certificate }) =>
         tasks > 0 && cause !== 'no-proxy' && ['valid', 'off'].includes(certificate),

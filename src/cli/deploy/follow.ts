@@ -91,10 +91,10 @@ export async function follow(
   const canaries = report.services.flatMap(({ serviceName, verdict }) =>
     verdict !== undefined && updated.has(serviceName) ? `${serviceName}: canary ${verdict}` : [],
   )
-  return { followed, report, canaries, outcome: isOver() ? outcomeOf(report) : 'late' }
+  return { followed, report, canaries, outcome: isOver() ? getOutcome(report) : 'late' }
 }
 
-function outcomeOf({ outcome }: Report): Result['outcome'] {
+function getOutcome({ outcome }: Report): Result['outcome'] {
   if (outcome === 'running') return 'converged'
   // A newer daemon may know more outcomes.
   return outcome === 'converged' || outcome === 'troubled' ? outcome : 'failed'
@@ -122,13 +122,13 @@ async function* reports(
     signal,
   })
   for await (const line of readLines(body))
-    yield reportOf(
+    yield toReport(
       replyOf('GET /skep/v1/deployments/{id}', withMarkedLineBreaks<unknown>(JSON.parse(line.toString()))),
     )
 }
 
 /** The status decides. The stack only adds whether a success still waits for something, or needs a person. */
-function reportOf({ stack, ...deployment }: DeploymentResponse): Report {
+function toReport({ stack, ...deployment }: DeploymentResponse): Report {
   const { status } = deployment
   const outcome = status === 'running' || status === 'converged' ? (stack?.outcome ?? status) : 'failed'
   return { ...removed, ...stack, ...deployment, outcome }

@@ -7,12 +7,12 @@ export type Deployments = StackHistory['deployments']
 
 export type KnownDeployments = Pick<StackHistory, 'deployments' | 'removed'>
 
-/** Like `deploymentsOf`, but also finds the files of a stack that was removed. */
-export async function historyOf(api: Api, id: string): Promise<KnownDeployments> {
+/** Like `fetchDeployments`, but also finds the files of a stack that was removed. */
+export async function fetchHistory(api: Api, id: string): Promise<KnownDeployments> {
   const request = call(api, 'GET /skep/v1/stacks/{id}/history', { id, query: { includeRemoved: true } })
   return (await tolerating([404], request)) ?? { deployments: [] }
 }
 
-export async function deploymentsOf(api: Api, id: string): Promise<Deployments> {
+export async function fetchDeployments(api: Api, id: string): Promise<Deployments> {
   return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id })))?.deployments ?? []
 }

@@ -11,7 +11,7 @@ import {
   spinner,
   type ProgressLine,
 } from '../progress-view.js'
-import { sitesIn } from '../status/site-table.js'
+import { listSites } from '../status/site-table.js'
 import { stateWord } from '../status/text.js'
 import { timeText } from '../times.js'
 
@@ -55,7 +55,7 @@ export class ServiceDisplay {
   /** @param footer what all services wait for. Only a terminal shows it. */
   update(names: readonly string[], report: Report, footer = ''): void {
     for (const name of names) {
-      const [last, row] = [this.#rows.get(name), rowOf(name, report)]
+      const [last, row] = [this.#rows.get(name), buildRow(name, report)]
       const isUntouched = last?.state === '' && row.mark === 'done' && report.deploymentId !== undefined
       const isSame = last?.state === row.state && last.count === row.count
       this.#rows.set(name, { ...row, sinceMs: isSame || isUntouched ? last.sinceMs : this.#elapsedMs })
@@ -119,7 +119,7 @@ export class ServiceDisplay {
   }
 }
 
-function rowOf(name: string, report: Report): Row {
+function buildRow(name: string, report: Report): Row {
   const service = report.services.find(({ serviceName }) => serviceName === name)
   if (service === undefined) return { mark: 'failed', state: 'removed' }
   const { state, stage, outcome, running, desired, reason, cron, lastChange } = service
@@ -138,7 +138,7 @@ function rowOf(name: string, report: Report): Row {
 
   const up = stateWord({ ...service, state: 'converged' })
   if (outcome === 'converged') {
-    if (sitesIn([service]).some(({ certificate }) => certificate === 'ordering'))
+    if (listSites([service]).some(({ certificate }) => certificate === 'ordering'))
       return { state: up, count, reason: 'waits for its certificate' }
     // The API says `failing` for a while after a recovery, and `updating` until the monitor period is over.
     return { mark: 'done', state: ['failing', 'updating'].includes(state) ? up : stateWord(service), count }

@@ -31,7 +31,7 @@ function readEntries(root: string, rootStats: Stats): PathContent {
       if (paths.length + names.length > shippingLimits.entries)
         return unshippable(`has more than ${shippingLimits.entries} files`)
       paths.push(...names.map((name) => `${path}/${name}`))
-      entries.push({ path, kind: 'folder', ...accessOf(stats, 0o005), data: Buffer.alloc(0) })
+      entries.push({ path, kind: 'folder', ...chooseModeAndOwner(stats, 0o005), data: Buffer.alloc(0) })
     } else if (stats.isSymbolicLink()) {
       entries.push({ path, kind: 'link', mode: 0o777, uid: 0, gid: 0, data: readlinkSync(file, 'buffer') })
     } else if (stats.isFile()) {
@@ -39,7 +39,7 @@ function readEntries(root: string, rootStats: Stats): PathContent {
       if (bytes > shippingLimits.bytes)
         return unshippable(`is larger than ${shippingLimits.bytes / 2 ** 20} MiB`)
       const needed = stats.mode & 0o100 ? 0o005 : 0o004
-      entries.push({ path, kind: 'file', ...accessOf(stats, needed), data: readFileSync(file) })
+      entries.push({ path, kind: 'file', ...chooseModeAndOwner(stats, needed), data: readFileSync(file) })
     } else return unshippable('contains a socket, a pipe or a device')
   }
   return { kind: 'entries', entries }
@@ -51,7 +51,10 @@ function readEntries(root: string, rootStats: Stats): PathContent {
  * owner.
  * @param needed the permission bits for "others" that make the file accessible to everyone.
  */
-function accessOf({ mode, uid, gid }: Stats, needed: number): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {
+function chooseModeAndOwner(
+  { mode, uid, gid }: Stats,
+  needed: number,
+): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {
   return (mode & needed) === needed
     ? { mode: mode & 0o755, uid: 0, gid: 0 }
     : { mode: mode & 0o777, uid, gid }

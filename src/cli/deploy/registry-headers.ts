@@ -15,7 +15,7 @@ export async function registryHeaders(
 ): Promise<Readonly<Record<string, string>>> {
   const credentials = userCredentials()
   const registries = new Set(
-    services.flatMap(({ TaskTemplate: task }) => registryOf(task?.ContainerSpec?.Image ?? '') ?? []),
+    services.flatMap(({ TaskTemplate: task }) => parseRegistry(task?.ContainerSpec?.Image ?? '') ?? []),
   )
   const logins = new Map<string, object>()
   for (const registry of registries) {
@@ -32,7 +32,7 @@ export async function registryHeaders(
  * @throws {Error} if a credential helper fails.
  */
 export async function pullHeaders(image: string): Promise<Readonly<Record<string, string>>> {
-  const login = await userCredentials().find(registryOf(image) ?? '')
+  const login = await userCredentials().find(parseRegistry(image) ?? '')
   return login === undefined ? {} : { 'X-Registry-Auth': registryAuthHeader(login) }
 }
 
@@ -40,6 +40,6 @@ function userCredentials(): DockerConfigCredentials {
   return new DockerConfigCredentials(env, join(configFolder(process.env), 'config.json'))
 }
 
-function registryOf(image: string): string | undefined {
+function parseRegistry(image: string): string | undefined {
   return parseImageReference(image)?.domain
 }

@@ -32,12 +32,12 @@ something is wrong, how to fix it. Exits with 1 if a check failed.`,
     }
     const examination = await call(api, 'GET /skep/v1/doctor', { query: { all } })
     printAs(format, examination, examinationText(examination))
-    if (resultOf(examination) === 'fail') process.exitCode = 1
+    if (summarizeFindings(examination) === 'fail') process.exitCode = 1
   })
 
 type Finding = Examination['nodes'][number]['findings'][number]
 
-export function resultOf({ nodes }: Examination): Finding['result'] {
+export function summarizeFindings({ nodes }: Examination): Finding['result'] {
   const results = new Set(nodes.flatMap(({ findings }) => findings.map(({ result }) => result)))
   return (['fail', 'warn'] as const).find((result) => results.has(result)) ?? 'ok'
 }
@@ -48,13 +48,13 @@ export function examinationText({ nodes }: Examination, isLong = nodes.length ==
   const paragraphs = nodes.map(({ hostname, findings }) => {
     const others = findings.filter(({ result }) => result !== 'ok')
     const shown = isLong ? findings : others.filter(({ result }) => result !== 'skip')
-    const summary = `${hostname}: ${findings.length - others.length} checks ok${countsOf(others)}`
+    const summary = `${hostname}: ${findings.length - others.length} checks ok${formatCounts(others)}`
     return [summary, ...shown.flatMap((finding) => findingLines(finding, width))].join('\n')
   })
   return paragraphs.join('\n')
 }
 
-function countsOf(findings: readonly Finding[]): string {
+function formatCounts(findings: readonly Finding[]): string {
   const counts = (['skip', 'warn', 'fail'] as const).map((result) => ({
     result,
     count: findings.filter((one) => one.result === result).length,

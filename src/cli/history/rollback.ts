@@ -9,7 +9,7 @@ import { effectLines } from '../deploy/text.js'
 import { awaitDaemon, RetryingClient } from '../deploy/timeout.js'
 import { formatOption, hostOption, leaveDataOption, nonEmpty, printAs, wholeNumber } from '../flags.js'
 import { findService, listServices, stackHere } from '../names/index.js'
-import { fullMount, namedObjectsIn } from '../names/resolve.js'
+import { fullMount, listNamedObjects } from '../names/resolve.js'
 import { findStackHistory } from './command.js'
 import { getTarget } from '../target.js'
 
@@ -73,7 +73,7 @@ A single service needs --to. The command waits for the services, and has the exi
 /** Gives the values of `--leave-data` their full names. `scope` is the stack or service that goes back. */
 async function fullMounts(api: DaemonClient, scope: string, mounts: readonly string[] | undefined) {
   if (mounts === undefined) return undefined
-  const all = namedObjectsIn(await listServices(api))
+  const all = listNamedObjects(await listServices(api))
   const { stack = scope } = all.find(({ name }) => name === scope) ?? {}
   return mounts.map((mount) => fullMount(all, stack, mount))
 }

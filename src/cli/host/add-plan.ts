@@ -13,7 +13,7 @@ import {
   wantedManagers,
   type NodeInventory,
 } from './swarm.js'
-import { packageFor, type PackageFile } from './packages.js'
+import { choosePackage, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
 import type { TargetAccess } from './rebuild.js'
 
@@ -67,7 +67,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   // A restored manager is locked until it has got the backup's key.
   const halfRestored = rebuild && hosts[0]?.state === 'locked' ? hosts[0] : undefined
   const founder = nodes.length === 0 ? (halfRestored ?? newcomers[0]) : undefined
-  const ipOf = (host: HostInventory) =>
+  const getIp = (host: HostInventory) =>
     host === founder ? (advertiseAddr ?? host.sshAddress) : host.routeAddress
   const release = nodes.find(({ role }) => role === 'leader')?.release
   const isEncrypted = input.isEncrypted ?? input.encrypt
@@ -76,7 +76,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
 
   if (advertiseAddr !== undefined && nodes.length > 0 && !nodes.some(({ ip }) => ip === advertiseAddr))
     obstacles.push(
-      `--advertise-addr is only for a new swarm, and this one already runs at ${managerIpOf(input)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
+      `--advertise-addr is only for a new swarm, and this one already runs at ${findManagerIp(input)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
     )
   if (!input.encrypt && (isEncrypted || rebuild !== undefined))
     obstacles.push(
@@ -85,13 +85,13 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
   for (const host of hosts) {
     const { destination, format, user } = host
     const isNew = newcomers.includes(host)
-    const file = host.release === '' ? packageFor(host, packages, release) : undefined
+    const file = host.release === '' ? choosePackage(host, packages, release) : undefined
     const obstacle =
       (rebuild && isInDockerSwarm(host)
         ? 'it is in a swarm of Docker. Run "docker swarm leave" there'
         : undefined) ??
       (host === halfRestored ? undefined : hostObstacle(host, nodes)) ??
-      (isNew ? joinObstacle(host, ipOf(host), [...nodes, ...hosts]) : undefined) ??
+      (isNew ? joinObstacle(host, getIp(host), [...nodes, ...hosts]) : undefined) ??
       (typeof file === 'string' ? file : undefined)
     if (obstacle !== undefined) obstacles.push(`${destination}: ${obstacle}`)
     if (isNew && host.engine === 'missing')
@@ -114,7 +114,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
 
   const first = founder ?? hosts.find(isNode)
   if (founder !== undefined) {
-    const ip = ipOf(founder)
+    const ip = getIp(founder)
     const { destination } = founder
     steps.push(
       rebuild
@@ -145,7 +145,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
     steps.push({ destination, kind: 'join', ip, text: `join the swarm of ${target} as ${ip}` })
 
   const managers = Math.max(1, nodes.filter(isVoter).length)
-  const promoted = input.onlyWorkers ? [] : choosePromoted(managers, candidatesOf(input, joiners))
+  const promoted = input.onlyWorkers ? [] : choosePromoted(managers, listManagerCandidates(input, joiners))
   for (const candidate of promoted) steps.push({ ...candidate, kind: 'promote', text: 'become a manager' })
   if (first !== undefined && rebuild !== undefined)
     steps.push({
@@ -154,7 +154,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
       text: 'restore the data, and take over the backups',
     })
 
-  const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(ipOf)].filter((ip) => isIP(ip) !== 0)
+  const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(getIp)].filter((ip) => isIP(ip) !== 0)
   const unexamined = nodes.filter(({ id, ip }) => ip !== '' && !hosts.some(({ nodeId }) => nodeId === id))
   const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
   // Only the backup knows whether a lost swarm was encrypted. An unencrypted swarm may have encrypted networks.
@@ -171,7 +171,7 @@ export function planAdd(input: AddInput): HostPlan<AddStep> {
         ips,
         udpPorts,
       ),
-    isEncrypted && natNote(joiners, managerIpOf(input)),
+    isEncrypted && natNote(joiners, findManagerIp(input)),
     advertiseAddr !== undefined &&
       founder?.hasManagerIp === '' &&
       `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
@@ -199,7 +199,7 @@ function labelSteps({ hosts, nodes, newContext, onlyWorkers }: AddInput): readon
 }
 
 /** Lists the nodes that may become managers, whichever run has added them. The named hosts come before other workers. */
-function candidatesOf({ hosts, nodes }: AddInput, joiners: readonly HostInventory[]) {
+function listManagerCandidates({ hosts, nodes }: AddInput, joiners: readonly HostInventory[]) {
   const known = ({ id, destination }: NodeInventory) => ({ destination, nodeId: id })
   const named = hosts.flatMap((host) => {
     const node = nodes.find(({ id }) => id === host.nodeId)
@@ -273,7 +273,7 @@ function joinObstacle(
 }
 
 /** Returns the address that the next host must reach, given the hosts before it. */
-export function managerIpOf({
+export function findManagerIp({
   hosts,
   nodes,
   advertiseAddr,

@@ -6,14 +6,14 @@ import { wantsEncryption } from '../../model/networks/encryption.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/validation/shape.js'
 import { call } from '../../routes/call.js'
-import { examinationText, resultOf } from '../doctor/command.js'
+import { examinationText, summarizeFindings } from '../doctor/command.js'
 import { pause } from '../env.js'
-import { managerIpOf, orderPromotions, planAdd, type AddInput, type AddStep } from './add-plan.js'
-import { examineContext, nodeIdOf, saveContext } from './context.js'
+import { findManagerIp, orderPromotions, planAdd, type AddInput, type AddStep } from './add-plan.js'
+import { examineContext, fetchNodeId, saveContext } from './context.js'
 import { examineHost, type HostInventory } from './facts.js'
 import { installDocker, installSkep, installWireGuard, joinGroups, switchSocket } from './install.js'
 import { joinSwarm } from './join.js'
-import { approve, printerOf, type PlanOptions } from './plan.js'
+import { approve, getPrinter, type PlanOptions } from './plan.js'
 import { replaceLostNodes, reportRebuild, restoreApplications, restoreSwarm } from './rebuild.js'
 import { sshHost, type SshHost } from './ssh-host.js'
 import { managersOfContext, survivorsAmong } from './survivors.js'
@@ -82,11 +82,11 @@ export class HostAdder {
     if (context !== undefined) saveContext(context, (await examineSwarm(this.#manager)).nodes)
     const hasJoined = plan.steps.some(({ kind }) => kind === 'join')
     const examination = await examineNodes(this.#manager, hasJoined)
-    printerOf(this.#options)(examinationText(examination, false))
+    getPrinter(this.#options)(examinationText(examination, false))
     const works =
       this.#options.restore === undefined ||
       (await reportRebuild(this.#manager, input.hosts, !this.#isIncomplete))
-    return resultOf(examination) === 'fail' || this.#isIncomplete || !works ? 1 : 0
+    return summarizeFindings(examination) === 'fail' || this.#isIncomplete || !works ? 1 : 0
   }
 
   /** Adds the rebuild, unless an earlier run has finished it. @throws {Error} if a running swarm is in its way. */
@@ -122,7 +122,7 @@ export class HostAdder {
     const hosts: HostInventory[] = []
     let nodes = this.#manager === undefined ? [] : (await examineSwarm(this.#manager)).nodes
     for (const destination of destinations) {
-      const host = await examineHost(sshHost(destination), managerIpOf({ ...this.#options, hosts, nodes }))
+      const host = await examineHost(sshHost(destination), findManagerIp({ ...this.#options, hosts, nodes }))
       // An interrupted run, or a colleague, has started the swarm.
       if (hosts.length === 0 && host.isManager === 'true') this.#manager ??= sshHost(destination).api
       const isUnlisted = host.nodeId !== '' && !nodes.some(({ id }) => id === host.nodeId)
@@ -143,7 +143,7 @@ export class HostAdder {
   async #perform(steps: readonly AddStep[]): Promise<void> {
     for (const step of steps) {
       const host = sshHost(step.destination)
-      printerOf(this.#options)(`${step.destination}: ${step.text}`)
+      getPrinter(this.#options)(`${step.destination}: ${step.text}`)
       await host.attempt(() => this.#step(host, step))
     }
   }
@@ -152,11 +152,11 @@ export class HostAdder {
   async #promote(input: AddInput): Promise<void> {
     const { hosts } = input
     const steps = planAdd(input).steps.flatMap((step) =>
-      step.kind === 'promote' ? { ...step, nodeId: this.#nodeIdOf(step) } : [],
+      step.kind === 'promote' ? { ...step, nodeId: this.#getNodeId(step) } : [],
     )
     const manager = this.#manager
     if (manager === undefined || steps.length === 0) return
-    const print = printerOf(this.#options)
+    const print = getPrinter(this.#options)
     const { nodes } = await examineSwarm(manager)
     for (const { destination, text, nodeId } of orderPromotions(steps, { hosts, nodes })) {
       print(`${destination}: ${text}`)
@@ -175,13 +175,13 @@ export class HostAdder {
   async #avoidTwoManagers(manager: DaemonClient): Promise<void> {
     const node = chooseDemoted((await examineSwarm(manager)).nodes, this.#promotedIds)
     if (node === undefined) return
-    printerOf(this.#options)(
+    getPrinter(this.#options)(
       `${node.destination}: become a worker again, because two managers are less reliable than one`,
     )
     await demote(manager, node.id)
   }
 
-  #nodeIdOf({ destination, nodeId }: Extract<AddStep, { readonly nodeId: unknown }>): string {
+  #getNodeId({ destination, nodeId }: Extract<AddStep, { readonly nodeId: unknown }>): string {
     return nodeId ?? this.#nodeIds.get(destination) ?? ''
   }
 
@@ -199,7 +199,7 @@ export class HostAdder {
     if (step.kind === 'data') return (this.#isIncomplete = !(await restoreApplications(manager)))
     if (step.kind === 'restore') return restoreSwarm(host, step.source, step.ip)
     if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
-    return this.#label(manager, host, this.#nodeIdOf(step))
+    return this.#label(manager, host, this.#getNodeId(step))
   }
 
   /** Makes the host a node. */
@@ -211,7 +211,7 @@ export class HostAdder {
       await call(host.api, 'POST /swarm/init', { json: { ...addresses, Spec } }).catch(
         async (error: unknown) => {
           // The request of an interrupted run may have been under way.
-          if (!hasCode(error, 'Unavailable') || (await nodeIdOf(host.api)) === '') throw error
+          if (!hasCode(error, 'Unavailable') || (await fetchNodeId(host.api)) === '') throw error
         },
       )
     else await joinSwarm(manager, host.api, addresses, others)
@@ -236,13 +236,13 @@ export class HostAdder {
 async function examineNodes(manager: DaemonClient, hasJoined: boolean) {
   const examine = () => call(manager, 'GET /skep/v1/doctor', { query: { all: true } })
   const first = await examine()
-  if (!hasJoined || resultOf(first) !== 'fail') return first
+  if (!hasJoined || summarizeFindings(first) !== 'fail') return first
   await pause(handshakeRetryMs)
   return examine()
 }
 
 async function giveUpJoin({ api }: SshHost): Promise<void> {
   // The user may have opened the firewall while reading the plan. Leaving now would leave a dead node behind.
-  if ((await nodeIdOf(api)) !== '') throw new Error('it has joined meanwhile. Run this command again')
+  if ((await fetchNodeId(api)) !== '') throw new Error('it has joined meanwhile. Run this command again')
   await call(api, 'POST /swarm/leave')
 }

@@ -83,7 +83,7 @@ Ends with "skep doctor --all", and exits with 1 if a check fails.`,
       const options: ReturnType<typeof hostCommand.opts> & TargetOptions = hostCommand.opts()
       if (options.context === 'default')
         throw new Error('the context "default" is this machine: leave out --context')
-      const restore = restoreOf({ ...options, ...flags })
+      const restore = readRestoreFiles({ ...options, ...flags })
       const { host, context }: TargetOptions = restore ?? (await chooseSwarm(options))
       const newContext = context === undefined || hasContext(context, process.env) ? undefined : context
       if (newContext !== undefined && !/^[a-z\d][\w.+-]+$/i.test(newContext))
@@ -158,7 +158,7 @@ If some data cannot move, the node stays. The command deletes no volume. A secon
 }
 
 /** Reads the files of `--restore`, before any host changes. @throws {Error} if a flag or a file does not fit. */
-function restoreOf(
+function readRestoreFiles(
   flags: TargetOptions & Partial<Record<'restore' | 'keyFile' | 'credentials' | 'format', string>>,
 ): { readonly source: TargetAccess; readonly context: string } | undefined {
   const { restore: url, keyFile } = flags

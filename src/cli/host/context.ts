@@ -18,7 +18,7 @@ export interface SshContext extends KnownManager {
 export const contextUrl = (destination: string, servesSocket: boolean): string =>
   `ssh://${destination}${servesSocket ? '' : systemSkepdSocket}`
 
-export const nodeIdOf = async (api: DaemonClient): Promise<string> => (await readNodeInfo(api)).NodeID
+export const fetchNodeId = async (api: DaemonClient): Promise<string> => (await readNodeInfo(api)).NodeID
 
 /** Finds the node of a context, also if that node is dead. Returns undefined unless the context uses SSH. */
 export async function examineContext(name: string | undefined): Promise<SshContext | undefined> {
@@ -26,7 +26,7 @@ export async function examineContext(name: string | undefined): Promise<SshConte
   const { url, swarm } = readContextHosts(name, process.env)
   if (!url.startsWith('ssh:')) return undefined
   const api = new DaemonClient(endpointOfContext(name, process.env))
-  const responding = await nodeIdOf(api)
+  const responding = await fetchNodeId(api)
   const nodeId =
     api.url === url ? responding : swarm?.managers.find((manager) => isSameHost(manager.url, url))?.nodeId
   return nodeId === undefined ? undefined : { name, url, nodeId, swarmId: (await call(api, 'GET /swarm')).ID }

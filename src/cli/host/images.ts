@@ -2,7 +2,7 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { followedImage, isFollowed, type ImageProgram } from '../../model/images/programs.js'
 import { askRegistry } from '../../deploy/registry.js'
 import { pullHeaders } from '../deploy/registry-headers.js'
-import { printerOf, type HostPlan, type PlanOptions, type SshStep } from './plan.js'
+import { getPrinter, type HostPlan, type PlanOptions, type SshStep } from './plan.js'
 
 export interface ImageStep extends SshStep {
   readonly run: () => Promise<unknown>
@@ -60,7 +60,7 @@ export async function planImages(api: DaemonClient, options: UpgradeOptions): Pr
 /** @throws {Error} at the first step that fails, or at the end if an image is unchecked. */
 export async function updateImages({ steps, unchecked }: ImagePlan, options: PlanOptions): Promise<void> {
   for (const { text, run } of steps) {
-    printerOf(options)(`${destination}: ${text}`)
+    getPrinter(options)(`${destination}: ${text}`)
     await run()
   }
   if (unchecked.length > 0)

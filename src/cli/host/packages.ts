@@ -67,7 +67,7 @@ export function compareReleases(a: string, b: string): number {
   return leftTag.localeCompare(rightTag, 'en', { numeric: true })
 }
 
-export const newestOf = (files: readonly PackageFile[]): PackageFile | undefined =>
+export const findNewest = (files: readonly PackageFile[]): PackageFile | undefined =>
   files.toSorted((a, b) => compareReleases(b.release, a.release))[0]
 
 /**
@@ -75,7 +75,7 @@ export const newestOf = (files: readonly PackageFile[]): PackageFile | undefined
  * @param release by default, the newest one that fits.
  * @returns the package, or the obstacle.
  */
-export function packageFor(
+export function choosePackage(
   host: HostInventory,
   files: readonly PackageFile[],
   release?: string,
@@ -85,7 +85,7 @@ export function packageFor(
     return 'it has neither apt nor dnf. Install Skep there by hand: see docs/reference/install.md'
   const fitting = files.filter((file) => file.format === format && file.architecture === architecture)
   return (
-    newestOf(fitting.filter((file) => file.release === (release ?? file.release))) ??
+    findNewest(fitting.filter((file) => file.release === (release ?? file.release))) ??
     `there is no .${format} of Skep${release === undefined ? '' : ` ${release}`} for ${architecture}. ${packageRemedy}`
   )
 }

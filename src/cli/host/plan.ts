@@ -22,7 +22,7 @@ export interface PlanOptions {
 }
 
 /** Returns the function that prints text for people. With `--format json`, standard output has only the plan. */
-export const printerOf = ({ format }: PlanOptions) => (format === 'json' ? console.error : console.log)
+export const getPrinter = ({ format }: PlanOptions) => (format === 'json' ? console.error : console.log)
 
 /**
  * Shows a plan, and asks if it has steps.
@@ -33,7 +33,7 @@ export async function approve(plan: HostPlan, options: PlanOptions): Promise<boo
   const { steps, notes, obstacles } = plan
   if (options.format === 'json') console.log(JSON.stringify(plan, undefined, 2))
   if (obstacles.length > 0) throw new Error(['nothing has changed, because:', ...obstacles].join('\n  '))
-  const print = printerOf(options)
+  const print = getPrinter(options)
   const rows = table([['HOST', 'STEP'], ...steps.map(({ destination, text }) => [destination, text])])
   print([steps.length === 0 ? 'Nothing to change.' : rows.join('\n'), ...notes].join('\n\n'))
   if (options.dryRun) return false

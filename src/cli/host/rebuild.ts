@@ -15,7 +15,7 @@ import { followMove } from '../volume/move.js'
 import { followRecoveries } from '../volume/recovery.js'
 import { restoreLostData } from '../volume/restore-lost.js'
 import { pinImage } from '../deploy/pin-image.js'
-import { nodeIdOf, saveContext } from './context.js'
+import { fetchNodeId, saveContext } from './context.js'
 import type { HostInventory } from './facts.js'
 import type { SshHost } from './ssh-host.js'
 import { survivorsAmong } from './survivors.js'
@@ -52,7 +52,7 @@ export async function replaceLostNodes(
   { api, destination }: SshHost,
   context: { readonly name: string; readonly url: string },
 ): Promise<void> {
-  const [nodeId, { ID: swarmId }] = [await nodeIdOf(api), await call(api, 'GET /swarm')]
+  const [nodeId, { ID: swarmId }] = [await fetchNodeId(api), await call(api, 'GET /swarm')]
   const isKnown = hasContext(context.name, process.env)
   if (isKnown && readContextHosts(context.name, process.env).swarm?.id !== swarmId)
     throw new Error(
@@ -125,7 +125,7 @@ export async function reportRebuild(
       "! The swarm has autolock. Note the output of 'docker swarm unlock-key' before this host restarts",
     )
   const urls = (await readStatus()).services.flatMap(({ sites = [] }) => sites.map(({ url }) => url))
-  console.log(`\n${await describeDnsChanges(systemWeb, urls, hosts.map(publicIpOf))}\n`)
+  console.log(`\n${await describeDnsChanges(systemWeb, urls, hosts.map(getPublicIp))}\n`)
   if (waits)
     await awaitNoLack(async () => {
       const busy = (await readStatus()).services.find(
@@ -147,7 +147,7 @@ export async function warnOfRevivedUsers(api: DaemonClient): Promise<void> {
 }
 
 /** Returns a host's public address. Prefers the one that the user typed, because the host may be behind NAT. */
-function publicIpOf({ destination, sshAddress }: HostInventory): string {
+function getPublicIp({ destination, sshAddress }: HostInventory): string {
   const typed = withoutBrackets(new URL(`ssh://${destination}`).hostname)
   return isIP(typed) === 0 ? sshAddress : typed
 }

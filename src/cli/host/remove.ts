@@ -3,10 +3,10 @@ import { hasCode } from '../../model/errors.js'
 import { call } from '../../routes/call.js'
 import { Drain } from '../drain/drain.js'
 import { shortPaths } from '../names/index.js'
-import { contextUrl, examineContext, nodeIdOf, saveContext } from './context.js'
+import { contextUrl, examineContext, fetchNodeId, saveContext } from './context.js'
 import { examineHost, examineNodeHost } from './facts.js'
 import { joinGroups } from './install.js'
-import { approve, printerOf, type PlanOptions } from './plan.js'
+import { approve, getPrinter, type PlanOptions } from './plan.js'
 import { findNode, planRemove, type RemoveStep } from './remove-plan.js'
 import { sshHost } from './ssh-host.js'
 import { demote, examineSwarm, nodeWord, describeSshRemedy, tryPromotion } from './swarm.js'
@@ -35,14 +35,14 @@ export async function removeHost(
     nodes,
     context,
     host: await examineNodeHost(node),
-    managerId: await nodeIdOf(api),
+    managerId: await fetchNodeId(api),
     drain: await call(api, 'POST /skep/v1/nodes/{id}/drain/plan', {
       id,
       query: { moveData: true, askNodes: options.dryRun },
     }),
   })
   if (!(await approve(plan, options))) return
-  const print = printerOf(options)
+  const print = getPrinter(options)
 
   const actions: Record<Exclude<RemoveStep['kind'], 'promote'>, (step: RemoveStep) => Promise<unknown>> = {
     async drain() {
@@ -74,7 +74,7 @@ export async function removeHost(
       // The node is no member of Raft, but may not know that yet.
       await call(own, 'POST /swarm/leave', { query: { force: true } }).catch(async (error: unknown) => {
         // The request of an interrupted run may have been under way.
-        if (!hasCode(error, 'Unavailable') || (await nodeIdOf(own)) !== '') throw error
+        if (!hasCode(error, 'Unavailable') || (await fetchNodeId(own)) !== '') throw error
       })
     },
     async remove() {

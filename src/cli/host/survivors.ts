@@ -23,7 +23,7 @@ const identityShape = new Shape(
 )
 
 /** Identifies a daemon by its engine and address too, because a restored manager has the old one's node ID. */
-async function identityOf(api: DaemonClient) {
+async function fetchIdentity(api: DaemonClient) {
   const { ID, Swarm } = await api.read(identityShape, 'GET', '/info', {
     signal: AbortSignal.timeout(timeoutMs),
   })
@@ -40,13 +40,13 @@ export async function survivorsAmong(
   nodes: readonly KnownNode[],
   restored?: DaemonClient,
 ): Promise<readonly string[]> {
-  const own = restored && (await identityOf(restored))
+  const own = restored && (await fetchIdentity(restored))
   const doubts = new Map<string, string>()
   const found = await Promise.all(
     nodes
       .filter(({ destination }) => isDestination(destination))
       .map(({ id, destination }) =>
-        identityOf(sshHost(destination).api).then(
+        fetchIdentity(sshHost(destination).api).then(
           (identity) => (identity.nodeId === id && !isDeepStrictEqual(identity, own) ? [destination] : []),
           (error: unknown) => {
             // A node without a stored destination has that of its present address.

@@ -71,7 +71,7 @@ export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise
     return {
       id,
       hostname,
-      role: roleOf(node),
+      role: getRole(node),
       isUp:
         Status.State === 'ready' && (Spec.Role === 'worker' || ManagerStatus?.Reachability === 'reachable'),
       isActive: Spec.Availability === 'active',
@@ -85,7 +85,7 @@ export async function examineSwarm(manager: Pick<DaemonClient, 'json'>): Promise
   return { nodes, problems: problems.map(({ text }) => text) }
 }
 
-function roleOf({ Spec, Description, ManagerStatus }: NodeResponse): NodeInventory['role'] {
+function getRole({ Spec, Description, ManagerStatus }: NodeResponse): NodeInventory['role'] {
   if (Spec.Role === 'worker') return 'worker'
   if (Description.Engine?.EngineVersion === 'witness') return 'witness'
   return ManagerStatus?.Leader === true ? 'leader' : 'manager'

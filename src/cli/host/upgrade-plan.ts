@@ -1,6 +1,6 @@
 import type { HostInventory } from './facts.js'
 import { packageText } from './install.js'
-import { compareReleases, packageFor, type PackageFile } from './packages.js'
+import { compareReleases, choosePackage, type PackageFile } from './packages.js'
 import type { HostPlan, SshStep } from './plan.js'
 import { describeSshRemedy, type NodeInventory, type SwarmInventory } from './swarm.js'
 
@@ -48,7 +48,7 @@ export function planUpgrade(
       steps.push({ destination, nodeId, isManager: role !== 'worker', file, text })
     }
   }
-  const trouble = steps.length > 0 ? troubleIn(swarm) : undefined
+  const trouble = steps.length > 0 ? findUpgradeBlocker(swarm) : undefined
   if (trouble !== undefined) obstacles.push(`${trouble}. "skep status" shows the remedies`)
   const voters = nodes.filter(({ role }) => role !== 'worker')
   const notes = [
@@ -74,12 +74,12 @@ export function planUpgrade(
     if (host.state === '')
       return `the docker CLI on ${destination} does not reach skepd. Upgrade it by hand: see docs/reference/install.md`
     if (host.nodeId !== id) return `${destination} is another host. ${remedy}`
-    return packageFor(host, packages, release)
+    return choosePackage(host, packages, release)
   }
 }
 
 /** Returns the reason why no further node may restart now. */
-function troubleIn({ nodes, problems }: SwarmInventory): string | undefined {
+function findUpgradeBlocker({ nodes, problems }: SwarmInventory): string | undefined {
   const away = nodes.find(({ role, isUp }) => role !== 'worker' && !isUp)
   return away === undefined ? problems[0] : `the manager ${away.hostname} is not reachable`
 }
@@ -88,6 +88,6 @@ function troubleIn({ nodes, problems }: SwarmInventory): string | undefined {
 export function lackAfter(nodeId: string, release: string, swarm: SwarmInventory): string | undefined {
   const node = swarm.nodes.find(({ id }) => id === nodeId)
   return node?.isUp === true && node.release === release
-    ? troubleIn(swarm)
+    ? findUpgradeBlocker(swarm)
     : `the node is not back with ${release}`
 }

@@ -5,8 +5,8 @@ import { call } from '../../routes/call.js'
 import { examineNodeHost, type HostInventory } from './facts.js'
 import { planImages, updateImages, type UpgradeOptions } from './images.js'
 import { installSkep } from './install.js'
-import { newestOf, packageRemedy, type PackageFile } from './packages.js'
-import { approve, printerOf } from './plan.js'
+import { findNewest, packageRemedy, type PackageFile } from './packages.js'
+import { approve, getPrinter } from './plan.js'
 import { sshHost } from './ssh-host.js'
 import { awaitSwarm, examineSwarm } from './swarm.js'
 import { lackAfter, outdatedNodes, planUpgrade } from './upgrade-plan.js'
@@ -22,7 +22,7 @@ export async function upgradeHosts(
   packages: readonly PackageFile[],
   options: UpgradeOptions,
 ): Promise<void> {
-  const release = newestOf(packages)?.release
+  const release = findNewest(packages)?.release
   if (release === undefined) throw new Error(`there is no package. ${packageRemedy}`)
   const hosts = new Map<string, HostInventory | string>()
   for (const node of outdatedNodes(await examineSwarm(manager), release)) {
@@ -42,7 +42,7 @@ export async function upgradeHosts(
     : []
   const steps = [...plan.steps, ...(images?.steps ?? imageSteps)]
   if (!(await approve({ ...plan, steps, notes: [...plan.notes, ...(images?.notes ?? [])] }, options))) return
-  const print = printerOf(options)
+  const print = getPrinter(options)
   const { UnlockKey } = await call(manager, 'GET /swarm/unlockkey')
   for (const step of plan.steps) {
     const host = sshHost(step.destination)

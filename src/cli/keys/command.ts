@@ -12,7 +12,7 @@ import { formatOption, hostOption, printAs } from '../flags.js'
 import { ensureKeyFile, readKeyFile } from '../key-file.js'
 import { statusLine } from '../progress-view.js'
 import { timeText } from '../times.js'
-import { keysOf, listText, planText, refusalsIn, resultText } from './text.js'
+import { listKeyOwners, listText, planText, listRefusals, resultText } from './text.js'
 import { connect } from '../target.js'
 
 const listCommand = new Command('ls')
@@ -45,7 +45,7 @@ again. Exits with 1 unless it has finished, or if a certificate authority has re
   .action(async (options) => {
     const list = await rotate(connect(), options)
     printAs(options.format, list, resultText(list))
-    if (list.rotation?.nextStep !== undefined || refusalsIn(list).length > 0) process.exitCode = 1
+    if (list.rotation?.nextStep !== undefined || listRefusals(list).length > 0) process.exitCode = 1
   })
 
 export const keysCommand = new Command('keys')
@@ -74,7 +74,7 @@ async function rotate(client: DaemonClient, options: RotateOptions): Promise<Key
   const show = isText ? statusLine(process.stdout) : () => undefined
   const first = await call(client, 'GET /skep/v1/keys')
   const running = options.restart || first.rotation?.nextStep === undefined ? undefined : first.rotation
-  const needsBackupKey = keysOf(first, 'backup key') !== undefined && running?.nextStep !== 'finish'
+  const needsBackupKey = listKeyOwners(first, 'backup key') !== undefined && running?.nextStep !== 'finish'
   if (needsBackupKey && options.backupKeyFile === undefined)
     throw new Error('the backups need a new key: name a file for it with --backup-key-file')
 
@@ -101,7 +101,7 @@ async function rotate(client: DaemonClient, options: RotateOptions): Promise<Key
     else {
       await timeout.ask(() => send(nextStep))
       // A manager that restarts from now on needs this key, so it must not wait for the end of the command.
-      if (nextStep === 'swarm' && isText && keysOf(list, 'unlock key') !== undefined) {
+      if (nextStep === 'swarm' && isText && listKeyOwners(list, 'unlock key') !== undefined) {
         const { UnlockKey } = await timeout.ask(() => call(client, 'GET /swarm/unlockkey', soon()))
         console.log(`The new unlock key is ${UnlockKey}`)
       }

@@ -5,11 +5,11 @@ import { formatRemedy } from '../status/text.js'
 import { table } from '../table.js'
 
 /** Returns the names of the objects that have a kind of key, or undefined if the swarm has no such key. */
-export function keysOf({ keys }: KeyList, kind: KeyKind): readonly string[] | undefined {
+export function listKeyOwners({ keys }: KeyList, kind: KeyKind): readonly string[] | undefined {
   return keys.find((key) => key.kind === kind)?.names
 }
 
-export const refusalsIn = ({ keys }: KeyList): readonly string[] => keys.flatMap(({ refusals }) => refusals)
+export const listRefusals = ({ keys }: KeyList): readonly string[] => keys.flatMap(({ refusals }) => refusals)
 
 const ownKinds = (keys: KeyList['keys']) =>
   keys.flatMap(({ kind, replacedBy }) => (replacedBy === 'skep' ? kind : [])).join(', ')
@@ -35,10 +35,10 @@ export function listText(list: KeyList): string {
 
 /** Says what a user must know before a rotation. */
 export function planText(list: KeyList): string {
-  const users = keysOf(list, "users' CA") ?? []
+  const users = listKeyOwners(list, "users' CA") ?? []
   return [
     `Skep will replace: ${ownKinds(list.keys)}.`,
-    `These managers get the new keys, so none of them may be stolen: ${keysOf(list, 'data keys')?.join(', ')}.`,
+    `These managers get the new keys, so none of them may be stolen: ${listKeyOwners(list, 'data keys')?.join(', ')}.`,
     ...(users.length > 0 ? [`These users lose their access until you renew it: ${users.join(', ')}.`] : []),
   ].join('\n')
 }
@@ -60,7 +60,7 @@ function unfinishedLines({ waitsFor }: NonNullable<KeyList['rotation']>): readon
 
 function userLines(list: KeyList): readonly string[] {
   return [
-    ...refusalsIn(list).map((text) => `! ${text}`),
+    ...listRefusals(list).map((text) => `! ${text}`),
     '',
     'If the old keys were stolen, you must do the rest:',
     ...list.keys.flatMap(({ remedies }) => remedies.flatMap(formatRemedy)),

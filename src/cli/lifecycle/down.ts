@@ -16,7 +16,7 @@ import {
   declarationHere,
   findSubject,
   listServices,
-  servicesIn,
+  expandToServices,
   type StackOrService,
 } from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
@@ -89,7 +89,7 @@ export const rmCommand = new Command('rm')
     const api = connect()
     const { services } = await call(api, 'GET /skep/v1/status')
     const ended = services.filter(({ state }) => stop || state === 'stopped' || state === 'complete')
-    const subjects = (await servicesIn(api, await select(api, names)))
+    const subjects = (await expandToServices(api, await select(api, names)))
       .filter(({ id }) => ended.some(({ serviceId }) => serviceId === id))
       .map(({ name }) => asService(name))
     const own = volumes ? await volumesHere(api, names, subjects, 'anonymous') : undefined
@@ -147,10 +147,10 @@ async function volumesHere(
   const project = areOwn(names) ? activeProject(names) : undefined
   if (project === undefined) return undefined
   const { model, inactive } = project
-  const nameOf = (key: string) => serviceNameOf(model.name, key)
+  const getServiceName = (key: string) => serviceNameOf(model.name, key)
   const keys = names.length > 0 ? names : Object.keys(model.services)
   const [going, deployed, { services: recorded }, { volumes = [] } = {}] = await Promise.all([
-    servicesIn(api, subjects),
+    expandToServices(api, subjects),
     listServices(api),
     call(api, 'GET /skep/v1/service-data'),
     preview(api, { kind: 'stack', name: model.name }, true),
@@ -160,15 +160,15 @@ async function volumesHere(
   const named = keys
     .flatMap((key) => (kinds === 'all' && model.services[key]?.volumes) || [])
     .map(({ source = '' }) => model.volumes[source]?.name)
-  const owners = kinds === 'all' ? [...removed, ...keys.map(nameOf)] : removed
+  const owners = kinds === 'all' ? [...removed, ...keys.map(getServiceName)] : removed
   const known = [...recorded, ...staying]
     .map(({ spec }) => spec.Name ?? '')
-    .concat(removed, Object.keys({ ...model.services, ...inactive }).map(nameOf))
+    .concat(removed, Object.keys({ ...model.services, ...inactive }).map(getServiceName))
   // An anonymous volume is named after its service and replica. That of `db_backup` also begins with `db_`.
-  const ownerOf = (volume: string) =>
+  const findOwner = (volume: string) =>
     known.filter((service) => volume.startsWith(`${service}_`)).sort((a, b) => b.length - a.length)[0] ?? ''
   const isChosen = ({ name }: StackVolume) =>
-    /-[\da-f]{6}\.\w+$/.test(name) ? owners.includes(ownerOf(name)) : named.includes(name)
+    /-[\da-f]{6}\.\w+$/.test(name) ? owners.includes(findOwner(name)) : named.includes(name)
   const isInUse = ({ name }: StackVolume) =>
     staying.some(({ spec }) =>
       spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),

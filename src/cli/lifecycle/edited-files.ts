@@ -11,10 +11,10 @@ import { isVersionOf, stackOf } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import { splitBuilds } from '../compose/builds/builds.js'
 import { checkSources } from '../deploy/check-sources.js'
-import { deploymentsOf, type Deployments } from '../deploy/history.js'
+import { fetchDeployments, type Deployments } from '../deploy/history.js'
 import { readPath } from '../deploy/read-path.js'
 import { readIfThere } from '../files.js'
-import { projectHere, servicesIn, type StackOrService } from '../names/index.js'
+import { projectHere, expandToServices, type StackOrService } from '../names/index.js'
 import { isUntouched, lagInGit, plannedName, withStoredFiles } from './checkout.js'
 import { activeProject } from './select.js'
 
@@ -39,20 +39,22 @@ export async function applyEditedFiles(
   applies: boolean,
 ): Promise<boolean> {
   const stack = projectHere()?.stack
-  const services = (stack === undefined ? [] : await servicesIn(api, subjects)).filter(
-    (one) => stackOf(one) === stack && copiesIn(one.spec).length > 0,
+  const services = (stack === undefined ? [] : await expandToServices(api, subjects)).filter(
+    (one) => stackOf(one) === stack && listConfigsAndSecrets(one.spec).length > 0,
   )
   const project = services.length === 0 ? undefined : projectIfValid(named)
   if (project === undefined) return true
   const { model, directory } = project
-  const deployments = await deploymentsOf(api, model.name)
+  const deployments = await fetchDeployments(api, model.name)
   const selected = Object.keys(model.services).filter((key) =>
     services.some(({ name }) => name === serviceNameOf(model.name, key)),
   )
   const { obstacle: leftOut } = checkSources(project, { deployments }, { selected })
   if (leftOut !== undefined && !applies) return true
   if (leftOut !== undefined) console.error(`! this restart applies no edited file, because ${leftOut}`)
-  const files = filesOf(project).filter((file) => services.some(({ spec }) => copyOf(spec, file)))
+  const files = listProjectFiles(project).filter((file) =>
+    services.some(({ spec }) => findDeployedFile(spec, file)),
+  )
   // Secrets cannot be read, but a plan says which name each file would get.
   const { changes } = await call(api, 'POST /skep/v1/stacks/{id}/specs/plan', {
     id: model.name,
@@ -63,9 +65,9 @@ export async function applyEditedFiles(
   let isComplete = true
   for (const { name: id, spec } of services) {
     const edited = files.filter((file) => {
-      const copy = copyOf(spec, file)
+      const copy = findDeployedFile(spec, file)
       if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) return false
-      const hasCopy = (one: ServiceSpec) => one.Name === id && copyOf(one, file) === copy
+      const hasCopy = (one: ServiceSpec) => one.Name === id && findDeployedFile(one, file) === copy
       const isOlder = isUntouched([resolve(directory, file.path)], deployments, hasCopy)
       if (leftOut !== undefined) {
         isComplete &&= isOlder
@@ -108,8 +110,8 @@ function projectIfValid(named: readonly string[]): Project | undefined {
   }
 }
 
-function copyOf(service: ServiceSpec, { spec }: ProjectFile): string | undefined {
-  return copiesIn(service).find((name) => name !== spec.Name && isVersionOf(name, spec.Name))
+function findDeployedFile(service: ServiceSpec, { spec }: ProjectFile): string | undefined {
+  return listConfigsAndSecrets(service).find((name) => name !== spec.Name && isVersionOf(name, spec.Name))
 }
 
 function byKind(files: readonly ProjectFile[]) {
@@ -118,12 +120,12 @@ function byKind(files: readonly ProjectFile[]) {
 }
 
 /** Returns the names of a service's configs and secrets. Those of a deployment have the form `NAME.HASH`. */
-function copiesIn({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+function listConfigsAndSecrets({ TaskTemplate: task }: ServiceSpec): readonly string[] {
   const { Configs = [], Secrets = [] } = task?.ContainerSpec ?? {}
   return [...Configs.map((one) => one.ConfigName ?? ''), ...Secrets.map((one) => one.SecretName ?? '')]
 }
 
-function filesOf(loaded: Project): readonly ProjectFile[] {
+function listProjectFiles(loaded: Project): readonly ProjectFile[] {
   const { project } = splitBuilds(loaded, existsSync)
   const { model, directory } = project
   const stack = toStack(project, readIfThere)

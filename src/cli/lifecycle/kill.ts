@@ -4,7 +4,7 @@ import { containerName, hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call } from '../../routes/call.js'
 import { followReplicas } from '../deploy/apply.js'
 import { hostOption, nonEmpty } from '../flags.js'
-import { servicesIn } from '../names/index.js'
+import { expandToServices } from '../names/index.js'
 import { orphansOption, select } from './select.js'
 import { connect } from '../target.js'
 
@@ -21,7 +21,7 @@ container, its restart policy applies. Without a name, takes this folder's Compo
   .action(async (names, { signal, removeOrphans }) => {
     const api = connect()
     const subjects = await select(api, names, { removeOrphans })
-    const services = (await servicesIn(api, subjects)).map(({ name }) => name)
+    const services = (await expandToServices(api, subjects)).map(({ name }) => name)
     const stops = /^((SIG)?KILL|9)$/i.test(signal)
     for (const id of services) {
       const tasks = await listTasks(api, { service: [id] })

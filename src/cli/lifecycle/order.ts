@@ -1,7 +1,7 @@
 import { stackOf } from '../../model/stacks/stack.js'
 import type { Api } from '../../routes/call.js'
 import { listServices, type StackOrService } from '../names/index.js'
-import { deploymentsOf } from '../deploy/history.js'
+import { fetchDeployments } from '../deploy/history.js'
 
 /**
  * Puts each service before those that it depends on, and stacks last. The swarm keeps the order of `depends_on` only
@@ -27,6 +27,6 @@ export async function dependentsFirst<S extends StackOrService>(
 async function deployedDependencies(api: Api, names: readonly string[]) {
   const named = (await listServices(api)).filter(({ name }) => names.includes(name))
   const stacks = new Set(named.flatMap((service) => stackOf(service) ?? []))
-  const histories = await Promise.all([...stacks].map((id) => deploymentsOf(api, id)))
+  const histories = await Promise.all([...stacks].map((id) => fetchDeployments(api, id)))
   return histories.flatMap(([latest]) => latest?.stack.dependencies ?? [])
 }

@@ -5,7 +5,7 @@ import { errorText } from '../../model/errors.js'
 import type { Api } from '../../routes/call.js'
 import { locateHere, NoComposeFile } from '../compose/locate.js'
 import { loadProject, removesOrphans } from '../compose/project.js'
-import { findSubject, NotDeployed, servicesIn, stackHere, type StackOrService } from '../names/index.js'
+import { findSubject, NotDeployed, expandToServices, stackHere, type StackOrService } from '../names/index.js'
 
 export const orphansOption = () =>
   new Option('--remove-orphans', 'Also take the services that the Compose file does not list').default(false)
@@ -23,18 +23,20 @@ export async function select(
   const found = await Promise.all(names.map((name) => find(api, name).catch(skipUndeployed)))
   const project = removeOrphans ? activeProject() : undefined
   const orphans =
-    project === undefined ? [] : (await deployedOf(api, project)).filter(({ role }) => role === 'orphan')
+    project === undefined
+      ? []
+      : (await listDeployedServices(api, project)).filter(({ role }) => role === 'orphan')
   return [...new Map([...found.flat(), ...orphans].map((one) => [`${one.kind} ${one.name}`, one])).values()]
 }
 
 /** Lists the services of a project's stack, with what its Compose file says of each. */
-async function deployedOf(api: Api, { model, inactive }: Project) {
+async function listDeployedServices(api: Api, { model, inactive }: Project) {
   const has = (services: object, name: string) =>
     Object.keys(services).some((key) => serviceNameOf(model.name, key) === name)
-  const roleOf = (name: string) =>
+  const getRole = (name: string) =>
     has(model.services, name) ? 'active' : has(inactive, name) ? 'inactive' : 'orphan'
-  const deployed = await servicesIn(api, [{ kind: 'stack', name: model.name }])
-  return deployed.map(({ name }) => ({ kind: 'service', name, role: roleOf(name) }) as const)
+  const deployed = await expandToServices(api, [{ kind: 'stack', name: model.name }])
+  return deployed.map(({ name }) => ({ kind: 'service', name, role: getRole(name) }) as const)
 }
 
 function skipUndeployed(error: unknown): readonly StackOrService[] {
@@ -48,7 +50,7 @@ async function selectProject(api: Api, removeOrphans: boolean): Promise<readonly
   const [stack, project] = [stackHere(), activeProject()]
   if (project === undefined) return [{ kind: 'stack', name: stack }]
   const takesOrphans = removeOrphans || removesOrphans(project)
-  const deployed = await deployedOf(api, project)
+  const deployed = await listDeployedServices(api, project)
   const skipped = deployed
     .filter(({ role }) => role === 'inactive' || (role === 'orphan' && !takesOrphans))
     .map(({ name }) => name)

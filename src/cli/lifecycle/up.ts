@@ -40,7 +40,7 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
     const api = new RetryingClient(getTarget().endpoint)
     const project = readProject(named)
     const { model } = project
-    const namesOf = (withDependencies: boolean) =>
+    const selectNames = (withDependencies: boolean) =>
       selectServices(model, named, withDependencies).map((key) => serviceNameOf(model.name, key))
     const isAttached = !detach && !waits && !values.dryRun
     const since = env.nowMs() / 1000
@@ -61,11 +61,11 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
     )
     const [interrupted, ended] = [new AbortController(), new AbortController()]
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.abort())
-    const logs = printLogs(api, namesOf(false), { ...values, since, follow: true }, ended)
+    const logs = printLogs(api, selectNames(false), { ...values, since, follow: true }, ended)
     try {
-      process.exitCode ||= await awaitEnd(api, namesOf(false), interrupted.signal)
+      process.exitCode ||= await awaitEnd(api, selectNames(false), interrupted.signal)
       if (interrupted.signal.aborted)
-        await followReplicas(api, await operate(api, 'stop', namesOf(values.deps).map(asService)))
+        await followReplicas(api, await operate(api, 'stop', selectNames(values.deps).map(asService)))
     } finally {
       ended.abort()
       await logs

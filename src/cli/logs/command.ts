@@ -8,7 +8,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import { parseTime } from '../../model/text/time.js'
 import { call, open } from '../../routes/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
-import { findDeployed, servicesIn, stackHere } from '../names/index.js'
+import { findDeployed, expandToServices, stackHere } from '../names/index.js'
 import { isStdoutOpen } from '../output.js'
 import { momentMs } from '../times.js'
 import { listTasks } from '../../deploy/tasks.js'
@@ -55,7 +55,7 @@ too. Without a name, prints those of this folder's Compose project. Exits with 1
     const api = connect()
     if (until <= since) throw new Error('--until must be later than --since')
     const named = await Promise.all(names.map((name) => findDeployed(api, name)))
-    const here = names.length > 0 ? [] : await servicesIn(api, [{ kind: 'stack', name: stackHere() }])
+    const here = names.length > 0 ? [] : await expandToServices(api, [{ kind: 'stack', name: stackHere() }])
     const services = [...new Set(named.flat()), ...here.map(({ name }) => name)]
     for (const name of index === undefined ? [] : services)
       if (!(await listTasks(api, { service: [name] })).some(({ Slot }) => Slot === index))
@@ -87,12 +87,14 @@ export async function printLogs(
 ): Promise<void> {
   const { follow, logPrefix, timestamps, format } = options
   const width = Math.max(...services.map((name) => `${name}.1`.length))
-  const textOf = ({ replica, time, text }: ReplicaLine) =>
+  const formatLine = ({ replica, time, text }: ReplicaLine) =>
     `${logPrefix ? `${replica.padEnd(width)} | ` : ''}${timestamps ? `${time} ` : ''}${stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)}`
 
   const print = (lines: readonly ReplicaLine[]) => {
     if (lines.length > 0)
-      console.log(lines.map((line) => (format === 'json' ? JSON.stringify(line) : textOf(line))).join('\n'))
+      console.log(
+        lines.map((line) => (format === 'json' ? JSON.stringify(line) : formatLine(line))).join('\n'),
+      )
     if (!isStdoutOpen()) stop.abort()
   }
   const logs = services.map(async function* (service) {
@@ -139,7 +141,7 @@ async function* readService(
       for (const frame of frames) {
         const { time, taskId, stream, text } = parseLine(frame)
         if (outdated.has(taskId) || (until !== undefined && (parseTime(time) ?? 0) / 1000 >= until)) continue
-        const replica = replicas.get(taskId) ?? `${service}.${await slotOf(api, taskId)}`
+        const replica = replicas.get(taskId) ?? `${service}.${await fetchSlot(api, taskId)}`
         replicas.set(taskId, replica)
         if (index === undefined || replica === `${service}.${index}`)
           lines.push({ time, taskId, stream, text, replica })
@@ -152,7 +154,7 @@ async function* readService(
 }
 
 /** Returns a task's slot, or the name of its node if it has none, or its ID if it is gone. */
-async function slotOf(api: DaemonClient, id: string): Promise<string | number> {
+async function fetchSlot(api: DaemonClient, id: string): Promise<string | number> {
   const { Slot, NodeID } = (await tolerating([404], call(api, 'GET /tasks/{id}', { id }))) ?? {}
   if (Slot || !NodeID) return Slot ?? id
   return (await tolerating([404], call(api, 'GET /nodes/{id}', { id: NodeID })))?.Description?.Hostname ?? id

@@ -11,14 +11,14 @@ import { call, type Api } from '../../routes/call.js'
 import { projectFlags } from '../compose/flags.js'
 import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
 import { ComposeError } from '../../compose/positions.js'
-import { declarationOf, projectNameOf } from '../compose/project.js'
+import { findDeclaration, resolveProjectName } from '../compose/project.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import type { Environment } from '../../compose/model.js'
 import {
   dataNamed,
   didYouMean,
   resolveName,
-  namedObjectsIn,
+  listNamedObjects,
   unknownName,
   UnknownName,
   type CurrentProject,
@@ -43,7 +43,7 @@ export async function listServices(api: Api) {
 }
 
 function lookUp(services: readonly KnownService[], wanted: string, preferred: StackOrService['kind']) {
-  const [all, here] = [namedObjectsIn(services), projectHere()]
+  const [all, here] = [listNamedObjects(services), projectHere()]
   const [alias, other] = services.filter(
     ({ id, spec }) =>
       spec.Labels?.[containerNameLabel] === wanted ||
@@ -123,7 +123,7 @@ export async function findSubject(api: Api, wanted: string): Promise<StackOrServ
 }
 
 /** Returns the services that stacks and services stand for. A stack's one-off tasks do not count. */
-export async function servicesIn(api: Api, subjects: readonly StackOrService[]) {
+export async function expandToServices(api: Api, subjects: readonly StackOrService[]) {
   return (await listServices(api)).filter((one) =>
     subjects.some(({ kind, name }) =>
       kind === 'service' ? one.name === name : stackOf(one) === name && !isOneOff(one.spec),
@@ -149,7 +149,7 @@ export async function findData(api: Api, names: readonly string[], alsoKnown: re
     listServices(api),
     call(api, 'GET /skep/v1/service-data'),
   ])
-  const mounted = namedObjectsIn([
+  const mounted = listNamedObjects([
     ...existing.map((one) => ({ ...stored.find(({ spec }) => spec.Name === one.spec.Name), ...one })),
     ...stored.filter(({ isRemoved }) => isRemoved),
   ])
@@ -193,7 +193,7 @@ export type ShortPath = (name: string) => string
 
 export async function shortPaths(api: Api): Promise<ShortPath> {
   const here = projectHere()
-  const all = here === undefined ? [] : namedObjectsIn(await listServices(api))
+  const all = here === undefined ? [] : listNamedObjects(await listServices(api))
   const folders = all.filter(({ name, stack }) => name.startsWith('/') && stack === here?.stack)
   return (path) => folders.find(({ name }) => name === path)?.short ?? path
 }
@@ -208,7 +208,7 @@ function onlyOne(wanted: string, names: readonly string[]): string {
 export function projectHere(): CurrentProject | undefined {
   const folders = { workingDirectory: process.cwd(), home: homedir() }
   const found = readHere((source) => ({
-    stack: source.name ?? projectNameOf(source),
+    stack: source.name ?? resolveProjectName(source),
     directory: source.directory ?? dirname(source.files[0] ?? ''),
     ...folders,
   }))
@@ -220,7 +220,7 @@ export function projectHere(): CurrentProject | undefined {
 export function declarationHere(section: 'services' | 'volumes', key: string) {
   // A mistake in `.env` must neither hide the project's names nor block full ones.
   const variables = projectHere() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
-  return readHere((source) => declarationOf(source, section, key), NoComposeFile, variables)
+  return readHere((source) => findDeclaration(source, section, key), NoComposeFile, variables)
 }
 
 /** @param ignored the errors that count as having no project. */
@@ -243,7 +243,7 @@ function readHere<T>(
 
 /** Returns the stack that a command without a name means. @throws {Error} outside a readable Compose project. */
 export function stackHere(): string {
-  const stack = projectHere()?.stack ?? readHere(projectNameOf, NoComposeFile)
+  const stack = projectHere()?.stack ?? readHere(resolveProjectName, NoComposeFile)
   if (stack === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
   return stack
 }

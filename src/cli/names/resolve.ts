@@ -50,8 +50,8 @@ const maxSuggestions = 5
 const unique = <T>(items: readonly T[]) => [...new Set(items)]
 
 /** Lists everything that has a name: first the stacks, then the services, then their volumes and paths. */
-export function namedObjectsIn(known: readonly KnownService[]): readonly NamedObject[] {
-  const all = known.flatMap(namedObjectsOf)
+export function listNamedObjects(known: readonly KnownService[]): readonly NamedObject[] {
+  const all = known.flatMap(listServiceObjects)
   return (['stack', 'service', 'data'] as const).flatMap((kind) => {
     const ofKind = all.filter((one) => one.kind === kind)
     return [...groupBy(ofKind, ({ name }) => name).values()].flatMap((same) => {
@@ -64,7 +64,7 @@ export function namedObjectsIn(known: readonly KnownService[]): readonly NamedOb
   })
 }
 
-function namedObjectsOf(service: KnownService): readonly NamedObject[] {
+function listServiceObjects(service: KnownService): readonly NamedObject[] {
   const { spec, data: stored = [] } = service
   const { Name: name = '', Labels = {} } = spec
   const stack = stackOf(service)
@@ -92,7 +92,7 @@ function namedObjectsOf(service: KnownService): readonly NamedObject[] {
   ]
 }
 
-function isShortFor(
+function matchesShortName(
   { kind, name, stack, short }: NamedObject,
   wanted: string,
   here: CurrentProject | undefined,
@@ -108,7 +108,7 @@ function isShortFor(
   return wanted.includes('/') && resolve(here.directory, short) === resolve(here.workingDirectory, wanted)
 }
 
-const isFullFor = ({ name }: NamedObject, wanted: string) => name === parseVolumeName(wanted).source
+const matchesFullName = ({ name }: NamedObject, wanted: string) => name === parseVolumeName(wanted).source
 
 /**
  * Resolves a name for a command about services. The project's short names come before full ones.
@@ -121,8 +121,8 @@ export function resolveName(
   preferred: 'stack' | 'service',
 ): NamedObject | undefined {
   const found = [
-    ...all.filter((one) => isShortFor(one, wanted, here)),
-    ...all.filter((one) => isFullFor(one, wanted)),
+    ...all.filter((one) => matchesShortName(one, wanted, here)),
+    ...all.filter((one) => matchesFullName(one, wanted)),
   ]
   return found.find(({ kind }) => kind === preferred) ?? found.find(({ kind }) => kind !== 'data') ?? found[0]
 }
@@ -137,9 +137,9 @@ export function dataNamed(
   wanted: string,
   here: CurrentProject | undefined,
 ): readonly string[] {
-  const exact = all.find((one) => one.kind === 'data' && isFullFor(one, wanted))
+  const exact = all.find((one) => one.kind === 'data' && matchesFullName(one, wanted))
   if (exact !== undefined) return exact.data
-  const found = all.filter((one) => isShortFor(one, wanted, here) || isFullFor(one, wanted))
+  const found = all.filter((one) => matchesShortName(one, wanted, here) || matchesFullName(one, wanted))
   if (found[0] === undefined) throw unknownName(all, wanted, here)
   const withData = found.filter(({ data }) => data.length > 0)
   const [first] = withData

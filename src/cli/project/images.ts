@@ -4,11 +4,11 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import type { ComposeModel } from '../../compose/model.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { pulledTag } from '../../deploy/pin-images.js'
-import { buildsFor, builtImageName, splitBuilds } from '../compose/builds/builds.js'
+import { selectBuilds, builtImageName, splitBuilds } from '../compose/builds/builds.js'
 import { readProject } from '../compose/project.js'
 import { selectServices } from '../compose/select.js'
 import { Builder } from '../deploy/builder.js'
-import { engineOf } from '../deploy/deploy.js'
+import { getBuildEngine } from '../deploy/deploy.js'
 import { buildOnOption, choiceOption, hostOption, repeated } from '../flags.js'
 import { connect } from '../target.js'
 
@@ -27,7 +27,7 @@ services, even to those with data.`,
   .action(async (named, { includeDeps, ignoreBuildable, ignorePullFailures, policy }) => {
     const { model } = readProject(named)
     const keys = selectServices(model, named, includeDeps)
-    const { images, isDeployer } = await engineOf(connect())
+    const { images, isDeployer } = await getBuildEngine(connect())
     if (isDeployer)
       throw new Error("only an administrator can pull on the manager: run 'skep up --pull always'")
     const failures = new Map<string, string | undefined>()
@@ -68,12 +68,12 @@ export const buildCommand = new Command('build')
     ]
     const keys = selectServices(project.model, named, withDependencies)
     // The context comes last, and a later flag overrides that of the file.
-    const wanted = buildsFor(builds, project.model, keys).map(({ call, ...build }) => ({
+    const wanted = selectBuilds(builds, project.model, keys).map(({ call, ...build }) => ({
       ...build,
       call: { ...call, args: call.args.toSpliced(-1, 0, ...flags) },
     }))
     if (wanted.length === 0) return console.error('! no service has a build')
-    const { images, environment } = await engineOf(connect(), target.buildOn)
+    const { images, environment } = await getBuildEngine(connect(), target.buildOn)
     await new Builder(wanted, images, project.positions, environment).build()
   })
 
@@ -87,7 +87,7 @@ export async function removeImages(
   named: readonly string[],
   which: 'local' | 'all',
 ): Promise<void> {
-  const { images, isDeployer } = await engineOf(api)
+  const { images, isDeployer } = await getBuildEngine(api)
   for (const key of selectServices(model, named, false)) {
     const { image } = model.services[key] ?? {}
     if (image && (which === 'local' || isDeployer)) continue

@@ -61,7 +61,7 @@ export function replicaRows({ states, services, nodes, tasks }: Facts, withHisto
           const node = nodeById.get(task.NodeID ?? '')
           const hostname = node?.Description.Hostname ?? task.NodeID
           const isRestarting = isWanted(task) && State !== 'running' && state === 'failing' && all.length > 1
-          const status = isRestarting ? 'restarting' : statusOf(task, node?.Status.State)
+          const status = isRestarting ? 'restarting' : describeStatus(task, node?.Status.State)
           const published = [
             ...(Endpoint?.Ports ?? []).filter(({ PublishMode }) => PublishMode !== 'host'),
             ...(PortStatus.Ports ?? []),
@@ -133,7 +133,7 @@ function currentTasks(sorted: readonly TaskResponse[], isIdle: boolean): readonl
     : sorted.slice(0, 1).filter(({ Status }) => Status.State !== 'shutdown')
 }
 
-function statusOf({ DesiredState, Status: { State } }: TaskResponse, nodeState = 'removed'): string {
+function describeStatus({ DesiredState, Status: { State } }: TaskResponse, nodeState = 'removed'): string {
   if (State !== 'running') return State
   if (nodeState !== 'ready') return `node ${nodeState}`
   return DesiredState === 'shutdown' || DesiredState === 'remove' ? 'stopping' : State

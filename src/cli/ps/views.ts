@@ -46,13 +46,13 @@ export const imagesCommand = new Command('images')
       }),
     )
     if (format === 'json') return console.log(JSON.stringify(rows))
-    const idOf = ({ ID }: { readonly ID: string }) => ID.replace('sha256:', '')
+    const stripAlgorithm = ({ ID }: { readonly ID: string }) => ID.replace('sha256:', '')
     const cells = rows.map((row) => [
       row.ContainerName,
       `${row.Repository}:${row.Tag}`,
-      idOf(row).slice(0, 12),
+      stripAlgorithm(row).slice(0, 12),
     ])
-    for (const line of quiet ? new Set(rows.map(idOf)) : table([['NAME', 'IMAGE', 'ID'], ...cells]))
+    for (const line of quiet ? new Set(rows.map(stripAlgorithm)) : table([['NAME', 'IMAGE', 'ID'], ...cells]))
       console.log(line)
   })
 

@@ -3,7 +3,7 @@ import type { StartedRun } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { problemLines } from '../status/text.js'
 import { LogPrinter } from './log-printer.js'
-import { changesOf, exitCodes } from './waiting.js'
+import { watchChanges, exitCodes } from './waiting.js'
 import { newRetries, type DeployTimeout } from '../deploy/timeout.js'
 import { env } from '../env.js'
 import { isOnNode, listTasks } from '../../deploy/tasks.js'
@@ -49,7 +49,7 @@ async function watch(
 ) {
   let stopping: DeployTimeout | undefined
   let shown = ''
-  for await (const _ of changesOf(api, serviceId)) {
+  for await (const _ of watchChanges(api, serviceId)) {
     const retries = newRetries()
     const { services, problems } = await retries.ask(() =>
       call(api, 'GET /skep/v1/status', { query: { name: serviceId } }),

@@ -16,7 +16,7 @@ import { locateHere } from '../compose/locate.js'
 import { selectServices } from '../compose/select.js'
 import { defaultTimeout, exitCodes } from '../deploy/apply.js'
 import { deploy, deployMissing, type DeployOptions } from '../deploy/deploy.js'
-import { deploymentsOf } from '../deploy/history.js'
+import { fetchDeployments } from '../deploy/history.js'
 import { isUntouched, lagInGit, withStoredFiles } from '../lifecycle/checkout.js'
 import { listServices } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
@@ -54,9 +54,9 @@ export async function withFileVersion(
   run: (service: KnownService) => Promise<number>,
 ): Promise<number> {
   const { model } = project
-  const nameOf = (one: string) => serviceNameOf(model.name, one)
+  const getServiceName = (one: string) => serviceNameOf(model.name, one)
   const deployed = new Map((await listServices(api)).map((service) => [service.name, service]))
-  const current = deployed.get(nameOf(key))
+  const current = deployed.get(getServiceName(key))
   const needed = selectServices(model, [key], options.deps !== false).filter((one) => one !== key)
 
   async function startDependencies(): Promise<void> {
@@ -65,7 +65,7 @@ export async function withFileVersion(
       throw new Error('a service that it depends on has not started. To run it anyway, add --no-deps')
     for (const one of needed)
       if (model.services[key]?.depends_on?.[one]?.condition === 'service_completed_successfully')
-        await awaitCompletion(api, nameOf(one))
+        await awaitCompletion(api, getServiceName(one))
   }
 
   const planOnly = { ...options, ...likeUp, services: [key], leaveData: options.replaced }
@@ -74,7 +74,7 @@ export async function withFileVersion(
     const [spec = {}] = stack.services
     const planned = changes.find(({ kind, name }) => kind === 'service' && name === spec.Name)
     const differs = announce(key, spec, planned, remarks)
-    const isNew = differs || [key, ...needed].some((one) => !deployed.has(nameOf(one)))
+    const isNew = differs || [key, ...needed].some((one) => !deployed.has(getServiceName(one)))
     if (isNew && !options.yes) await mustBeCurrent(api, project, spec, current?.spec)
     if (needed.length > 0) await withStdoutOnStderr(startDependencies)
     await createNetworks(api, stack.networks, changes)
@@ -135,14 +135,14 @@ async function mustBeCurrent(
   wanted: ServiceSpec,
   current: ServiceSpec | undefined,
 ): Promise<void> {
-  const deployments = await deploymentsOf(api, model.name)
-  const releaseOf = ({ Name, TaskTemplate: task }: ServiceSpec = {}) => [
+  const deployments = await fetchDeployments(api, model.name)
+  const summarizeRelease = ({ Name, TaskTemplate: task }: ServiceSpec = {}) => [
     Name,
     task?.ContainerSpec?.Image?.replace(/@.*/, ''),
     task?.ContainerSpec?.Env?.toSorted() ?? [],
   ]
   const isLike = (spec?: ServiceSpec) => (other: ServiceSpec) =>
-    isDeepStrictEqual(releaseOf(spec), releaseOf(other))
+    isDeepStrictEqual(summarizeRelease(spec), summarizeRelease(other))
   const firstWith = (spec?: ServiceSpec) =>
     deployments.findLast(({ stack }) => stack.services.some(isLike(spec)))?.deployment
   const { files, envFiles } = locateHere()

@@ -13,7 +13,7 @@ import { pullHeaders } from '../deploy/registry-headers.js'
 import type { KnownService } from '../names/resolve.js'
 import { Attachment, AttachRefusal, outputLagMs } from './attachment.js'
 import { LogPrinter } from './log-printer.js'
-import { changesOf, exitCodes } from './waiting.js'
+import { watchChanges, exitCodes } from './waiting.js'
 import { newRetries } from '../deploy/timeout.js'
 import { env } from '../env.js'
 
@@ -100,7 +100,7 @@ async function follow(
   let openAtMs = Infinity
   let shown = ''
   try {
-    for await (const _ of changesOf(api, serviceId, cancelled)) {
+    for await (const _ of watchChanges(api, serviceId, cancelled)) {
       const tasks = await newRetries().ask(() => tolerating([404], listTasks(api, { service: [serviceId] })))
       if (tasks === undefined) break
       const [task] = tasks

@@ -11,7 +11,7 @@ export const exitCodes = { timedOut: 124, failed: 125 } as const
 const recheckMs = 2000
 
 /** Yields at once, and then whenever a service or one of its tasks may have changed, until `cancelled` aborts. */
-export async function* changesOf(
+export async function* watchChanges(
   api: Pick<DaemonClient, 'open'>,
   serviceId: string,
   cancelled = new AbortController().signal,

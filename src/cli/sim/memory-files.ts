@@ -8,14 +8,14 @@ const sizeBytes = 2 ** 20
 /** Returns a small file system in memory, so that a simulated node writes neither keys nor images to the disk. */
 export function memoryFiles(): Files {
   const files = new Map<string, Buffer>()
-  const contentOf = (path: string) => {
+  const readContent = (path: string) => {
     const content = files.get(path)
     if (content === undefined) throw new Error(`${path} does not exist`)
     return content
   }
   return {
     read: (path) => files.get(path)?.toString(),
-    stream: (path, start) => Readable.from([contentOf(path).subarray(start)]),
+    stream: (path, start) => Readable.from([readContent(path).subarray(start)]),
     size: (path) => files.get(path)?.length,
     list: (path) => [...files.keys()].flatMap((file) => (dirname(file) === path ? basename(file) : [])),
     makeFolder: () => undefined,
@@ -23,7 +23,7 @@ export function memoryFiles(): Files {
       files.set(path, typeof content === 'string' ? Buffer.from(content) : await buffer(content))
     },
     rename(from, to) {
-      files.set(to, contentOf(from)).delete(from)
+      files.set(to, readContent(from)).delete(from)
       return Promise.resolve()
     },
     remove: (path) => Promise.resolve(void files.delete(path)),

@@ -5,7 +5,7 @@ import { table } from '../table.js'
 export type ListedSite = SiteResponse & { readonly serviceName: string }
 
 /** Collects the routes of services in the status, sorted by host name and path. */
-export function sitesIn(
+export function listSites(
   services: readonly { readonly serviceName: string; readonly sites?: readonly SiteResponse[] }[],
 ): readonly ListedSite[] {
   const prefix = ({ url }: SiteResponse) => url.replace(/^\w+/, '')

@@ -8,7 +8,7 @@ import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts } from '../change-text.js'
 import { timeText } from '../times.js'
 import { table } from '../table.js'
-import { siteLines, sitesIn } from './site-table.js'
+import { siteLines, listSites } from './site-table.js'
 
 /**
  * Formats the status: a one-sentence summary, the problems, a row for each service that has not converged, the cron
@@ -47,7 +47,7 @@ export function statusText(
       return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
     })
   const header = ['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE']
-  const sites = sitesIn(services)
+  const sites = listSites(services)
   const accepted = acknowledged.map(({ acknowledgedAt, text }) => [timeText(acknowledgedAt), text])
   return [
     summary,

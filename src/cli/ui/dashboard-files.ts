@@ -67,26 +67,26 @@ export class DashboardFiles {
   async #load(): Promise<Dashboard> {
     const page = await this.#download('/ui')
     const target = `data-target="${encodeURIComponent(JSON.stringify(this.#flags))}"`
-    const html = (await textOf(page)).replace('data-target=""', target)
+    const html = (await readText(page)).replace('data-target=""', target)
     const document = { ...page, encoding: 'identity', body: Buffer.from(html) } as const
     // An asset's name changes with its content, so an unchanged page means unchanged assets.
-    if (html !== this.#known?.html) this.#known = { html, document, assets: await this.#assetsOf(html) }
+    if (html !== this.#known?.html) this.#known = { html, document, assets: await this.#downloadAssets(html) }
     return this.#known
   }
 
   /** Downloads the assets that `html` refers to, directly or through other assets. */
-  async #assetsOf(html: string): Promise<ReadonlyMap<string, DashboardFile>> {
+  async #downloadAssets(html: string): Promise<ReadonlyMap<string, DashboardFile>> {
     const assets = new Map<string, DashboardFile>()
     const paths = new Set(html.match(assetPaths))
     for (const path of paths) {
       const asset = await this.#download(path)
       assets.set(path, asset)
-      for (const named of (await textOf(asset)).match(assetPaths) ?? []) paths.add(named)
+      for (const named of (await readText(asset)).match(assetPaths) ?? []) paths.add(named)
     }
     return assets
   }
 }
 
-async function textOf({ encoding, body }: DashboardFile): Promise<string> {
+async function readText({ encoding, body }: DashboardFile): Promise<string> {
   return (encoding === 'gzip' ? await promisify(gunzip)(body) : body).toString()
 }

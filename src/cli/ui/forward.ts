@@ -16,7 +16,7 @@ const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-aliv
 export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly download: DownloadFile } {
   const { options, tls } = endpoint
   const send = tls === undefined ? httpRequest : httpsRequest
-  const agent = tls === undefined ? agentFor(options) : new TlsAgent({ keepAlive: true })
+  const agent = tls === undefined ? chooseAgent(options) : new TlsAgent({ keepAlive: true })
   const open = (
     { method, url, headers }: Pick<IncomingMessage, 'method' | 'url' | 'headers'>,
     connection: RequestOptions,
@@ -101,7 +101,7 @@ function join(
   socket.once('close', () => far.destroy())
 }
 
-function agentFor({ createConnection }: RequestOptions): Agent {
+function chooseAgent({ createConnection }: RequestOptions): Agent {
   // An idle connection may hold an SSH session.
   const agent = new Agent({ keepAlive: true, maxFreeSockets: 2 })
   return Object.assign(agent, createConnection && { createConnection })

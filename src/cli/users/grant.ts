@@ -7,7 +7,7 @@ import type { CredentialResponse } from '../../routes/schema/access.js'
 import { agrees } from '../ask.js'
 import { formatOption, hostOption, printAs, repeated } from '../flags.js'
 import { listServices } from '../names/index.js'
-import { didYouMean, fullGrant, namedObjectsIn } from '../names/resolve.js'
+import { didYouMean, fullGrant, listNamedObjects } from '../names/resolve.js'
 import { table } from '../table.js'
 import { connect } from '../target.js'
 
@@ -44,7 +44,7 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
     call(api, 'GET /skep/v1/grants'),
     call(api, 'GET /skep/v1/users'),
   ])
-  const all = namedObjectsIn(services)
+  const all = listNamedObjects(services)
   const { grants = [] } = stacks.find((one) => one.stackName === stack) ?? {}
   const add = added.map((grant) => fullGrant(all, stack, grant))
   const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))

@@ -30,7 +30,7 @@ export async function move(wanted: string, to: string, options: MoveOptions): Pr
   if (options.cancel) return cancel(client, wanted, format)
   const [names = []] = await findData(client, [wanted])
   await mustKnowNodes(client, to, from)
-  const left = new Set(names.length > 1 || from === '' ? await notYetOn(client, to, names) : names)
+  const left = new Set(names.length > 1 || from === '' ? await excludeAlreadyMoved(client, to, names) : names)
   if (left.size === 0) console.error(`All data of ${wanted} is already on ${to}.`)
   for (const name of left) {
     const query = { volume: name, to, from, replace }
@@ -42,7 +42,7 @@ export async function move(wanted: string, to: string, options: MoveOptions): Pr
 }
 
 /** Leaves out the data that is only on `node`, so that a second run continues where the first has ended. */
-async function notYetOn(client: DaemonClient, node: string, names: readonly string[]) {
+async function excludeAlreadyMoved(client: DaemonClient, node: string, names: readonly string[]) {
   const { ID } = await call(client, 'GET /nodes/{id}', { id: node })
   const { volumes } = await call(client, 'GET /skep/v1/volumes')
   const copies = volumes.filter(({ name, recorded }) => recorded && names.includes(name))

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import { managerIpOf, orderPromotions, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
+import { findManagerIp, orderPromotions, planAdd, type AddInput } from '../../../src/cli/host/add-plan.js'
 import { newHostCommand } from '../../../src/cli/host/command.js'
 import { parseFacts, type HostInventory } from '../../../src/cli/host/facts.js'
 import { compareReleases, findPackages, packagesAmong } from '../../../src/cli/host/packages.js'
@@ -285,9 +285,9 @@ describe('the plan of skep host add', () => {
 
   test('later hosts must reach the address of the leader or of the first host', () => {
     const hosts = [host(1, { engine: 'active' }), host(2)]
-    assert.equal(managerIpOf({ hosts, nodes: [], advertiseAddr: undefined }), '203.0.113.2')
-    assert.equal(managerIpOf({ hosts, nodes: [], advertiseAddr: '10.0.0.9' }), '10.0.0.9')
-    assert.equal(managerIpOf({ hosts, nodes: [leader], advertiseAddr: '10.0.0.9' }), '10.0.0.1')
+    assert.equal(findManagerIp({ hosts, nodes: [], advertiseAddr: undefined }), '203.0.113.2')
+    assert.equal(findManagerIp({ hosts, nodes: [], advertiseAddr: '10.0.0.9' }), '10.0.0.9')
+    assert.equal(findManagerIp({ hosts, nodes: [leader], advertiseAddr: '10.0.0.9' }), '10.0.0.1')
     assert.match(plan([host(1)], [], { advertiseAddr: '10.0.0.9' }).text, /swarm at 10\.0\.0\.9/)
   })
 

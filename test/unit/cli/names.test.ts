@@ -5,7 +5,7 @@ import {
   dataNamed,
   fullGrant,
   resolveName,
-  namedObjectsIn,
+  listNamedObjects,
   unknownName,
 } from '../../../src/cli/names/resolve.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
@@ -33,7 +33,7 @@ const specs = [
   inStack('shop', 'blog'),
   inStack('blog', 'db'),
 ]
-const all = namedObjectsIn(specs.map((spec) => ({ spec })))
+const all = listNamedObjects(specs.map((spec) => ({ spec })))
 const here = { stack: 'shop', directory: '/ci/shop', workingDirectory: '/ci/shop', home: '/root' }
 const services = (name: string) => resolveName(all, name, here, 'service')?.services
 

@@ -12,7 +12,7 @@ import {
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { nodeIdOf } from '../../../src/cli/host/context.js'
+import { fetchNodeId } from '../../../src/cli/host/context.js'
 import { forwarder } from '../../../src/cli/ui/forward.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { createContext, readContextHosts, writeContextHosts } from '../../../src/client/contexts.js'
@@ -69,7 +69,7 @@ test('requests and the docker CLI use a forwarded socket, and log in again when 
   await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
   t.after(() => daemon.close())
   const burst = async (client: DaemonClient) =>
-    new Set(await Promise.all(Array.from({ length: 25 }, () => nodeIdOf(client))))
+    new Set(await Promise.all(Array.from({ length: 25 }, () => fetchNodeId(client))))
   assert.deepEqual(await burst(api), new Set('a'))
   const [, socket = assert.fail()] = dockerEnvironment(environment)['DOCKER_HOST']?.split('unix://') ?? []
   const { download } = forwarder(findEndpoint(environment))
@@ -84,11 +84,11 @@ test('a later command needs no session, and its requests share a connection', as
   const daemon = createServer((_, response) => response.end(readFileSync(join(folder, 'a'))))
   await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
   t.after(() => daemon.close())
-  await nodeIdOf(api)
+  await fetchNodeId(api)
   let connections = 0
   daemon.on('connection', () => connections++)
   const later = new DaemonClient(withoutFailover(findEndpoint(environment)))
-  for (let count = 0; count < 5; count++) assert.equal(await nodeIdOf(later), 'a')
+  for (let count = 0; count < 5; count++) assert.equal(await fetchNodeId(later), 'a')
   // The other one asks which node this is.
   assert.equal(connections, 2)
   assert.equal(readFileSync(join(folder, 'log'), 'utf8'), 'login\n')
@@ -104,9 +104,9 @@ test('a daemon that dies during a request on a reused connection is replaced at 
     }
   })
   await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
-  await nodeIdOf(api)
+  await fetchNodeId(api)
   await assert.rejects(api.send('GET', '/fatal'), /Cannot connect/)
-  assert.equal(await nodeIdOf(api), 'b')
+  assert.equal(await fetchNodeId(api), 'b')
 })
 
 test('the dashboard survives the sessions that its pool closes', async (t) => {
@@ -123,7 +123,7 @@ test('a request can time out while it waits for the login', async (t) => {
   const { api } = swarm(t)
   const stop = new AbortController()
   const request = api.send('GET', '/info', { signal: stop.signal })
-  const next = nodeIdOf(api)
+  const next = fetchNodeId(api)
   stop.abort(new Error('too late'))
   await assert.rejects(Promise.race([request, next]), /too late/)
   assert.equal(await next, 'a')
@@ -131,7 +131,10 @@ test('a request can time out while it waits for the login', async (t) => {
 
 test("without forwarding, a burst waits for one login, and stays within sshd's ten sessions", async (t) => {
   const { folder, api } = swarm(t)
-  assert.deepEqual(new Set(await Promise.all(Array.from({ length: 25 }, () => nodeIdOf(api)))), new Set('a'))
+  assert.deepEqual(
+    new Set(await Promise.all(Array.from({ length: 25 }, () => fetchNodeId(api)))),
+    new Set('a'),
+  )
   const log = readFileSync(join(folder, 'log'), 'utf8').split('\n')
   assert.equal(log.lastIndexOf('login'), 0)
   let open = 0
@@ -143,27 +146,27 @@ test('another manager replaces a dead host, unless it has joined another swarm',
   rmSync(join(folder, 'a'))
   serve('b', 'stranger', 'theirs')
   await assert.rejects(
-    nodeIdOf(new DaemonClient(withoutFailover(findEndpoint(environment)))),
+    fetchNodeId(new DaemonClient(withoutFailover(findEndpoint(environment)))),
     /cannot log in/,
   )
-  assert.equal(await nodeIdOf(api), 'c')
+  assert.equal(await fetchNodeId(api), 'c')
   assert.match(String(warnings.mock.calls.at(-1)?.arguments[0]), /@a does not respond; trying .*@c$/)
   assert.match(dockerEnvironment(environment)['DOCKER_HOST'] ?? '', /@c$/)
 })
 
 test('a request that meets a dead daemon fails, and the next one goes to another manager', async (t) => {
   const { folder, api } = swarm(t)
-  assert.equal(await nodeIdOf(api), 'a')
+  assert.equal(await fetchNodeId(api), 'a')
   writeFileSync(join(folder, 'a'), '')
-  await assert.rejects(nodeIdOf(api), /Cannot connect/)
-  assert.equal(await nodeIdOf(api), 'b')
+  await assert.rejects(fetchNodeId(api), /Cannot connect/)
+  assert.equal(await fetchNodeId(api), 'b')
 })
 
 test("the context's own host must be a manager of its swarm, or of none", async (t) => {
   const { folder, serve, api, environment } = swarm(t)
-  const ask = () => nodeIdOf(new DaemonClient(withoutFailover(findEndpoint(environment))))
+  const ask = () => fetchNodeId(new DaemonClient(withoutFailover(findEndpoint(environment))))
   serve('a', 'stranger', 'theirs')
-  await assert.rejects(nodeIdOf(api), /not a known manager of the context's swarm ours/)
+  await assert.rejects(fetchNodeId(api), /not a known manager of the context's swarm ours/)
   // A manager without a leader names no swarm.
   serve('a', 'stranger', '')
   await assert.rejects(ask(), /not a known manager/)
@@ -195,7 +198,7 @@ test('a context that now names another of its managers still fails over, however
     writeContextHosts('skep', { url, swarm: { id: 'ours', managers: stored } }, environment)
   update('ssh://admin@b:22')
   for (const dead of ['a', 'b']) rmSync(join(folder, dead))
-  assert.equal(await nodeIdOf(new DaemonClient(findEndpoint(environment))), 'c')
+  assert.equal(await fetchNodeId(new DaemonClient(findEndpoint(environment))), 'c')
   assert.equal(warnings.mock.callCount(), 2, 'b is not tried twice')
   update('ssh://admin@b:2222')
   assert.equal(readContextHosts('skep', environment).swarm, undefined)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CommanderError, type CommandUnknownOpts, type Option } from 'commander'
-import { optionsIn } from '../../../src/cli/compose-words/apply.js'
+import { toHiddenOptions } from '../../../src/cli/compose-words/apply.js'
 import { composeWords } from '../../../src/cli/compose-words/table.js'
 import { expandHelp, loadProgram } from '../../../src/cli/program.js'
 import { features } from '../../lib/features.js'
@@ -167,16 +167,16 @@ test("a command declares those of Compose's flags that it shares, and no other w
     const own = (command?.options ?? []).filter(({ hidden }) => !hidden)
     const twinsOf = ({ short, long }: Option) =>
       own.filter((one) => one.long === long || (short !== undefined && one.short === short)).map(spelling)
-    for (const option of optionsIn(row.same))
+    for (const option of toHiddenOptions(row.same))
       assert.deepEqual(twinsOf(option), [spelling(option)], `${verb} ${option.flags}`)
-    for (const option of optionsIn([row.idle, row.hidden, ...Object.keys(row.refused ?? {})].join(' ')))
+    for (const option of toHiddenOptions([row.idle, row.hidden, ...Object.keys(row.refused ?? {})].join(' ')))
       assert.deepEqual(twinsOf(option), [], `${verb} ${option.flags}`)
   }
 })
 
 test("Compose's other words are ignored or refused, as the table says", async () => {
   const spellings = (list?: string) =>
-    optionsIn(list).flatMap((option) =>
+    toHiddenOptions(list).flatMap((option) =>
       [option.short ?? [], option.long ?? []]
         .flat()
         .map((flag) => [option, `${flag}${option.required ? ' x' : ''}`] as const),

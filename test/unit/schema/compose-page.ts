@@ -1,4 +1,4 @@
-import { optionsIn } from '../../../src/cli/compose-words/apply.js'
+import { toHiddenOptions } from '../../../src/cli/compose-words/apply.js'
 import { composeWords } from '../../../src/cli/compose-words/table.js'
 
 export const composePagePath = 'docs/reference/compose-commands.md'
@@ -10,7 +10,7 @@ This page lists every command and flag of Docker Compose 5.5, and what happens i
 <!-- \`npm run schema\` writes this page from src/cli/compose-words/table.ts. -->`
 
 const flagsText = (list?: string) =>
-  optionsIn(list)
+  toHiddenOptions(list)
     .map(({ short, long }) => `\`${[short ?? [], long].flat().join(', ')}\``)
     .join(' ')
 const sentence = (text: string) =>

@@ -26,14 +26,14 @@ export const buildxKeys = [
 ] as const satisfies readonly (keyof BuildModel)[]
 
 /** Returns the build context as an absolute path or a URL. */
-export function contextOf(build: BuildModel): string {
+export function resolveContext(build: BuildModel): string {
   return build.context || build['x-directory']
 }
 
 /** Returns the Dockerfile's path, which is absolute if the context is a folder. Undefined for `dockerfile_inline`. */
-export function dockerfileOf(build: BuildModel): string | undefined {
+export function resolveDockerfile(build: BuildModel): string | undefined {
   if (build.dockerfile_inline !== undefined) return undefined
-  const [context, file] = [contextOf(build), build.dockerfile || 'Dockerfile']
+  const [context, file] = [resolveContext(build), build.dockerfile || 'Dockerfile']
   return posix.isAbsolute(context) ? posix.resolve(context, file) : file
 }
 
@@ -56,8 +56,8 @@ export function toBuildCall(build: BuildModel, service: ServiceModel, model: Com
       ? { flag: `id=${target},env=${variable}`, variables: [[variable, content] as const] }
       : { flag: `id=${target},"src=${file.replaceAll('"', '""')}"`, variables: [] }
   })
-  const dockerfile = dockerfileOf(build) ?? '-'
-  const isUsual = ['Dockerfile', posix.join(contextOf(build), 'Dockerfile')].includes(dockerfile)
+  const dockerfile = resolveDockerfile(build) ?? '-'
+  const isUsual = ['Dockerfile', posix.join(resolveContext(build), 'Dockerfile')].includes(dockerfile)
   const flags: Readonly<Record<string, string | boolean | readonly string[] | undefined>> = {
     // Omit `--file` for the default name, so that Docker also finds a lowercase `dockerfile`.
     file: isUsual ? undefined : dockerfile,
@@ -88,7 +88,7 @@ export function toBuildCall(build: BuildModel, service: ServiceModel, model: Com
     [values ?? []].flat().flatMap((value) => (value === false || value === '' ? [] : `--${name}=${value}`)),
   )
   return {
-    args: [...args, contextOf(build)],
+    args: [...args, resolveContext(build)],
     variables: Object.fromEntries(secrets.flatMap(({ variables }) => variables)),
     input: build.dockerfile_inline ?? '',
     directory: build['x-directory'],

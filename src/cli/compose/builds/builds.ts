@@ -6,8 +6,8 @@ import { isSameTag, parseImageReference } from '../../../model/images/image-refe
 import type { BuildModel, ComposeModel, ServiceModel } from '../../../compose/model.js'
 import {
   buildxKeys,
-  contextOf,
-  dockerfileOf,
+  resolveContext,
+  resolveDockerfile,
   serviceOfContext,
   toBuildCall,
   type BuildCall,
@@ -27,7 +27,7 @@ export interface ImageBuild {
   /** The first option in the Compose `build` section that requires the buildx plugin, if any. */
   readonly buildxKey: string | undefined
   readonly call: BuildCall
-  /** See `dockerfileOf`. */
+  /** See `resolveDockerfile`. */
   readonly dockerfile: string | undefined
 }
 
@@ -43,7 +43,7 @@ export function splitBuilds(
   exists: (path: string) => boolean,
 ): { readonly builds: readonly ImageBuild[]; readonly project: Project } {
   const { model: written, positions } = project
-  const failIn =
+  const createFail =
     (key: string): Fail =>
     (text, ...keys) => {
       throw positions.error(text, ['services', key, ...keys])
@@ -53,24 +53,24 @@ export function splitBuilds(
   )
 
   const builds: ImageBuild[] = []
-  for (const key of inBuildOrder(model, failIn)) {
+  for (const key of inBuildOrder(model, createFail)) {
     const service = model.services[key] ?? {}
     const { build, image = '' } = service
     if (build === undefined) continue
-    checkBuild(build, service, failIn(key))
-    checkInputs(build, model, exists, failIn(key))
+    checkBuild(build, service, createFail(key))
+    checkInputs(build, model, exists, createFail(key))
     const call = toBuildCall(build, service, model)
     const other = builds.find((one) => isSameTag(one.image, image) && !isDeepStrictEqual(one.call, call))
     if (other !== undefined)
-      failIn(key)(`${other.service} builds another image under this name: rename one of them`, 'image')
+      createFail(key)(`${other.service} builds another image under this name: rename one of them`, 'image')
     builds.push({
       service: key,
       image,
       tags: [image, ...(build.tags ?? [])],
-      pull: pullOf(written.services[key] ?? {}),
+      pull: getPullPolicy(written.services[key] ?? {}),
       buildxKey: buildxKeys.find((name) => Boolean(build[name])),
       call,
-      dockerfile: dockerfileOf(build),
+      dockerfile: resolveDockerfile(build),
     })
   }
 
@@ -84,28 +84,28 @@ export function splitBuilds(
 export const builtImageName = ({ name }: ComposeModel, key: string): string => `${name}-${key}`.toLowerCase()
 
 /** Returns the builds of the services with these keys, and those whose images they use. */
-export function buildsFor(builds: readonly ImageBuild[], model: ComposeModel, keys: readonly string[]) {
-  const needed = postOrder(keys, basesIn(model))
+export function selectBuilds(builds: readonly ImageBuild[], model: ComposeModel, keys: readonly string[]) {
+  const needed = postOrder(keys, createBaseLookup(model))
   return builds.filter(({ service }) => needed.includes(service))
 }
 
-const basesIn =
+const createBaseLookup =
   ({ services }: ComposeModel) =>
   (key: string) =>
     Object.values(services[key]?.build?.additional_contexts ?? {}).flatMap(
       (context) => serviceOfContext(context) ?? [],
     )
 
-function pullOf({ image, pull_policy: policy = 'missing' }: ServiceModel): ImageBuild['pull'] {
+function getPullPolicy({ image, pull_policy: policy = 'missing' }: ServiceModel): ImageBuild['pull'] {
   if (!image || policy === 'build' || policy === 'never') return 'never'
   return policy === 'missing' || policy === 'if_not_present' ? 'first' : 'always'
 }
 
-function inBuildOrder(model: ComposeModel, failIn: (key: string) => Fail): readonly string[] {
-  const [{ services }, bases] = [model, basesIn(model)]
+function inBuildOrder(model: ComposeModel, createFail: (key: string) => Fail): readonly string[] {
+  const [{ services }, bases] = [model, createBaseLookup(model)]
   const cycle = findCycle(Object.keys(services), bases)
   if (cycle !== undefined)
-    failIn(cycle[0] ?? '')(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
+    createFail(cycle[0] ?? '')(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
   // Build a service after its `depends_on` services, because its Dockerfile may use one of their images in FROM.
   const started = postOrder(Object.keys(services), (key) => Object.keys(services[key]?.depends_on ?? {}))
   return postOrder(started, bases)
@@ -133,8 +133,8 @@ function checkInputs(
   const need = (path: string, ...keys: readonly string[]) => {
     if (isMissing(path)) fail(`cannot find ${path}: create it, or correct the path`, 'build', ...keys)
   }
-  need(contextOf(build), 'context')
-  const dockerfile = dockerfileOf(build) ?? ''
+  need(resolveContext(build), 'context')
+  const dockerfile = resolveDockerfile(build) ?? ''
   if (isMissing(dockerfile.replace(/\/Dockerfile$/, '/dockerfile'))) need(dockerfile, 'dockerfile')
   for (const [name, context] of Object.entries(build.additional_contexts ?? {})) {
     need(context, 'additional_contexts', name)
@@ -163,7 +163,7 @@ export function mergedBuilds(builds: readonly ImageBuild[]): readonly ImageBuild
 }
 
 /** Returns the earlier builds whose images a build may use. If its Dockerfile does not tell, these are all of them. */
-export function basesOf(
+export function findBases(
   { dockerfile, call }: ImageBuild,
   earlier: readonly ImageBuild[],
   readFile: ReadFile,

@@ -10,7 +10,7 @@ import { relabelSwarm } from '../../../cli/label/command.js'
 import { pinImage } from '../../../cli/deploy/pin-image.js'
 import { deployProxy, isOwnProxy } from './own-proxy.js'
 import { proxyPorts, proxySpec } from './proxy-service.js'
-import { siteLines, sitesIn } from '../../../cli/status/site-table.js'
+import { siteLines, listSites } from '../../../cli/status/site-table.js'
 import { connect } from '../../../cli/target.js'
 
 const defaultImage = followedImage(programs.traefik)
@@ -112,7 +112,7 @@ httpCommand
   .description('Lists each route with its service, its tasks and the state of its certificate.')
   .action(async () => {
     const { format } = httpCommand.opts()
-    const sites = sitesIn((await call(connect(), 'GET /skep/v1/status')).services)
+    const sites = listSites((await call(connect(), 'GET /skep/v1/status')).services)
     printAs(format, sites, siteLines(sites).join('\n'))
   })
 

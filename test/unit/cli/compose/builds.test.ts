@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { splitBuilds, basesOf, mergedBuilds } from '../../../../src/cli/compose/builds/builds.js'
+import { splitBuilds, findBases, mergedBuilds } from '../../../../src/cli/compose/builds/builds.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
 import { projectOfText } from './stack-of.js'
 
@@ -227,7 +227,7 @@ services:
   tools: { build: tools }
   web: { build: ${build}, depends_on: [tools] }`)
     const read = () => (dockerfile === undefined ? undefined : Buffer.from(dockerfile))
-    return basesOf(builds[2] ?? assert.fail(), builds.slice(0, 2), read).map(({ service }) => service)
+    return findBases(builds[2] ?? assert.fail(), builds.slice(0, 2), read).map(({ service }) => service)
   }
   assert.deepEqual(waitsFor('.', 'FROM node\nRUN echo $HOME base'), [])
   assert.deepEqual(waitsFor('.', 'from \\\n  base:1'), ['base'])

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isOn, locateProject, type ComposeInvocation } from '../../../../src/cli/compose/locate.js'
+import { isTrue, locateProject, type ComposeInvocation } from '../../../../src/cli/compose/locate.js'
 import { loadProject } from '../../../../src/cli/compose/project.js'
 import { FolderError } from '../../../../src/compose/project.js'
 import { projectOfText } from './stack-of.js'
@@ -123,7 +123,12 @@ test('a folder named .env is skipped, but a .env that cannot be read is an error
 })
 
 test('a switch is on only for a whole word that means yes', () => {
-  assert.deepEqual(['1', 'T', 'true', 'y', '10', 'not', '', undefined].filter(isOn), ['1', 'T', 'true', 'y'])
+  assert.deepEqual(['1', 'T', 'true', 'y', '10', 'not', '', undefined].filter(isTrue), [
+    '1',
+    'T',
+    'true',
+    'y',
+  ])
 })
 
 test('the profile * selects all services, and the others are listed as inactive', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lookupIn, parseEnvFile, parseRawEnvFile } from '../../../../src/cli/compose/env-file.js'
+import { createLookup, parseEnvFile, parseRawEnvFile } from '../../../../src/cli/compose/env-file.js'
 import { interpolate } from '../../../../src/cli/compose/interpolate.js'
 import { merge, uniqueItems } from '../../../../src/cli/compose/merge.js'
 import { parsePort } from '../../../../src/compose/ports.js'
@@ -10,7 +10,7 @@ import { textsOf, without, type Mapping } from '../../../../src/compose/tree.js'
 import { parseVolume } from '../../../../src/compose/volumes.js'
 import type { Environment } from '../../../../src/compose/model.js'
 
-const lookup = lookupIn({ SET: 'outer', EMPTY: '' })
+const lookup = createLookup({ SET: 'outer', EMPTY: '' })
 
 test('a name without a value in an env file gets the outer value, if there is one', () => {
   for (const parse of [parseEnvFile, parseRawEnvFile])
