@@ -54,16 +54,16 @@ export class DockerClient {
 
   /** Sends a request, and returns the response with its body still unread. */
   async open(method: Method, path: string, options: SendOptions = {}): Promise<EngineStream> {
-    const response = await this.#transport.stream(requestOf(method, path, options), options.signal)
+    const response = await this.#transport.stream(buildRequest(method, path, options), options.signal)
     if (isSuccess(response)) return response
-    throw this.errorOf(await readWhole(response, options.signal))
+    throw this.toError(await readWhole(response, options.signal))
   }
 
   /** Sends a request, and returns the response's body. */
   async send(method: Method, path: string, options: SendOptions = {}): Promise<Buffer> {
-    const response = await this.#transport.call(requestOf(method, path, options), options.signal)
+    const response = await this.#transport.call(buildRequest(method, path, options), options.signal)
     if (isSuccess(response)) return response.body
-    throw this.errorOf(response)
+    throw this.toError(response)
   }
 
   /** Sends a request, and returns the response's JSON unchecked, or undefined if the body is empty. */
@@ -82,12 +82,12 @@ export class DockerClient {
     return readResponse(shape, `${method} ${path}`, await this.send(method, path, options))
   }
 
-  protected errorOf(response: EngineResponse): Error {
+  protected toError(response: EngineResponse): Error {
     return refusal(response)
   }
 }
 
-function requestOf(method: Method, path: string, { json, headers, upload }: SendOptions): EngineRequest {
+function buildRequest(method: Method, path: string, { json, headers, upload }: SendOptions): EngineRequest {
   return { method, path, body: json, headers, upload }
 }
 
@@ -103,7 +103,7 @@ export function refusal({ status, body }: EngineResponse): DaemonError {
 }
 
 /** Returns the body of a successful response. @throws {DaemonError} */
-export function bodyOf(response: EngineResponse): Buffer {
+export function getBody(response: EngineResponse): Buffer {
   if (isSuccess(response)) return response.body
   throw refusal(response)
 }

@@ -42,7 +42,7 @@ export class DaemonConnection implements ApiTransport {
     this.#endpoint = endpoint
     this.#unreachable = unreachable
     // On this machine, each request has its own connection, because that is cheap and survives a daemon's restart.
-    this.#pool = endpoint.options.socketPath === undefined && poolOf(endpoint)
+    this.#pool = endpoint.options.socketPath === undefined && getPool(endpoint)
   }
 
   async call(request: EngineRequest, signal?: AbortSignal): Promise<EngineResponse> {
@@ -107,7 +107,7 @@ export class DaemonConnection implements ApiTransport {
 }
 
 /** Reuses connections, because a new one costs a round trip over SSH, and two with TLS. */
-function poolOf({ options: { createConnection }, tls }: DaemonEndpoint): Agent {
+function getPool({ options: { createConnection }, tls }: DaemonEndpoint): Agent {
   const pool = new (tls === undefined ? Agent : TlsAgent)({ keepAlive: true })
   const keep = pool.keepSocketAlive.bind(pool)
   pool.keepSocketAlive = (connection) => {

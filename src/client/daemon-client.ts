@@ -52,7 +52,7 @@ export class DaemonClient extends DockerClient {
     return super.json(method, path, options)
   }
 
-  protected override errorOf(response: EngineResponse): Error {
+  protected override toError(response: EngineResponse): Error {
     const { status, message } = refusal(response)
     if (status === 404 && message === 'page not found')
       return new Error(`the daemon at ${this.url} is not skepd: name yours with --host or DOCKER_HOST`)

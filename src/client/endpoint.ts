@@ -25,9 +25,9 @@ type TlsFiles = DaemonEndpoint['tls']
  */
 export function findEndpoint(environment: ProcessVariables): DaemonEndpoint {
   const given = environment['DOCKER_HOST'] ?? ''
-  if (given !== '') return endpointOf(given, tlsOfEnvironment(environment))
+  if (given !== '') return parseEndpoint(given, tlsOfEnvironment(environment))
   const context = chosenContext(environment)
-  if (context === undefined) return endpointOf(`unix://${usualSocket(environment)}`, undefined)
+  if (context === undefined) return parseEndpoint(`unix://${usualSocket(environment)}`, undefined)
   return endpointOfContext(context, environment)
 }
 
@@ -122,7 +122,7 @@ export function chosenSocket(environment: ProcessVariables): string | undefined 
 /** All clients of a command share these, so that they agree on the manager. */
 const sshEndpoints = new Map<string, SshEndpoint>()
 
-function endpointOf(url: string, tls: TlsFiles, swarm?: KnownSwarm): DaemonEndpoint {
+function parseEndpoint(url: string, tls: TlsFiles, swarm?: KnownSwarm): DaemonEndpoint {
   const { protocol, hostname, port } = parseUrl(url)
   if (protocol === 'unix:') {
     return { url, options: { socketPath: url.slice('unix://'.length) }, tls: undefined }
@@ -170,7 +170,7 @@ export function proxyVariables(environment: ProcessVariables): Record<string, st
 export function endpointOfContext(name: string, environment: ProcessVariables): DaemonEndpoint {
   const { url, swarm } = readContextHosts(name, environment)
   const tls = join(contextFolder('tls', name, environment), 'docker')
-  return endpointOf(url, existsSync(tls) ? readTls(tls) : undefined, swarm)
+  return parseEndpoint(url, existsSync(tls) ? readTls(tls) : undefined, swarm)
 }
 
 /** Reads the TLS files in DOCKER_CERT_PATH if DOCKER_TLS_VERIFY is set, as the docker CLI does. */

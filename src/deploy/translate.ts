@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream'
-import { bodyOf, DockerClient, DaemonError, refusal } from '../client/client.js'
+import { getBody, DockerClient, DaemonError, refusal } from '../client/client.js'
 import { imageShape, type ImageInspect } from '../client/responses.js'
 import { readResponse, type ApiTransport, type EngineResponse } from '../client/transport.js'
 import { objectPaths, withModelPath } from '../compose/refusals.js'
@@ -96,7 +96,7 @@ function withoutSecrets(sent: Buffer): string {
 
 /** A client whose errors keep their code and details, so that they can be passed on to the API's caller. */
 class ManagerClient extends DockerClient {
-  protected override errorOf(response: EngineResponse): Error {
+  protected override toError(response: EngineResponse): Error {
     const { code, details } = (tryParseJson(response.body) ?? {}) as Partial<SwarmError>
     return new DaemonError(response.status, refusal(response).message, details, code)
   }
@@ -146,7 +146,7 @@ function deployerImages(pull: (image: string) => Promise<EngineResponse>): Prepa
     find: (image) => Promise.resolve(pulled.get(image)),
     pull: (image) =>
       pull(image)
-        .then((response) => void pulled.set(image, readResponse(imageShape, image, bodyOf(response))))
+        .then((response) => void pulled.set(image, readResponse(imageShape, image, getBody(response))))
         .catch(errorText),
     store: refuse,
     upload: refuse,

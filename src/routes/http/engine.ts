@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify'
-import { bodyOf } from '../../client/client.js'
+import { getBody } from '../../client/client.js'
 import { parseResponse, type EngineResponse } from '../../client/transport.js'
 import type { HostEngine, LatestResponse } from '../../worker/engine/interface.js'
 import { isTransient } from '../../model/errors.js'
@@ -19,7 +19,7 @@ export async function latestResponse(engine: HostEngine, path: string): Promise<
 
 /** Parses the JSON body of an engine response. @throws {DaemonError} if the response is an error. */
 export function contentOf(response: EngineResponse): unknown {
-  return parseResponse('a request', bodyOf(response))
+  return parseResponse('a request', getBody(response))
 }
 
 /** Sends the engine's response to the client. */

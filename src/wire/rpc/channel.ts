@@ -140,11 +140,11 @@ export class CallChannel {
 
   /**
    * Returns the stream that the peer sends. It ends only after the peer's `End`, so a stream that is cut off fails.
-   * @param errorOf converts a `PeerFailure`, or the reason why the channel closed, to the stream's error.
+   * @param toError converts a `PeerFailure`, or the reason why the channel closed, to the stream's error.
    */
   receive(
     { stallMs, chunkBytes = defaultChunkBytes }: CallStreams,
-    errorOf: (cause: unknown) => Error,
+    toError: (cause: unknown) => Error,
   ): Readable {
     const stream = new Readable({
       objectMode: true,
@@ -152,10 +152,10 @@ export class CallChannel {
       read: () => {
         this.within(stallMs, this.read(FrameType.Chunk, chunkBytes, true)).then(
           ({ type, payload }) => {
-            if (type === FrameType.Failure) stream.destroy(errorOf(new PeerFailure(payload)))
+            if (type === FrameType.Failure) stream.destroy(toError(new PeerFailure(payload)))
             else stream.push(type === FrameType.End ? null : payload)
           },
-          (error: unknown) => stream.destroy(errorOf(error)),
+          (error: unknown) => stream.destroy(toError(error)),
         )
       },
     })

@@ -108,7 +108,7 @@ export class CallClient {
       },
       open: async (call, request, options = {}) => {
         const { reply, exchange, channel } = await this.#start(peer, call, request, options)
-        const output = channel.receive(call.streams ?? { stallMs: 0 }, (cause) => exchange.errorOf(cause))
+        const output = channel.receive(call.streams ?? { stallMs: 0 }, (cause) => exchange.toError(cause))
         return { reply, output: output.once('close', () => exchange.end()) }
       },
     }
@@ -150,7 +150,7 @@ export class CallClient {
       if (reply === undefined) throw new Error(`its reply to ${name} is malformed`)
       return { reply, exchange, channel }
     } catch (cause) {
-      const error = exchange.errorOf(cause)
+      const error = exchange.toError(cause)
       exchange.end()
       throw error
     }
@@ -270,7 +270,7 @@ class Exchange {
   }
 
   /** Returns the error that the caller sees. */
-  errorOf(cause: unknown): Error {
+  toError(cause: unknown): Error {
     if (!(cause instanceof PeerFailure))
       return this.#inputError ?? this.#peer.unreachable(this.signal.aborted ? this.signal.reason : cause)
     const failure = this.parse(failureShape, cause.payload)

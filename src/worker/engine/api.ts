@@ -1,7 +1,7 @@
 import { SwarmError } from '../../model/errors.js'
 import { filtersQuery, type ListFilters } from '../../model/filters.js'
 import type { PullEvent, PullProgress } from '../../model/images/pull-progress.js'
-import { bodyOf, DaemonError, DockerClient, tolerating, type SendOptions } from '../../client/client.js'
+import { getBody, DaemonError, DockerClient, tolerating, type SendOptions } from '../../client/client.js'
 import { readLines } from '../../client/multiplexed.js'
 import type { HostEngine } from './interface.js'
 import {
@@ -50,7 +50,7 @@ export class EngineApi extends DockerClient {
   /** Returns the engine's `/info`. Falls back to the last cached response if the engine is slow. */
   async info(): Promise<EngineInfo> {
     const response = this.engine.resumedInfo ?? (await this.engine.ask('/info'))
-    return readResponse(infoShape, 'GET /info', bodyOf(response))
+    return readResponse(infoShape, 'GET /info', getBody(response))
   }
 
   async inspectContainer(ref: string, signal?: AbortSignal): Promise<ContainerInspect> {

@@ -155,7 +155,7 @@ test('a deployer on real engines', { skip }, async (t) => {
 
   const create =
     'service create -d -l com.docker.stack.namespace=shop --no-resolve-image --restart-condition none'
-  const errorOf = (service: string) =>
+  const toError = (service: string) =>
     eventually(
       `${service} to end`,
       async () => (await lab.on(1, `service ps --no-trunc --format {{.Error}} ${service}`)) || false,
@@ -168,8 +168,8 @@ test('a deployer on real engines', { skip }, async (t) => {
     await succeeds(`docker -c ci1 ${create} --name shop_thief ${where} -l skep.image=local ${built}`)
     await succeeds(`docker -c ci1 ${create} --name shop_cached busybox true`)
     await lab.on(1, `${create} --name shop_control ${where} --stop-signal KILL busybox nc -ll -p 80 -e true`)
-    assert.match(await errorOf('shop_thief'), /volume shop_host exists on this node with a driver or options/)
-    assert.match(await errorOf('shop_cached'), /neither the node's cache nor its logins/)
+    assert.match(await toError('shop_thief'), /volume shop_host exists on this node with a driver or options/)
+    assert.match(await toError('shop_cached'), /neither the node's cache nor its logins/)
     const task = (await taskOf('shop_control')).trim()
     await eventually('the control to read the host', () => lab.on(1, `exec ${task} ls /host/passwd`))
     await eventually('the refusal', async () =>
@@ -185,7 +185,7 @@ test('a deployer on real engines', { skip }, async (t) => {
       const where = '--constraint node.hostname==node-1 --mount src=folder,dst=/host -l skep.scratch=all'
       const built = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')
       await succeeds(`docker -c ci1 ${create} --name shop_writer ${where} -l skep.image=local ${built}`)
-      assert.match(await errorOf('shop_writer'), /as a writable folder of the host/)
+      assert.match(await toError('shop_writer'), /as a writable folder of the host/)
       await lab.on(1, 'service rm shop_writer')
     },
   )

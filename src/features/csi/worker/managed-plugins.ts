@@ -3,7 +3,7 @@ import { Type } from 'typebox'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { Shape } from '../../../model/validation/shape.js'
 import type { Spec } from '../../../model/spec/schema.js'
-import { bodyOf } from '../../../client/client.js'
+import { getBody } from '../../../client/client.js'
 import type { HostEngine } from '../../../worker/engine/interface.js'
 import { infoShape } from '../../../client/responses.js'
 import { readResponse } from '../../../client/transport.js'
@@ -31,7 +31,7 @@ const pluginsShape = new Shape(Type.Union([Type.Array(PluginSchema), Type.Null()
 /** Implements `ListCsiPlugins` with Docker's managed plugins (`docker plugin install`). Other engines have none. */
 export async function listManagedPlugins(engine: Engine): Promise<readonly CsiPlugin[]> {
   if (engine.kind !== 'docker') return []
-  const body = bodyOf(await engine.ask('/plugins'))
+  const body = getBody(await engine.ask('/plugins'))
   return (readResponse(pluginsShape, 'GET /plugins', body) ?? [])
     .filter(({ Enabled }) => Enabled)
     .map((plugin) => managedPlugin(engine, plugin))
