@@ -7,8 +7,8 @@ import {
   isList,
   isMapping,
   PathRules,
-  textOf,
-  textsOf,
+  asText,
+  asTexts,
   type Mapping,
   type Rewrite,
   type Value,
@@ -24,7 +24,7 @@ function toList(value: Value): Value {
 /** Converts `[A=1, B]` to `{A: '1', B: null}`, and all values to strings. */
 function toVariables(value: Value): Mapping {
   if (isMapping(value)) return mapValues(value, toText)
-  const pairs = textsOf(value).map((item) => item.split(/=(.*)/s))
+  const pairs = asTexts(value).map((item) => item.split(/=(.*)/s))
   return Object.fromEntries(pairs.map(([name = '', text = null]) => [name, text]))
 }
 
@@ -35,7 +35,7 @@ function toLabels(value: Value): Value {
 
 /** Returns a rule that converts a list `[a, b]` to `{a: inner, b: inner}`. */
 function keyed(inner: Value): Rewrite {
-  return (value) => (isList(value) ? Object.fromEntries(textsOf(value).map((name) => [name, inner])) : value)
+  return (value) => (isList(value) ? Object.fromEntries(asTexts(value).map((name) => [name, inner])) : value)
 }
 
 /** Returns a rule that converts a string `a` to `{[key]: a}`, and adds the defaults in `others`. */
@@ -57,7 +57,7 @@ function toDevice(value: Value): Value {
 function toPorts(value: Value): Value {
   if (!isList(value)) return value
   return value.flatMap((port) =>
-    isMapping(port) ? [{ mode: 'ingress', protocol: 'tcp', ...port }] : textsOf(port).flatMap(parsePort),
+    isMapping(port) ? [{ mode: 'ingress', protocol: 'tcp', ...port }] : asTexts(port).flatMap(parsePort),
   )
 }
 
@@ -65,9 +65,9 @@ function toPorts(value: Value): Value {
 function toHosts(value: Value): Value {
   const hosts = isMapping(value)
     ? Object.entries(value).flatMap(([name, addresses]) =>
-        textsOf(addresses).map((address) => [name, address]),
+        asTexts(addresses).map((address) => [name, address]),
       )
-    : textsOf(value).map((host) => {
+    : asTexts(value).map((host) => {
         const [, name = '', address = ''] = /^([^=:]+)[=:](.+)$/.exec(host) ?? []
         if (name === '') throw new Error(`invalid host ${JSON.stringify(host)}: write NAME=ADDRESS`)
         return [name, address]
@@ -122,7 +122,7 @@ export const longForms = new PathRules<Rewrite>({
   ...group(toLabels, service, 'storage_opt volumes.*.volume.labels gpus.*.options networks.*.driver_opts'),
   ...group(toList, service, 'dns_search tmpfs label_file env_file build.cache_from build.no_cache_filter'),
   // An empty server typically comes from `${DNS:-}`.
-  [`${service}dns`]: (value) => textsOf(value).filter((server) => server !== ''),
+  [`${service}dns`]: (value) => asTexts(value).filter((server) => server !== ''),
   ...group(command, service, 'command entrypoint post_start.*.command pre_stop.*.command'),
   ...group(keyed(null), service, 'networks models'),
   [`${service}depends_on`]: keyed(started),
@@ -155,7 +155,7 @@ export const longForms = new PathRules<Rewrite>({
   ...group(toInteger, service, 'cpu_count cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares'),
   ...group(toInteger, service, 'oom_score_adj pids_limit scale healthcheck.retries ports.*.target'),
   ...group(toInteger, service, 'ulimits.* ulimits.*.soft ulimits.*.hard'),
-  [`${service}volumes.*.tmpfs.mode`]: (value) => Number(`0o${textOf(toFileMode(value))}`),
+  [`${service}volumes.*.tmpfs.mode`]: (value) => Number(`0o${asText(toFileMode(value))}`),
   ...group(toInteger, deploy, 'replicas restart_policy.max_attempts placement.max_replicas_per_node'),
   ...group(toInteger, deploy, 'update_config.parallelism rollback_config.parallelism'),
   ...group(toNumber, deploy, 'update_config.max_failure_ratio rollback_config.max_failure_ratio'),

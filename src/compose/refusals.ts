@@ -2,7 +2,7 @@
 import { SwarmError, type ErrorDetails } from '../model/errors.js'
 import { optionNames } from '../model/labels/container-options.js'
 import type { Project } from './project.js'
-import { serviceNameOf } from './stack/adapt/swarm-names.js'
+import { toServiceName } from './stack/adapt/swarm-names.js'
 
 /** The section and key of each object of a model, by its kind and name in the swarm, as in `service shop_web`. */
 export type ObjectPaths = ReadonlyMap<string, readonly [section: string, key: string]>
@@ -37,7 +37,7 @@ const optionLabels = ['container-name', ...optionNames]
 
 export function objectPaths(model: Project['model']): ObjectPaths {
   const services = Object.keys(model.services).map(
-    (key) => [`service ${serviceNameOf(model.name, key)}`, ['services', key]] as const,
+    (key) => [`service ${toServiceName(model.name, key)}`, ['services', key]] as const,
   )
   const others = (['network', 'secret', 'config'] as const).flatMap((kind) =>
     Object.entries(model[`${kind}s`]).map(

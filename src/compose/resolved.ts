@@ -11,7 +11,7 @@ import {
   isMapping,
   ofMappings,
   PathRules,
-  textOf,
+  asText,
   without,
   type Rewrite,
   type Value,
@@ -73,7 +73,7 @@ const asWritten = new PathRules<Rewrite>({
   ),
   // It fills in the default. Another spelling of the same path would replace the tasks.
   'services.*.secrets.*': ofMappings((secret) =>
-    secret['target'] === `/run/secrets/${textOf(secret['source'])}` ? without(secret, ['target']) : secret,
+    secret['target'] === `/run/secrets/${asText(secret['source'])}` ? without(secret, ['target']) : secret,
   ),
 })
 
@@ -84,7 +84,7 @@ function refuse(text: string): never {
 const unresolved = () => refuse("is not resolved: send the output of 'docker compose config --format json'")
 
 function mustBeOfNode(path: Value | undefined): void {
-  if (!/^(\/|\{\{)/.test(textOf(path) ?? ''))
+  if (!/^(\/|\{\{)/.test(asText(path) ?? ''))
     refuse(
       'needs files of your machine: write the absolute path on a node, or use a named volume or a config',
     )
@@ -122,7 +122,7 @@ const withoutMachine = new PathRules<Rewrite>({
  * @param warnings gets a line for each such volume, because the user may have written that very name.
  */
 function renaming({ tree }: Layer, stack: string, warnings: string[]): PathRules<Rewrite> {
-  const project = textOf(tree['name']) ?? stack
+  const project = asText(tree['name']) ?? stack
   const rename: Rewrite = (value, [kind, key]) => {
     const { name, ...resource } = asMapping(value)
     if (project === stack || resource['external'] === true || name !== `${project}_${key}`) return value

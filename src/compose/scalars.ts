@@ -1,6 +1,6 @@
 import { formatDuration, parseDuration, second } from '../model/text/duration.js'
 import { parseBytes } from '../model/text/units.js'
-import { textOf, type Value } from './tree.js'
+import { asText, type Value } from './tree.js'
 
 /**
  * Interpolated or quoted values in a Compose file are always strings. These functions convert them to the type that the
@@ -27,7 +27,7 @@ export function toNumber(value: Value): Value {
 
 /** @throws {Error} for a fraction, and for a string that is not a decimal integer. */
 export function toInteger(value: Value): Value {
-  const text = textOf(value)
+  const text = asText(value)
   if (text === undefined) return value
   if (!/^[-+]?\d+$/.test(text))
     throw new Error(`invalid number ${JSON.stringify(value)}: write a whole number`)
@@ -58,7 +58,7 @@ export function toDuration(value: Value): Value {
 
 /** Converts a file mode to an octal string such as `0440`. @throws {Error} for an invalid mode. */
 export function toFileMode(value: Value): Value {
-  const digits = typeof value === 'number' ? value.toString(8) : (textOf(value) ?? '')
+  const digits = typeof value === 'number' ? value.toString(8) : (asText(value) ?? '')
   if (!/^\+?[0-7]+$/.test(digits)) throw new Error(`invalid mode ${JSON.stringify(value)}: write it as 0440`)
   return `0${Number.parseInt(digits, 8).toString(8)}`
 }

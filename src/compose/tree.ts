@@ -60,13 +60,13 @@ export function without(tree: Mapping, [key, ...rest]: Path): Mapping {
 }
 
 /** Returns a scalar as a string, and undefined for mappings, lists and null. */
-export function textOf(value: Value | undefined): string | undefined {
+export function asText(value: Value | undefined): string | undefined {
   return value === undefined || value === null || typeof value === 'object' ? undefined : String(value)
 }
 
 /** Returns the scalars of a list as strings. A single scalar counts as a list of one. */
-export function textsOf(value: Value | undefined): readonly string[] {
-  return (isList(value) ? value : [value]).flatMap((item) => textOf(item) ?? [])
+export function asTexts(value: Value | undefined): readonly string[] {
+  return (isList(value) ? value : [value]).flatMap((item) => asText(item) ?? [])
 }
 
 export function asMapping(value: Value): Mapping {

@@ -4,7 +4,7 @@ import { mountAt, mountName, type DataHome } from '../model/volumes/service-data
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { call } from '../routes/call.js'
-import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { Stack } from '../compose/stack/stack.js'
 import { toComposeService, withStartFirst } from '../compose/stack/update-order.js'
@@ -74,7 +74,7 @@ export function draftedStack(
   const ordered = services.map((spec) => withStartFirst(spec, written.dependencies))
   const isIn = (specs: readonly ServiceSpec[], name: string) => specs.some(({ Name }) => Name === name)
   const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>
-    serviceNameOf(model.name, key),
+    toServiceName(model.name, key),
   )
   return {
     ...written,

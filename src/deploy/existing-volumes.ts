@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { call, checked, type Api } from '../routes/call.js'
-import { mountsOf } from '../compose/files/binds.js'
+import { getMounts } from '../compose/files/binds.js'
 import { volumesShape } from '../client/responses.js'
 import { isPlainVolume } from '../model/volumes/local-volumes.js'
 import { argv, inline } from '../model/text/shell.js'
@@ -106,7 +106,7 @@ function driverName(name: string | undefined): string {
 /** Returns the `VolumeOptions` of every mount of this volume. External volumes have no stack label and are skipped. */
 function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Declaration[] {
   return services
-    .flatMap(mountsOf)
+    .flatMap(getMounts)
     .flatMap(({ Source, VolumeOptions: options }) =>
       Source === name && options?.Labels?.[stackLabel] !== undefined ? options : [],
     )

@@ -3,7 +3,7 @@ import { readValidLabel } from '../model/labels/index.js'
 import { targetOf } from '../model/volumes/local-volumes.js'
 import { isDeclaredScratch, scratchLabel } from '../model/volumes/mount-kinds.js'
 import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
-import { mountsOf } from '../compose/files/binds.js'
+import { getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { errorText } from '../model/errors.js'
 import { usesLocalImage } from '../model/images/local-images.js'
@@ -172,7 +172,7 @@ export function afterRemoval(
     ({ target }) => keptTargets(before.spec).includes(target) && !isDeclaredScratch(spec, target),
   )
   // A new mount may be where the next version of a database looks for its files.
-  const hasNewMount = mountsOf(spec).some(
+  const hasNewMount = getMounts(spec).some(
     (mount) => mountAt(before.spec, targetOf(mount))?.Source !== mount.Source,
   )
   const dropped = old.filter(({ target }) => !hasNewMount && mountAt(spec, target) === undefined)

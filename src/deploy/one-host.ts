@@ -2,9 +2,9 @@ import { requiredNodes } from '../model/placement/constraint.js'
 import { readsPath } from '../model/volumes/local-volumes.js'
 import { commonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import type { DataHome } from '../model/volumes/service-data.js'
-import { constraintsOf, mountsOf } from '../compose/files/binds.js'
+import { getConstraints, getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
-import { nodesOf } from '../compose/files/on-node.js'
+import { listDataNodes } from '../compose/files/on-node.js'
 import { usesDiscovery } from '../model/services/discovery.js'
 import { isDockerSocket } from '../model/services/docker-socket.js'
 import type { PinCause } from '../model/labels/pins.js'
@@ -36,7 +36,7 @@ export function onOneHost(
   nodeId: string,
 ): Placed {
   const free = services.filter(
-    (spec) => spec.Mode?.Replicated !== undefined && constraintsOf(spec).length === 0,
+    (spec) => spec.Mode?.Replicated !== undefined && getConstraints(spec).length === 0,
   )
   const hostBound = free.filter((spec) => hostCauseOf(spec, free) !== undefined)
   const causeOf = (spec: ServiceSpec) => hostCauseOf(spec, free) ?? 'proxy'
@@ -46,7 +46,7 @@ export function onOneHost(
   const pinned = deployedOf(hostBound).filter(({ spec }) => isPinnedToHost(spec))
   // Prefer the data's current node, so that the other services follow it after a move or a restore.
   const [known] = [
-    ...pinned.flatMap(({ data }) => nodesOf(data)).map((node) => node.nodeId),
+    ...pinned.flatMap(({ data }) => listDataNodes(data)).map((node) => node.nodeId),
     ...deployedOf(hostBound).flatMap(({ spec }) => requiredNodes(spec, ['node.id'])),
   ]
   const hostId = known ?? nodeId
@@ -80,10 +80,10 @@ export function onOneHost(
 /** Returns why a service must run on the stack's shared node, or undefined if it has no such need of its own. */
 function hostCauseOf(spec: ServiceSpec, services: readonly ServiceSpec[]): PinCause | undefined {
   const { Mode, TaskTemplate: task } = spec
-  const inMemory = mountsOf(spec).filter(
+  const inMemory = getMounts(spec).filter(
     ({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.['type'] === 'tmpfs',
   )
-  const others = services.filter((other) => other !== spec).flatMap(mountsOf)
+  const others = services.filter((other) => other !== spec).flatMap(getMounts)
   if (inMemory.some(({ Source }) => others.some((mount) => mount.Source === Source))) return 'memory-volume'
   if ((Mode?.Replicated?.Replicas ?? 1) > 1) return undefined
   if (readsSocket(spec)) return 'socket'
@@ -134,7 +134,7 @@ export function withoutDataPins(
       (mount) => !readsPath(mount) && !shared.includes(mount.source),
     )
     if (nodeId === undefined || mounts.length === 0) return { spec, homes: [] }
-    const Constraints = constraintsOf(spec).filter((text) => text !== pinTo(nodeId))
+    const Constraints = getConstraints(spec).filter((text) => text !== pinTo(nodeId))
     return {
       spec: { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } },
       homes: mounts.map(({ target }) => ({ serviceName, target, nodeId })),

@@ -1,6 +1,6 @@
 import type { ServiceSpec } from '../model/spec/index.js'
 import { stackOf } from '../model/stacks/stack.js'
-import { constraintsOf } from '../compose/files/binds.js'
+import { getConstraints } from '../compose/files/binds.js'
 import { isDiscoverable, readsSocket } from './one-host.js'
 
 /**
@@ -43,5 +43,5 @@ function isProxy(spec: ServiceSpec): boolean {
 }
 
 function mayRunAnywhere(spec: ServiceSpec): boolean {
-  return spec.Mode?.Replicated !== undefined && isDiscoverable(spec) && constraintsOf(spec).length === 0
+  return spec.Mode?.Replicated !== undefined && isDiscoverable(spec) && getConstraints(spec).length === 0
 }

@@ -1,11 +1,11 @@
 import type { ComposeError } from '../compose/positions.js'
-import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import type { Project } from '../compose/project.js'
 
 /** Returns the key under which the Compose file has the service with this name in the swarm. */
 export function keyOfService(name: string | undefined, model: Project['model']): string | undefined {
-  return Object.keys(model.services).find((key) => serviceNameOf(model.name, key) === name)
+  return Object.keys(model.services).find((key) => toServiceName(model.name, key) === name)
 }
 
 /** Returns an error with the position of a service's `image`. */

@@ -6,7 +6,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
 import { servicesWithFoundData } from '../compose/files/found-data.js'
 import { placeBinds } from '../compose/files/place.js'
-import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../compose/stack/adapt/swarm-names.js'
 import { deployedDataMounts } from '../compose/stack/local-data.js'
 import { bindFacts, withoutNodePaths } from './bind-facts.js'
 import type { DeployContext } from './context.js'
@@ -59,7 +59,7 @@ export const placeFiles: DeployStep = async (draft, context) => {
 export const selectServices: DeployStep = (draft, { project: { model }, options, current }) => {
   const { selected = Object.keys(model.services), recreated = [] } = options
   const isIn = (keys: readonly string[], name = '') =>
-    keys.some((key) => serviceNameOf(model.name, key) === name)
+    keys.some((key) => toServiceName(model.name, key) === name)
   const services = draft.services.filter(({ Name }) => isIn(selected, Name))
   const [used, all] = [services.flatMap(filesUsedBy), draft.services.flatMap(filesUsedBy)]
   const isNeeded = ({ Name }: { readonly Name?: string }) => used.includes(Name) || !all.includes(Name)

@@ -9,8 +9,8 @@ import {
   mappingAt,
   ofMappings,
   PathRules,
-  textOf,
-  textsOf,
+  asText,
+  asTexts,
   valueAt,
   without,
   type Mapping,
@@ -191,7 +191,7 @@ function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
 function includedProject(item: Value, file: string, context: LoadContext): Layer {
   const { directory, readFile } = context
   const settings = isMapping(item) ? item : { path: item }
-  const resolved = (key: string) => textsOf(settings[key]).map((path) => posix.resolve(directory, path))
+  const resolved = (key: string) => asTexts(settings[key]).map((path) => posix.resolve(directory, path))
   const files = resolved('path')
   const [main = ''] = files
   const including = [...context.including, file]
@@ -229,7 +229,7 @@ function fromVariables(environment: Environment): PathRules<Rewrite> {
   const lookup = createLookup(environment)
   const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)
   const withContent = ofMappings((source) => {
-    const content = lookup(textOf(source['environment']) ?? '')
+    const content = lookup(asText(source['environment']) ?? '')
     return content === undefined ? source : { ...source, content }
   })
   return new PathRules({

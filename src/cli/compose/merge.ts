@@ -4,7 +4,7 @@ import {
   isList,
   isMapping,
   PathRules,
-  textOf,
+  asText,
   type Mapping,
   type Path,
   type Rewrite,
@@ -35,8 +35,8 @@ const itemKeys = new PathRules<(item: Mapping, text?: string) => Value | undefin
   ],
   'services.*.volumes': ({ target }) => target,
   'services.*.devices': ({ target }) => target,
-  'services.*.configs': ({ source, target }) => target ?? `/${textOf(source)}`,
-  'services.*.secrets': ({ source, target }) => target ?? `/run/secrets/${textOf(source)}`,
+  'services.*.configs': ({ source, target }) => target ?? `/${asText(source)}`,
+  'services.*.secrets': ({ source, target }) => target ?? `/run/secrets/${asText(source)}`,
   'services.*.env_file': ({ path }) => path,
   'services.*.tmpfs': (_, text) => text?.split('=', 1),
 })
@@ -91,7 +91,7 @@ export const uniqueItems: Rewrite = (value, path) => {
   const keyOf = itemKeys.at(path)
   const items = new Map<string, Value>()
   for (const item of value) {
-    const key = keyOf === undefined ? item : keyOf(asMapping(item), textOf(item))
+    const key = keyOf === undefined ? item : keyOf(asMapping(item), asText(item))
     items.set(JSON.stringify(key), item)
   }
   return [...items.values()]

@@ -18,7 +18,7 @@ import { editServices } from './select.js'
 import type { ServiceModel, Environment } from '../../compose/model.js'
 import { ComposeError, located } from '../../compose/positions.js'
 import { checkReferences, withoutUnused } from '../../compose/references.js'
-import { textOf, valueAt, type Value } from '../../compose/tree.js'
+import { asText, valueAt, type Value } from '../../compose/tree.js'
 
 /**
  * Reads a project as Docker Compose does.
@@ -144,10 +144,10 @@ function writtenName(source: ProjectFiles, environment: Environment): string | u
   // Most commands need only the name, and loading the YAML parser would take a fifth of their time.
   const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
   const { tree, positions } =
-    parseLayers({ ...source, files }).findLast((layer) => textOf(layer.tree['name'])) ?? {}
+    parseLayers({ ...source, files }).findLast((layer) => asText(layer.tree['name'])) ?? {}
   return (
     positions &&
-    located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', createLookup(environment)))
+    located(['name'], positions, () => interpolate(asText(tree?.['name']) ?? '', createLookup(environment)))
   )
 }
 

@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import type { Project } from '../../compose/project.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { StackSource } from '../../model/objects.js'
 import { commandLine } from '../../model/text/shell.js'
 import { parseTime } from '../../model/text/time.js'
@@ -57,7 +57,7 @@ export function checkSources(project: Project, history: KnownDeployments, use: S
     if (!envFiles.some(({ path }) => path === file.path)) envFiles.push(file)
 
   const source = {
-    serviceNames: use.selected.map((key) => serviceNameOf(name, key)),
+    serviceNames: use.selected.map((key) => toServiceName(name, key)),
     directory: here.directory,
     ...(here.repository !== undefined && {
       repositoryPath: relative(here.repository, here.directory) || '.',
@@ -90,7 +90,7 @@ function chooseFiles(here: Checkout, comparisons: readonly Comparison[]) {
 
 /** Returns the sources of the services that a command would replace or remove. A new service is judged by its project's. */
 function findSources({ model, inactive }: Project, deployments: Deployments, { selected, prune }: SourceUse) {
-  const getServiceName = (key: string) => serviceNameOf(model.name, key)
+  const getServiceName = (key: string) => toServiceName(model.name, key)
   const declared = Object.keys({ ...model.services, ...inactive }).map(getServiceName)
   const deployed = listDeployed(deployments)
   const chosen = selected.map(getServiceName)
@@ -120,7 +120,7 @@ function findRemovedSources(
   here: Checkout,
 ) {
   const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>
-    serviceNameOf(model.name, key),
+    toServiceName(model.name, key),
   )
   return sources
     .filter(
@@ -136,7 +136,7 @@ function findSkippedServices({ model, inactive }: Project, deployments: Deployme
   const deployed = listDeployed(deployments)
   return Object.entries(inactive)
     .filter(([, { profiles = [] }]) => profile === '*' || profiles.includes(profile))
-    .map(([key]) => serviceNameOf(model.name, key))
+    .map(([key]) => toServiceName(model.name, key))
     .filter((name) => deployed.includes(name))
 }
 

@@ -1,6 +1,6 @@
 import { Command, Option } from 'commander'
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { stackOf } from '../../model/stacks/stack.js'
@@ -97,7 +97,7 @@ async function meansStack(api: DaemonClient, name: string, timeout: string): Pro
   if (name === here) return true
   await awaitDaemon(api, parseDurationMs(timeout))
   const services = await listServices(api)
-  if (isService) return services.some(({ spec }) => spec.Name === serviceNameOf(name, name))
+  if (isService) return services.some(({ spec }) => spec.Name === toServiceName(name, name))
   const stacks = services.flatMap((one) => stackOf(one) ?? [])
   if (here !== undefined && stacks.includes(here) && !stacks.includes(name))
     throw new Error(

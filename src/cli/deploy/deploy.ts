@@ -9,7 +9,7 @@ import { prepareStack } from '../../deploy/prepare.js'
 import { fileIdentity } from '../../env/file-identity.js'
 import { call } from '../../routes/call.js'
 import type { ServiceNote } from '../../compose/service-note.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import { selectBuilds, splitBuilds, type ImageBuild } from '../compose/builds/builds.js'
 import { withDefaultVariables } from '../compose/project.js'
@@ -91,7 +91,7 @@ export async function deploy(
       (named.length === 0 || named.includes(key) ? options.forceRecreate : options.alwaysRecreateDeps),
   )
   const leaveData = (options.leaveData ?? []).map((mount) =>
-    mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? serviceNameOf(name, key) : key)),
+    mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? toServiceName(name, key) : key)),
   )
   const message = gitMessage(loaded.directory)
   await awaitDaemon(api, parseDurationMs(options.timeout))
@@ -154,17 +154,17 @@ export async function deployMissing(api: DaemonClient, project: Project, options
   const deployed = await listServices(api)
   const [missing, started]: [string[], string[]] = [[], []]
   const selected = selectServices(model, options.services ?? [], options.deps !== false)
-  if (selected.some((key) => !deployed.some(({ name }) => name === serviceNameOf(model.name, key))))
+  if (selected.some((key) => !deployed.some(({ name }) => name === toServiceName(model.name, key))))
     await mustKeepSources(api, project, { ...options, selected, prune: false })
   // Dependents come first, because a service waits only for the dependencies that start together with it.
   const reach = (key: string) => selectServices(model, [key], true).length
   for (const key of selected.toSorted((a, b) => reach(b) - reach(a))) {
-    const id = serviceNameOf(model.name, key)
+    const id = toServiceName(model.name, key)
     if (!deployed.some(({ name }) => name === id)) missing.push(key)
     else if (await startIfDown(api, id)) started.push(id)
   }
   // A deployment waits for no dependency that it leaves out.
-  const needed = selectServices(model, missing, true).map((key) => serviceNameOf(model.name, key))
+  const needed = selectServices(model, missing, true).map((key) => toServiceName(model.name, key))
   const [first = [], last = []] = [true, false].map((is) =>
     started.filter((id) => needed.includes(id) === is),
   )

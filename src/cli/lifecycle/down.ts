@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { type DaemonClient, DaemonError, filtersQuery, tolerating } from '../../client/daemon-client.js'
 import { containersShape } from '../../client/responses.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { describeLastBackup } from '../../model/backups/backup-text.js'
 import { dataTargets } from '../../model/volumes/service-data.js'
 import { stackLabel } from '../../model/stacks/stack.js'
@@ -147,7 +147,7 @@ async function volumesHere(
   const project = areOwn(names) ? activeProject(names) : undefined
   if (project === undefined) return undefined
   const { model, inactive } = project
-  const getServiceName = (key: string) => serviceNameOf(model.name, key)
+  const getServiceName = (key: string) => toServiceName(model.name, key)
   const keys = names.length > 0 ? names : Object.keys(model.services)
   const [going, deployed, { services: recorded }, { volumes = [] } = {}] = await Promise.all([
     expandToServices(api, subjects),

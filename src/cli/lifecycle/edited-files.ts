@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import { toArchive } from '../../compose/files/archives.js'
-import { bindsOf } from '../../compose/files/binds.js'
+import { listBinds } from '../../compose/files/binds.js'
 import type { Project } from '../../compose/project.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { toStack } from '../../compose/stack/stack.js'
 import { errorText } from '../../model/errors.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
@@ -47,7 +47,7 @@ export async function applyEditedFiles(
   const { model, directory } = project
   const deployments = await fetchDeployments(api, model.name)
   const selected = Object.keys(model.services).filter((key) =>
-    services.some(({ name }) => name === serviceNameOf(model.name, key)),
+    services.some(({ name }) => name === toServiceName(model.name, key)),
   )
   const { obstacle: leftOut } = checkSources(project, { deployments }, { selected })
   if (leftOut !== undefined && !applies) return true
@@ -129,7 +129,7 @@ function listProjectFiles(loaded: Project): readonly ProjectFile[] {
   const { project } = splitBuilds(loaded, existsSync)
   const { model, directory } = project
   const stack = toStack(project, readIfThere)
-  const binds = bindsOf(project, stack.services)
+  const binds = listBinds(project, stack.services)
     .filter(({ written }) => written['x-origin'] !== undefined)
     .map((bind) => ({ ...bind, content: readPath(bind.source), isOutside: false }))
   const archives = binds

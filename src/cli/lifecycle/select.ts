@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import type { Project } from '../../compose/project.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { errorText } from '../../model/errors.js'
 import type { Api } from '../../routes/call.js'
 import { locateHere, NoComposeFile } from '../compose/locate.js'
@@ -32,7 +32,7 @@ export async function select(
 /** Lists the services of a project's stack, with what its Compose file says of each. */
 async function listDeployedServices(api: Api, { model, inactive }: Project) {
   const has = (services: object, name: string) =>
-    Object.keys(services).some((key) => serviceNameOf(model.name, key) === name)
+    Object.keys(services).some((key) => toServiceName(model.name, key) === name)
   const getRole = (name: string) =>
     has(model.services, name) ? 'active' : has(inactive, name) ? 'inactive' : 'orphan'
   const deployed = await expandToServices(api, [{ kind: 'stack', name: model.name }])

@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { endStates, listTasks } from '../../deploy/tasks.js'
 import { call } from '../../routes/call.js'
 import { readProject, removesOrphans } from '../compose/project.js'
@@ -41,7 +41,7 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
     const project = readProject(named)
     const { model } = project
     const selectNames = (withDependencies: boolean) =>
-      selectServices(model, named, withDependencies).map((key) => serviceNameOf(model.name, key))
+      selectServices(model, named, withDependencies).map((key) => toServiceName(model.name, key))
     const isAttached = !detach && !waits && !values.dryRun
     const since = env.nowMs() / 1000
     process.exitCode = await (recreate ? deploy : deployMissing)(api, project, {
@@ -77,7 +77,7 @@ async function completed(api: DaemonClient, id: string, keys: readonly string[])
   if (keys.length === 0) return []
   const { services = [] } = (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}', { id }))) ?? {}
   const names = services.flatMap(({ serviceName, state }) => (state === 'complete' ? serviceName : []))
-  return keys.filter((key) => names.includes(serviceNameOf(id, key)))
+  return keys.filter((key) => names.includes(toServiceName(id, key)))
 }
 
 /** Waits until no task of these services is left to run, or for `interrupted`. @returns the exit code. */

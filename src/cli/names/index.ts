@@ -12,7 +12,7 @@ import { projectFlags } from '../compose/flags.js'
 import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
 import { ComposeError } from '../../compose/positions.js'
 import { findDeclaration, resolveProjectName } from '../compose/project.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { Environment } from '../../compose/model.js'
 import {
   dataNamed,
@@ -89,7 +89,7 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   const [services, stack] = [await listServices(api), projectHere()?.stack]
   const isOwn = (one: KnownService) =>
-    stack !== undefined && stackOf(one) === stack && one.spec.Name === serviceNameOf(stack, wanted)
+    stack !== undefined && stackOf(one) === stack && one.spec.Name === toServiceName(stack, wanted)
   // The files are read last, because that takes longer than the rest of `skep exec`.
   if (services.some(isOwn) || declarationHere('services', wanted) === undefined)
     return lookUp(services, wanted, 'service')
@@ -103,7 +103,7 @@ export function mustMeanStack(name: string): void {
   const here = projectHere()?.stack
   if (here !== undefined && here !== name && declarationHere('services', name) !== undefined)
     throw new Error(
-      `${name} can mean stack ${name} or service ${serviceNameOf(here, name)}: write the service's full name, or leave this folder`,
+      `${name} can mean stack ${name} or service ${toServiceName(here, name)}: write the service's full name, or leave this folder`,
     )
 }
 

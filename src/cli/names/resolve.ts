@@ -9,7 +9,7 @@ import { escapedLine } from '../../model/text/printable.js'
 import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stacks/stack.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 
 /** Decides what a name on the command line means. All functions are pure. docs/reference/cli.md has the rules for users. */
 
@@ -98,7 +98,7 @@ function matchesShortName(
   here: CurrentProject | undefined,
 ): boolean {
   if (here === undefined || stack !== here.stack || short === undefined) return false
-  if (kind === 'service') return !wanted.includes('/') && name === serviceNameOf(stack, wanted)
+  if (kind === 'service') return !wanted.includes('/') && name === toServiceName(stack, wanted)
   if (!name.startsWith('/')) return short === wanted
   const resolve = (folder: string, path: string) =>
     posix.resolve(
@@ -159,7 +159,7 @@ export function fullMount(all: readonly NamedObject[], stack: string, mount: str
   const [key = '', ...rest] = mount.split(':')
   const own = all.filter((one) => one.stack === stack)
   const exists = (name: string) => own.some((one) => one.kind === 'service' && one.name === name)
-  const service = [key, serviceNameOf(stack, key)].find(exists) ?? key
+  const service = [key, toServiceName(stack, key)].find(exists) ?? key
   const folders = own.filter(({ name, services }) => name.startsWith('/') && services.includes(service))
   return [service, ...rest.map((part) => folders.find(({ short }) => short === part)?.name ?? part)].join(':')
 }

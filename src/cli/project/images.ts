@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { Command } from 'commander'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import type { ComposeModel } from '../../compose/model.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { pulledTag } from '../../deploy/pin-images.js'
 import { selectBuilds, builtImageName, splitBuilds } from '../compose/builds/builds.js'
 import { readProject } from '../compose/project.js'
@@ -37,7 +37,7 @@ services, even to those with data.`,
       if (policy === 'missing' && (await images.find(image)) !== undefined) continue
       if (!failures.has(image)) failures.set(image, await images.pull(image))
       const failure = failures.get(image)
-      if (failure === undefined) await images.setTag(pulledTag(serviceNameOf(model.name, key)), image)
+      if (failure === undefined) await images.setTag(pulledTag(toServiceName(model.name, key)), image)
       else if (build === undefined && !ignorePullFailures) process.exitCode = 1
       console.error(
         failure === undefined ? `${key}: pulled ${image}` : `! ${key}: cannot pull ${image}: ${failure}`,
@@ -91,7 +91,7 @@ export async function removeImages(
   for (const key of selectServices(model, named, false)) {
     const { image } = model.services[key] ?? {}
     if (image && (which === 'local' || isDeployer)) continue
-    const tags = image ? [image, pulledTag(serviceNameOf(model.name, key))] : [builtImageName(model, key)]
+    const tags = image ? [image, pulledTag(toServiceName(model.name, key))] : [builtImageName(model, key)]
     for (const tag of tags) await images.setTag(tag, undefined)
   }
 }

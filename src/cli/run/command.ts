@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { tolerating } from '../../client/daemon-client.js'
 import { shellWords } from '../../compose/shell-words.js'
 import { escapedVariable } from '../../compose/stack/adapt/templates.js'
-import { textOf } from '../../compose/tree.js'
+import { asText } from '../../compose/tree.js'
 import { parseVolume } from '../../compose/volumes.js'
 import { ownValue } from '../../env/own.js'
 import {
@@ -17,7 +17,7 @@ import {
 import { cronLabel } from '../../model/services/cron.js'
 import { dataTargets } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import type { AnswerOf } from '../../routes/schema/index.js'
@@ -70,7 +70,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     }
     const api = connect()
     const isOwn = declarationHere('services', wanted) !== undefined
-    const name = isOwn ? serviceNameOf(stackHere(), wanted) : await findService(api, wanted)
+    const name = isOwn ? toServiceName(stackHere(), wanted) : await findService(api, wanted)
     const deployed = await tolerating(isOwn ? [404] : [], call(api, 'GET /services/{id}', { id: name }))
     const hasCommand = words.length > 0 || Boolean(entrypoint)
     if (!hasCommand && deployed?.Spec.Labels?.[cronLabel] !== undefined) {
@@ -88,7 +88,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     const project = isOwn ? activeProject([wanted], volume && withMounts(wanted, volume)) : undefined
     if (project !== undefined) {
       const { withFileVersion } = await import('./file-version.js')
-      const replaced = (volume ?? []).map((text) => `${name}:${textOf(parseVolume(text)['target'])}`)
+      const replaced = (volume ?? []).map((text) => `${name}:${asText(parseVolume(text)['target'])}`)
       process.exitCode = await withFileVersion(api, project, wanted, { ...options, replaced }, run)
     } else if (deployed === undefined || volume || options.build || options.pull)
       throw new Error(
@@ -109,7 +109,7 @@ function withMounts(key: string, texts: readonly string[]): object {
   const directory = projectHere()?.directory ?? '.'
   const externals = texts
     .map((text) => parseVolume(text))
-    .flatMap(({ type, source }) => (type === 'volume' && textOf(source)) || [])
+    .flatMap(({ type, source }) => (type === 'volume' && asText(source)) || [])
     .filter((name) => declarationHere('volumes', name) === undefined)
   const volumes = texts.map((text) => text.replace(/^\.[^:]*/, (path) => `./${relative(directory, path)}`))
   return {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
 import type { Project } from '../../compose/project.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import type { Remarks } from '../../deploy/draft.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -54,7 +54,7 @@ export async function withFileVersion(
   run: (service: KnownService) => Promise<number>,
 ): Promise<number> {
   const { model } = project
-  const getServiceName = (one: string) => serviceNameOf(model.name, one)
+  const getServiceName = (one: string) => toServiceName(model.name, one)
   const deployed = new Map((await listServices(api)).map((service) => [service.name, service]))
   const current = deployed.get(getServiceName(key))
   const needed = selectServices(model, [key], options.deps !== false).filter((one) => one !== key)

@@ -1,4 +1,4 @@
-import { textOf, valueAt } from '../../compose/tree.js'
+import { asText, valueAt } from '../../compose/tree.js'
 import { nearest } from '../../model/text/nearest.js'
 import { call } from '../../routes/call.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
@@ -65,5 +65,5 @@ function fullName({ volumes }: NodeVolumeList, wanted: string): string {
 function declaredName(key: string): string | undefined {
   const volume = declarationHere('volumes', key)
   if (volume === undefined) return undefined
-  return textOf(valueAt(volume, ['name'])) ?? (valueAt(volume, ['external']) ? key : `${stackHere()}_${key}`)
+  return asText(valueAt(volume, ['name'])) ?? (valueAt(volume, ['external']) ? key : `${stackHere()}_${key}`)
 }

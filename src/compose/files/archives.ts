@@ -3,7 +3,7 @@ import { posix } from 'node:path'
 import { emptyFolder, packFiles, withMountPoints } from '../../model/stacks/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
-import { mountsOf, type ProjectBind } from './binds.js'
+import { getMounts, type ProjectBind } from './binds.js'
 
 /**
  * Size limits, in bytes after compression, for the archives that carry project files to the nodes. Each archive must
@@ -23,18 +23,18 @@ export function toArchive(stack: string, bind: ProjectBind, others: readonly Pro
   const { content, name, service, target } = bind
   const own = content.kind === 'entries' ? content.entries : [emptyFolder]
   const files = fileTargets(service, others)
-  const points = mountsOf(service).map(({ Target = '' }) => Target)
+  const points = getMounts(service).map(({ Target = '' }) => Target)
   const entries = withMountPoints(own, target, points, files)
   const identity = [name, ...entries.slice(own.length).map(({ path }) => path)].join('\0')
   return {
-    Name: nameFor(stack, posix.basename(name), identity),
+    Name: buildHashedName(stack, posix.basename(name), identity),
     Labels: { [stackLabel]: stack },
     Data: packFiles(entries).toString('base64'),
   }
 }
 
 /** Returns `PREFIX_TEXT-HASH`, a valid name for a secret or a volume. The hash is computed from `identity`. */
-export function nameFor(prefix: string, text: string, identity: string): string {
+export function buildHashedName(prefix: string, text: string, identity: string): string {
   const hash = createHash('sha256').update(identity).digest('hex').slice(0, 6)
   const readable = text
     .replace(/[^\w.-]+/g, '-')

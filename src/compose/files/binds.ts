@@ -54,43 +54,47 @@ export interface BindDecision {
   readonly lacking?: readonly string[]
 }
 
-export function bindsOf(project: Project, services: readonly ServiceSpec[]): readonly Bind[] {
+export function listBinds(project: Project, services: readonly ServiceSpec[]): readonly Bind[] {
   const { model, positions } = project
   const all = Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
     volumes.map((written, at) => ({ key, written, path: ['services', key, 'volumes', String(at)] })),
   )
   return services.flatMap((service) =>
-    mountsOf(service).flatMap((mount) => {
+    getMounts(service).flatMap((mount) => {
       const { Type, Source: source = '', Target: target = '' } = mount
       const same = all.filter(({ written }) => written.source === source && written.target === target)
       const found = same.find(({ key }) => `${model.name}_${key}` === service.Name) ?? same[0]
       if (Type !== 'bind' || found === undefined) return []
       const { written, path } = found
-      const name = nameOf(project, source, written['x-origin'])
+      const name = getBindName(project, source, written['x-origin'])
       const refusal = (text: string) => positions.error(text, path)
       return [{ service, mount, source, target, written, name, refusal }]
     }),
   )
 }
 
-function nameOf({ directory, environment }: Project, source: string, origin: MountModel['x-origin']): string {
+function getBindName(
+  { directory, environment }: Project,
+  source: string,
+  origin: MountModel['x-origin'],
+): string {
   if (origin === undefined) return source
   if (origin === 'home') return `~/${posix.relative(environment['HOME'] ?? '/', source)}`
   return `${isWithin(source, directory) ? './' : ''}${posix.relative(directory, source)}`
 }
 
 /** Converts `Bind.name` back to a path of this machine. */
-export function sourceOf({ directory, environment }: Project, name: string): string {
+export function resolveBindSource({ directory, environment }: Project, name: string): string {
   return name.startsWith('~/')
     ? posix.resolve(environment['HOME'] ?? '/', name.slice(2))
     : posix.resolve(directory, name)
 }
 
-export function mountsOf({ TaskTemplate: task }: ServiceSpec): readonly Mount[] {
+export function getMounts({ TaskTemplate: task }: ServiceSpec): readonly Mount[] {
   return task?.ContainerSpec?.Mounts ?? []
 }
 
-export function constraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+export function getConstraints({ TaskTemplate: task }: ServiceSpec): readonly string[] {
   return task?.Placement?.Constraints ?? []
 }
 
@@ -130,7 +134,7 @@ export function nodeMount(
   deployed: readonly ServiceData[],
 ): Mount {
   const before = deployed
-    .flatMap(({ spec, isRemoved }) => (spec.Name === service.Name && !isRemoved ? mountsOf(spec) : []))
+    .flatMap(({ spec, isRemoved }) => (spec.Name === service.Name && !isRemoved ? getMounts(spec) : []))
     .find(({ Source }) => Source === source)
   const creates =
     createsSource(written) &&

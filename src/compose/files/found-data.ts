@@ -13,13 +13,13 @@ export async function servicesWithFoundData(
   managerId: string,
   { deployed, findPaths }: Pick<BindFacts, 'deployed' | 'findPaths'>,
 ): Promise<readonly DeployedService[]> {
-  const sourcesOf = (spec: ServiceSpec) =>
+  const listSources = (spec: ServiceSpec) =>
     deployedDataMounts(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.source))
   const fresh = services.filter(({ Name }) => !deployed.some(({ spec }) => spec.Name === Name))
-  const sources = [...new Set(fresh.flatMap(sourcesOf))]
+  const sources = [...new Set(fresh.flatMap(listSources))]
   const nodes = sources.length === 0 ? [] : await findPaths(sources)
   return fresh.flatMap((spec) => {
-    const [nodeId] = sourcesOf(spec).flatMap((source) => {
+    const [nodeId] = listSources(spec).flatMap((source) => {
       const holders = nodes
         .filter(({ withData = [] }) => withData.includes(source))
         .map((node) => node.nodeId)

@@ -6,18 +6,18 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { deployedDataMounts, withLocalDataLabels } from '../stack/local-data.js'
 import {
   createsSource,
-  constraintsOf,
+  getConstraints,
   isPlaced,
   isScratchBind,
   isWritable,
-  mountsOf,
+  getMounts,
   nodeMount,
   overlap,
   type Bind,
   type BindDecision,
 } from './binds.js'
 import type { BindFacts, NodePaths } from './facts.js'
-import { nodesOf, writtenAt } from './on-node.js'
+import { listDataNodes, writtenAt } from './on-node.js'
 
 /**
  * Decides where services with absolute paths run. Only the nodes' files count, never those of this machine. The
@@ -67,7 +67,7 @@ function mustExist({ service, source }: Bind, binds: readonly Bind[], { deployed
   const creates = (other: Bind) =>
     keepsData(other) && createsSource(other.written) && overlap(source, other.source)
   const hasMount = ({ spec }: BindFacts['deployed'][number]) =>
-    spec.Name === service.Name && mountsOf(spec).some(({ Source }) => Source === source)
+    spec.Name === service.Name && getMounts(spec).some(({ Source }) => Source === source)
   return !binds.some(creates) && !deployed.some(hasMount)
 }
 
@@ -90,8 +90,8 @@ async function homeOf(
     (data) => isWithin(source, data.source) || services.some(({ Name }) => Name === data.writer.spec.Name),
   )
   // A folder such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
-  const isFree = constraintsOf(service).length === 0 && deployedDataMounts(service).length === 0
-  const [home, ...otherHomes] = nodesOf(inside.length === 0 && isFree ? all : inside)
+  const isFree = getConstraints(service).length === 0 && deployedDataMounts(service).length === 0
+  const [home, ...otherHomes] = listDataNodes(inside.length === 0 && isFree ? all : inside)
   if (home !== undefined) {
     const isMissing = nodes.some(
       ({ nodeId, paths }) => nodeId === home.nodeId && paths?.includes(source) === false,
@@ -99,7 +99,7 @@ async function homeOf(
     return otherHomes.length > 0 || (isMissing && writers.length === 0) ? undefined : home
   }
   // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
-  if (writers.length === 0 || services.some((spec) => constraintsOf(spec).length > 0)) return undefined
+  if (writers.length === 0 || services.some((spec) => getConstraints(spec).length > 0)) return undefined
   const sources = writers.map((writer) => writer.source)
   const holders = nodes.filter(({ paths }) => paths?.some((path) => sources.includes(path)) ?? true)
   if (holders.length === 0) return compare('/')
@@ -113,10 +113,10 @@ function avoidingNodesWithout(
   { deployed }: BindFacts,
 ): Partial<BindDecision> {
   const before = deployed.find(
-    ({ spec }) => spec.Name === service.Name && mountsOf(spec).some(({ Source }) => Source === source),
+    ({ spec }) => spec.Name === service.Name && getMounts(spec).some(({ Source }) => Source === source),
   )
   // A node that does not answer keeps its verdict, so that a reboot changes no service.
-  const wasAvoided = (nodeId: string) => constraintsOf(before?.spec ?? {}).includes(`node.id!=${nodeId}`)
+  const wasAvoided = (nodeId: string) => getConstraints(before?.spec ?? {}).includes(`node.id!=${nodeId}`)
   const lacking = nodes.filter(({ nodeId, paths }) =>
     paths === undefined ? wasAvoided(nodeId) : !paths.includes(source),
   )

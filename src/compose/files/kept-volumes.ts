@@ -5,8 +5,8 @@ import { isJob } from '../../model/services/service-mode.js'
 import { shippedTargets } from '../../model/stacks/shipped-files.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
-import { nameFor } from './archives.js'
-import { mountsOf } from './binds.js'
+import { buildHashedName } from './archives.js'
+import { getMounts } from './binds.js'
 
 /**
  * Turns a service's anonymous volumes into named ones, so that a replica keeps its data when its task is replaced, as
@@ -17,7 +17,7 @@ import { mountsOf } from './binds.js'
  */
 export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string[]): ServiceSpec {
   const { Name = '', Labels, TaskTemplate: task } = spec
-  const mounts = mountsOf(spec)
+  const mounts = getMounts(spec)
   const taken = [...mounts.map(({ Target = '' }) => Target), ...shippedTargets(task?.ContainerSpec?.Labels)]
   const added = [...new Set((isJob(spec) ? [] : imageVolumes).map((path) => posix.resolve('/', path)))]
     .filter((path) => !taken.some((target) => isWithin(path, target) && isWithin(target, path)))
@@ -28,7 +28,7 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
   if (!all.some(isKept)) return spec
   const named = (mount: Mount): Mount => ({
     ...mount,
-    Source: sourceOf(Name, mount.Target ?? ''),
+    Source: findVolumeSource(Name, mount.Target ?? ''),
     VolumeOptions: { ...mount.VolumeOptions, Labels: { [stackLabel]: Labels?.[stackLabel] ?? '' } },
   })
   const Mounts = [...mounts, ...added.filter(isKept)].map((mount) => (isKept(mount) ? named(mount) : mount))
@@ -52,8 +52,8 @@ export function keepsVolumes(spec: ServiceSpec): boolean {
 
 /** Returns the container paths of the anonymous volumes that `withKeptVolumes` has turned into named ones. */
 export function keptTargets(spec: ServiceSpec): readonly string[] {
-  return mountsOf(spec).flatMap(({ Source, Target = '' }) =>
-    Source === sourceOf(spec.Name ?? '', Target) ? Target : [],
+  return getMounts(spec).flatMap(({ Source, Target = '' }) =>
+    Source === findVolumeSource(spec.Name ?? '', Target) ? Target : [],
   )
 }
 
@@ -61,6 +61,6 @@ function isAnonymous({ Type, Source = '' }: Mount): boolean {
   return Type === 'volume' && Source === ''
 }
 
-function sourceOf(service: string, target: string): string {
-  return `${nameFor(service, posix.basename(target), target)}.{{.Task.Slot}}`
+function findVolumeSource(service: string, target: string): string {
+  return `${buildHashedName(service, posix.basename(target), target)}.{{.Task.Slot}}`
 }

@@ -11,7 +11,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { deployedDataMounts } from '../stack/local-data.js'
-import { isPlaced, isBlank, isWritable, mountsOf, overlap, type ProjectBind } from './binds.js'
+import { isPlaced, isBlank, isWritable, getMounts, overlap, type ProjectBind } from './binds.js'
 import type { BindFacts } from './facts.js'
 
 /** A bind mount of the user's files that Skep does not ship, so that they must be on the node itself. */
@@ -50,7 +50,7 @@ export function writtenAt(path: string, services: readonly ServiceData[]): reado
 }
 
 /** Returns the nodes that have the data, each once. */
-export function nodesOf(data: readonly StoredData[]): readonly NodeRef[] {
+export function listDataNodes(data: readonly StoredData[]): readonly NodeRef[] {
   return [...new Map(data.flatMap(({ nodes }) => nodes).map((node) => [node.nodeId, node])).values()]
 }
 
@@ -69,15 +69,17 @@ export async function locate(
     ? group.map((bind) => ({ ...bind, nodePath: bind.source }))
     : group
   const data = binds.flatMap(({ nodePath }) => written(nodePath))
-  const users = usersOf(binds, facts)
-  const usedPaths = binds.filter((bind) => usersOf([bind], facts).length > 0).map(({ nodePath }) => nodePath)
+  const users = findUsers(binds, facts)
+  const usedPaths = binds
+    .filter((bind) => findUsers([bind], facts).length > 0)
+    .map(({ nodePath }) => nodePath)
   const isKnown = ({ nodePath }: NodeBind) =>
     [...usedPaths, ...data.map(({ source }) => source)].some((path) => isWithin(nodePath, path))
   if (users.length === 0) await mustNotCollide(binds, data, facts)
 
   const fresh = binds.filter((bind) => !isKnown(bind))
   const manager = await managerWith(fresh, binds, facts)
-  const [home, ...otherHomes] = nodesOf(data)
+  const [home, ...otherHomes] = listDataNodes(data)
   if (manager !== undefined && (home?.nodeId ?? manager.nodeId) === manager.nodeId) {
     const text = `is on ${manager.hostname}, so the service runs there`
     return { binds, nodeId: manager.nodeId, text }
@@ -85,13 +87,13 @@ export async function locate(
 
   if (home !== undefined || users.length > 0) {
     const nodeId = otherHomes.length > 0 ? undefined : (home?.nodeId ?? users[0]?.nodeId)
-    const isElsewhere = await someOf(binds, async ({ content, source, nodePath }) => {
+    const isElsewhere = await someAsync(binds, async ({ content, source, nodePath }) => {
       if (isBlank(content)) return false
       const here = await facts.compare(source, nodePath)
       return !here.same || here.nodeId !== nodeId
     })
     const where =
-      nodesOf(data)
+      listDataNodes(data)
         .map(({ hostname }) => hostname)
         .join(', ') || 'the node that has it'
     const needsNode = needsOneNode(binds) || !binds.some(isWritable)
@@ -122,14 +124,14 @@ async function takesOwnFiles(
   facts: BindFacts,
 ): Promise<boolean> {
   const data = group.flatMap(({ nodePath }) => written(nodePath))
-  const homes = nodesOf(data)
+  const homes = listDataNodes(data)
   for (const { source, nodePath, content, name, isOutside, refusal } of group) {
     if (isBlank(content)) continue
     const { same, nodeId, hostname } = await facts.compare(source)
     if (!same) continue
     if (data.length === 0) {
       // No service has written there, so this checkout only has a newer version of the project's files.
-      return !isOutside && usersOf(group, facts).every((user) => (user.nodeId ?? nodeId) === nodeId)
+      return !isOutside && findUsers(group, facts).every((user) => (user.nodeId ?? nodeId) === nodeId)
     }
     const isAtHome = homes.length === 0 || homes.some((home) => home.nodeId === nodeId)
     if (isAtHome && (await facts.compare(source, nodePath)).same) continue
@@ -190,13 +192,13 @@ async function managerWith(
   return manager
 }
 
-function usersOf(binds: readonly NodeBind[], { deployed }: BindFacts): BindFacts['deployed'] {
+function findUsers(binds: readonly NodeBind[], { deployed }: BindFacts): BindFacts['deployed'] {
   return deployed.filter(({ spec }) =>
-    mountsOf(spec).some(({ Source }) => binds.some(({ nodePath }) => nodePath === Source)),
+    getMounts(spec).some(({ Source }) => binds.some(({ nodePath }) => nodePath === Source)),
   )
 }
 
-async function someOf<T>(items: readonly T[], test: (item: T) => Promise<boolean>): Promise<boolean> {
+async function someAsync<T>(items: readonly T[], test: (item: T) => Promise<boolean>): Promise<boolean> {
   return (await Promise.all(items.map(test))).includes(true)
 }
 
@@ -236,7 +238,7 @@ export async function locateDeviceVolumes(
       throw refusal(
         `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this folder`,
       )
-    const homes = nodesOf(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
+    const homes = listDataNodes(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
     if (homes.length > 0 && !homes.some((home) => home.nodeId === nodeId))
       throw refusal(`the data of volume ${name} is on ${homes[0]?.hostname}: run skep deploy there`)
     for (const service of services) {

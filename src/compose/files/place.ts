@@ -9,14 +9,14 @@ import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
 import {
   createsSource,
-  bindsOf,
+  listBinds,
   isBlank,
   isScratchBind,
   isWritable,
-  mountsOf,
+  getMounts,
   nodeMount,
   overlap,
-  sourceOf,
+  resolveBindSource,
   type Bind,
   type BindDecision,
   type ProjectBind,
@@ -55,7 +55,7 @@ export async function placeBinds(
   isOneHost = false,
 ): Promise<PlacedBinds> {
   const { deployed, others, read, realPath } = facts
-  const binds = bindsOf(project, services)
+  const binds = listBinds(project, services)
   const root = realPath(project.directory) ?? project.directory
   const own = binds
     .filter(({ written }) => written['x-origin'] !== undefined)
@@ -64,8 +64,8 @@ export async function placeBinds(
       content: read(bind.source),
       isOutside: !isWithin(bind.source, project.directory) || !isWithin(realPath(bind.source) ?? root, root),
     }))
-  const pathsOf = (group: readonly ProjectBind[]) =>
-    recordedPaths(group, deployed, (name) => sourceOf(project, name))
+  const getRecordedPaths = (group: readonly ProjectBind[]) =>
+    recordedPaths(group, deployed, (name) => resolveBindSource(project, name))
   // A service that may write to a folder above the whole project, such as `/home`, says nothing about the project.
   const concernsProject = ({ source }: WrittenPath) =>
     !isWithin(project.directory, source) || isWithin(source, project.directory)
@@ -73,37 +73,37 @@ export async function placeBinds(
     const ownData = writtenAt(nodePath, deployed).filter(concernsProject)
     return ownData.length > 0 ? ownData : writtenAt(nodePath, others).filter(concernsProject)
   }
-  const nodePathOf = (bind: ProjectBind) => pathsOf([bind])(bind.source)
+  const getNodePath = (bind: ProjectBind) => getRecordedPaths([bind])(bind.source)
 
   const missing = own.find(
     (bind) =>
       bind.content.kind === 'missing' &&
       !createsSource(bind.written) &&
-      !deployed.some(({ spec }) => mountsOf(spec).some(({ Source }) => Source === nodePathOf(bind))),
+      !deployed.some(({ spec }) => getMounts(spec).some(({ Source }) => Source === getNodePath(bind))),
   )
   if (missing !== undefined)
     throw missing.refusal(`cannot find ${missing.name}: create it, or set bind.create_host_path`)
 
   const isForeign = ({ writer }: WrittenPath) => !services.some(({ Name }) => Name === writer.spec.Name)
   const { shipped, unshipped } = ship(project.model.name, own, (bind) =>
-    obstacleOf(bind, own, written(nodePathOf(bind)).find(isForeign)),
+    findShippingObstacle(bind, own, written(getNodePath(bind)).find(isForeign)),
   )
   const decisions = [...shipped]
   const hostPaths: Bind[] = binds.filter((bind) => bind.written['x-origin'] === undefined)
   for (const group of overlapping(unshipped)) {
-    const onNode = group.map((bind) => ({ ...bind, nodePath: pathsOf(group)(bind.source) }))
+    const onNode = group.map((bind) => ({ ...bind, nodePath: getRecordedPaths(group)(bind.source) }))
     const writers = group.filter(isWritable)
-    const mountOf = (bind: NodeBind) => nodeMount(bind, bind.nodePath, writers.length > 0, deployed)
+    const buildMount = (bind: NodeBind) => nodeMount(bind, bind.nodePath, writers.length > 0, deployed)
     if (writers.length > 0 && writers.every(isScratchBind)) {
-      decisions.push(...onNode.map((bind) => ({ ...asScratch(bind), mount: mountOf(bind) })))
+      decisions.push(...onNode.map((bind) => ({ ...asScratch(bind), mount: buildMount(bind) })))
       continue
     }
     const { binds: located, ...location } = await locate(onNode, written, facts)
     for (const bind of located) {
       if (written(bind.nodePath).length > 0) mustNotBeNamesake(project, bind, services, facts)
       if (!isScratchBind(bind))
-        decisions.push({ bind, ...location, mount: mountOf(bind), follows: !isWritable(bind) })
-      else if (writers.length > 0) decisions.push({ ...asScratch(bind), mount: mountOf(bind) })
+        decisions.push({ bind, ...location, mount: buildMount(bind), follows: !isWritable(bind) })
+      else if (writers.length > 0) decisions.push({ ...asScratch(bind), mount: buildMount(bind) })
       // Nothing ties this service to the files, so it can only stay away from the nodes without them.
       else hostPaths.push({ ...bind, source: bind.nodePath })
     }
@@ -111,16 +111,18 @@ export async function placeBinds(
   decisions.push(...(await placeHostPaths(hostPaths, facts)))
 
   const devices = await locateDeviceVolumes(project, services, facts)
-  const decisionsOf = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)
-  for (const service of services) mustBeOnOneNode(decisionsOf(service))
+  const listDecisions = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)
+  for (const service of services) mustBeOnOneNode(listDecisions(service))
   const remarks = (areWarnings: boolean) =>
     services
-      .flatMap(decisionsOf)
+      .flatMap(listDecisions)
       .filter(({ isWarning = false }) => isWarning === areWarnings)
       .filter(({ isWarning, nodeId }) => isWarning || nodeId === undefined || !isOneHost)
       .map(({ bind, text }) => ({ serviceName: bind.service.Name ?? '', text: `${bind.name} ${text}` }))
   return {
-    services: services.map((service) => tied(applied(service, decisionsOf(service)), decisionsOf(service))),
+    services: services.map((service) =>
+      tied(applied(service, listDecisions(service)), listDecisions(service)),
+    ),
     homes: [
       ...decisions.flatMap(({ bind: { service, mount }, nodeId }) =>
         nodeId === undefined ? [] : { serviceName: service.Name ?? '', target: targetOf(mount), nodeId },
@@ -238,7 +240,7 @@ const absolutePath = `Write the absolute path that it has on a node, or ${onMana
  * Says why a copy of a mount's files could differ from what the user means, if it could.
  * @param foreign data in these files that a service outside the Compose file has written.
  */
-function obstacleOf(
+function findShippingObstacle(
   bind: ProjectBind,
   all: readonly ProjectBind[],
   foreign: WrittenPath | undefined,
@@ -267,7 +269,7 @@ function applied(service: ServiceSpec, decisions: readonly BindDecision[]): Serv
   if (decisions.length === 0) return service
   const { TaskTemplate: task = {} } = service
   const { Labels, Secrets = [], ...container } = task.ContainerSpec ?? {}
-  const Mounts = mountsOf(service).flatMap((mount) => {
+  const Mounts = getMounts(service).flatMap((mount) => {
     const decision = decisions.find(({ bind }) => bind.mount === mount)
     return decision === undefined ? mount : (decision.mount ?? [])
   })

@@ -20,7 +20,7 @@ export function recordedPaths(
 ): (source: string) => string {
   const known = deployed
     .flatMap(({ spec, data }) =>
-      Object.entries(projectPathsOf(spec)).map(([name, nodePath]) => ({
+      Object.entries(readProjectPaths(spec)).map(([name, nodePath]) => ({
         source: resolve(name),
         nodePath,
         hasData: data.some(({ source }) => source === nodePath),
@@ -65,7 +65,7 @@ export function projectPathsLabels(
 }
 
 /** @throws {Error} if somebody has damaged the label. */
-function projectPathsOf({ Name, Labels }: ServiceSpec): Readonly<Record<string, string>> {
+function readProjectPaths({ Name, Labels }: ServiceSpec): Readonly<Record<string, string>> {
   const paths = parseProjectPaths(Labels?.[projectPathsLabel])
   if (paths !== undefined) return paths
   throw new Error(

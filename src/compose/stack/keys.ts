@@ -1,5 +1,5 @@
 import type { ComposeModel } from '../model.js'
-import { isList, isMapping, PathRules, textsOf, type Path, type Value } from '../tree.js'
+import { isList, isMapping, PathRules, asTexts, type Path, type Value } from '../tree.js'
 import type { KeyReport } from './report.js'
 
 /**
@@ -205,7 +205,7 @@ export function checkKeys(model: ComposeModel, report: KeyReport): void {
     if (verdict?.kind === 'ignored') report.note(path)
     if (verdict?.kind === 'refused') {
       const { text, values } = verdict
-      if (values === undefined || textsOf(value).some((one) => values.test(one))) report.refuse(path, text)
+      if (values === undefined || asTexts(value).some((one) => values.test(one))) report.refuse(path, text)
     }
     if (verdict !== undefined && verdict.kind !== 'honoured') return
     if (isList(value) || isMapping(value))

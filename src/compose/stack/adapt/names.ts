@@ -16,7 +16,7 @@ interface Link {
  * label, because a new alias would restart the tasks of a stack that `docker stack deploy` has created.
  */
 export const adaptNames: Adaptation = (model, report) => {
-  const links = linksIn(model)
+  const links = listLinks(model)
   for (const link of links) checkLink(link, links, model, report)
   return mapServices(model, (service, key) => {
     const containerName = service.container_name ?? `${model.name}-${key}-1`
@@ -31,7 +31,7 @@ export const adaptNames: Adaptation = (model, report) => {
   })
 }
 
-function linksIn({ services }: ComposeModel): readonly Link[] {
+function listLinks({ services }: ComposeModel): readonly Link[] {
   return Object.entries(services).flatMap(([from, { links = [], networks = {} }]) =>
     links.map((link) => {
       const [to = '', alias = to] = link.split(':')

@@ -3,7 +3,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { ComposeModel, PortModel, ServiceModel } from '../../model.js'
 import { bridgeOptionPrefix, isBridge } from './networks.js'
-import { serviceNameOf } from './swarm-names.js'
+import { toServiceName } from './swarm-names.js'
 import { mapServices, withLabel, type Adaptation, type KeyReport } from '../report.js'
 
 type Refuse = (text: string) => never
@@ -26,7 +26,7 @@ export const adaptPorts: Adaptation = (model, report, deployed) => {
       return { ...service, ports: [] }
     }
     const address = defaultAddress(service, model)
-    const name = serviceNameOf(model.name, key)
+    const name = toServiceName(model.name, key)
     // The service keeps its port. If others have all ports, the manager's refusal names one of them.
     const choose = (choices: readonly PortModel[], range: string) =>
       choices.find((port) => deployed.get(portName(port)) === name) ??

@@ -15,7 +15,7 @@ function validName(name: string, longest: number): string {
 }
 
 /** Returns the swarm's name for the service that is called `key` in the Compose file. */
-export function serviceNameOf(stack: string, key: string): string {
+export function toServiceName(stack: string, key: string): string {
   return `${stack}_${validKey(stack, key)}`
 }
 
@@ -37,7 +37,7 @@ export const adaptSwarmNames: Adaptation = (model, report) => {
     if (twin !== undefined)
       report.refuse(path, `would have the same name in a swarm as ${twin}; rename one of them`)
     const isRenamed = key !== valid(key)
-    if (isRenamed) report.note(path, `is called ${serviceNameOf(model.name, key)} in the swarm`)
+    if (isRenamed) report.note(path, `is called ${toServiceName(model.name, key)} in the swarm`)
     const networks = mapValues(service.networks ?? {}, (settings) => ({
       ...settings,
       aliases: [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])],

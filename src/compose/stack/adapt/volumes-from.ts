@@ -16,11 +16,11 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     return { ...mount, source }
   }
   // This recursion terminates, because `checkReferences` has already rejected `volumes_from` cycles.
-  const mountsOf = (key: string): readonly MountModel[] => {
+  const listMounts = (key: string): readonly MountModel[] => {
     const { volumes: own = [], volumes_from: from = [] } = model.services[key] ?? {}
     const borrowed = from.flatMap((text) => {
       const [lender = '', access] = text.split(':')
-      const mounts = mountsOf(lender).filter(({ type }) => type !== 'tmpfs')
+      const mounts = listMounts(lender).filter(({ type }) => type !== 'tmpfs')
       if (mounts.length === 0)
         report.refuse(
           ['services', key, 'volumes_from'],
@@ -37,7 +37,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
         ['services', key, 'volumes_from'],
         'shares the volumes that the file lists, but no VOLUME of an image',
       )
-    return { ...service, volumes: mountsOf(key) }
+    return { ...service, volumes: listMounts(key) }
   })
   return { ...adapted, volumes }
 }

@@ -8,12 +8,12 @@ import {
   type FormerVolumes,
   type ImageVolumes,
 } from '../../../../src/deploy/image-volumes.js'
-import { nameFor } from '../../../../src/compose/files/archives.js'
+import { buildHashedName } from '../../../../src/compose/files/archives.js'
 import {
-  bindsOf,
-  constraintsOf,
+  listBinds,
+  getConstraints,
   isBlank,
-  mountsOf,
+  getMounts,
   type PathContent,
 } from '../../../../src/compose/files/binds.js'
 import { keptTargets, withKeptVolumes } from '../../../../src/compose/files/kept-volumes.js'
@@ -114,7 +114,7 @@ async function place(mounts: readonly string[], situation: Situation = {}): Prom
 const homes = new WeakMap<ServiceSpec, string | undefined>()
 
 function outcome(spec: ServiceSpec): string {
-  const [mount] = mountsOf(spec)
+  const [mount] = getMounts(spec)
   if (mount === undefined) return 'shipped'
   return homes.get(spec) ?? (mount.BindOptions?.CreateMountpoint === true ? 'created' : 'plain')
 }
@@ -208,9 +208,9 @@ test('volumes of the image and anonymous volumes get a name for each replica, un
   const [spec = {}] = (await place(['/cache, ./src:/app:ro, /srv/here:/logs'])).services
   const kept = withKeptVolumes(spec, ['/data/', '/app', '/logs/', '/cache'])
   assert.deepEqual(keptTargets(kept), ['/cache', '/data'])
-  assert.match(mountsOf(kept)[2]?.Source ?? '', /^shop_s0_data-\w{6}\.\{\{\.Task\.Slot\}\}$/)
+  assert.match(getMounts(kept)[2]?.Source ?? '', /^shop_s0_data-\w{6}\.\{\{\.Task\.Slot\}\}$/)
   assert.equal(withLocalDataLabels(withKeptVolumes({}, ['/data'])).Labels?.['skep.volume-copies'], 'one')
-  assert.deepEqual(mountsOf(withKeptVolumes({ Labels: { 'skep.scratch': 'all' } }, ['/data'])), [])
+  assert.deepEqual(getMounts(withKeptVolumes({ Labels: { 'skep.scratch': 'all' } }, ['/data'])), [])
 })
 
 test('a job gets no volume for a VOLUME of its image, unless the file lists the path', () => {
@@ -436,9 +436,9 @@ test('a service without bind mounts is not changed', async () => {
 })
 
 test('the name of an archive is valid, and at most 55 characters long', () => {
-  assert.match(nameFor('shop', 'my  app.v-1', 'a'), /^shop_my-app\.v-1-[0-9a-f]{6}$/)
-  assert.match(nameFor('shop', 'x'.repeat(60), 'a'), /^shop_x{43}-[0-9a-f]{6}$/)
-  assert.match(nameFor('p'.repeat(50), 'folder', 'a'), /^p{50}_-[0-9a-f]{6}$/)
+  assert.match(buildHashedName('shop', 'my  app.v-1', 'a'), /^shop_my-app\.v-1-[0-9a-f]{6}$/)
+  assert.match(buildHashedName('shop', 'x'.repeat(60), 'a'), /^shop_x{43}-[0-9a-f]{6}$/)
+  assert.match(buildHashedName('p'.repeat(50), 'folder', 'a'), /^p{50}_-[0-9a-f]{6}$/)
 })
 
 test("an archive's name depends on its path and its mount points, but not on its files", async () => {
@@ -486,7 +486,7 @@ test('a mount that comes from volumes_from is placed like the original', async (
   b: { image: a, volumes: ["/srv/other:/a"] }
   c: { image: a, volumes: ["./src:/a:ro"] }
   d: { image: a, volumes_from: [c] }`)
-  const binds = bindsOf(project, toStack(project, () => undefined).services)
+  const binds = listBinds(project, toStack(project, () => undefined).services)
   assert.deepEqual(
     binds.map(({ name, refusal }) => refusal(name).message.replace(/^\S+ /, '')),
     ['b', 'b', 'c', 'c'].map((key) => `services.${key}.volumes.0: ${key === 'b' ? '/srv/other' : './src'}`),
@@ -511,7 +511,7 @@ test('a deployed mount keeps its setting for a missing path, and a new mount get
   const old = { ...deployed, TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }
   const creates = async (mounts: readonly string[]) =>
     (await place(mounts, { before: { ...before, services: [old] } })).services
-      .flatMap(mountsOf)
+      .flatMap(getMounts)
       .map(({ BindOptions }) => BindOptions?.CreateMountpoint === true)
   assert.deepEqual(await creates(['/srv/absent:/b, /srv/new:/c', '/srv/absent:/b']), [false, true, true])
   assert.deepEqual(await creates(['{ type: bind, source: /srv/new, target: /c }']), [false])
@@ -531,7 +531,7 @@ test('services that share files get a home if only one of them names a node', as
   const keys = ['image: a', constrainedTo('node.hostname==node-1')]
   const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys })
   assert.deepEqual(services.map(outcome), [pinned, pinned])
-  assert.deepEqual(services.map(constraintsOf), [[], ['node.hostname==node-1']])
+  assert.deepEqual(services.map(getConstraints), [[], ['node.hostname==node-1']])
   assert.deepEqual(
     services.map(({ Labels }) => Labels?.['skep.data']),
     [undefined, '/a'],
@@ -674,7 +674,7 @@ test('a kept volume has the label of its stack, and keeps its options', () => {
   const kept = (name: string, options = {}) => ({
     Type: 'volume',
     Target: `/${name}`,
-    Source: `${nameFor('db', posix.basename(name), `/${name}`)}.{{.Task.Slot}}`,
+    Source: `${buildHashedName('db', posix.basename(name), `/${name}`)}.{{.Task.Slot}}`,
     VolumeOptions: { ...options, Labels },
   })
   const anonymous = { Type: 'volume', Target: '/c', VolumeOptions: { NoCopy: true } }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { constraintsOf, mountsOf } from '../../../../src/compose/files/binds.js'
+import { getConstraints, getMounts } from '../../../../src/compose/files/binds.js'
 import type { DeployedService } from '../../../../src/compose/files/facts.js'
 import { placeBinds } from '../../../../src/compose/files/place.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
@@ -89,14 +89,14 @@ class World {
       }
     })
     return this.deployed.map(
-      ({ spec, nodeId }) => mountsOf(spec).map(({ Source }) => `${nodeId}:${Source}`)[0] ?? 'shipped',
+      ({ spec, nodeId }) => getMounts(spec).map(({ Source }) => `${nodeId}:${Source}`)[0] ?? 'shipped',
     )
   }
 
   /** Each service's constraints, and the node that the deployment has named for its files. */
   get ties(): readonly (readonly string[])[] {
     return this.deployed.map(({ spec }) => [
-      ...constraintsOf(spec),
+      ...getConstraints(spec),
       ...new Set(this.#homes.flatMap(({ serviceName, nodeId }) => (serviceName === spec.Name ? nodeId : []))),
     ])
   }
@@ -326,7 +326,7 @@ test('a writable absolute path gives the same spec on every machine', async () =
     await world.deploy(place, ['/mnt/x:/d'])
     const BindOptions = { CreateMountpoint: true }
     assert.deepEqual(
-      world.deployed.flatMap(({ spec }) => mountsOf(spec)),
+      world.deployed.flatMap(({ spec }) => getMounts(spec)),
       [{ Type: 'bind', Source: '/mnt/x', Target: '/d', BindOptions }],
     )
     assert.deepEqual(world.ties, [[]])

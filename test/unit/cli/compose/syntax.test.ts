@@ -6,7 +6,7 @@ import { merge, uniqueItems } from '../../../../src/cli/compose/merge.js'
 import { parsePort } from '../../../../src/compose/ports.js'
 import { toBoolean, toNumber } from '../../../../src/compose/scalars.js'
 import { shellWords } from '../../../../src/compose/shell-words.js'
-import { textsOf, without, type Mapping } from '../../../../src/compose/tree.js'
+import { asTexts, without, type Mapping } from '../../../../src/compose/tree.js'
 import { parseVolume } from '../../../../src/compose/volumes.js'
 import type { Environment } from '../../../../src/compose/model.js'
 
@@ -190,5 +190,5 @@ test('a mapping does not merge with a list or a text, and only logging depends o
 })
 
 test('only scalars have a text', () => {
-  assert.deepEqual(textsOf(['a', 0, false, null, {}, []]), ['a', '0', 'false'])
+  assert.deepEqual(asTexts(['a', 0, false, null, {}, []]), ['a', '0', 'false'])
 })
