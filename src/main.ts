@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { loadConfig } from './daemon/config.js'
 import { cleanHost, runDaemon, validateEngine } from './daemon/daemon.js'
 import { isHostError } from './daemon/fatal-errors.js'
-import { programOf } from './daemon/program.js'
+import { detectProgram } from './daemon/program.js'
 import * as features from './features/index.js'
 import { findDockerd } from './worker/engine/spawn/find-dockerd.js'
 import { packageVersion } from './env/package-version.js'
@@ -12,7 +12,7 @@ import { stackTrace } from './env/stack-trace.js'
 import { SwarmError } from './model/errors.js'
 import { OptionError, parseCommandLine, usage } from './daemon/options.js'
 
-const program = programOf(process.argv[1])
+const program = detectProgram(process.argv[1])
 /** The path of the real dockerd. The search skips links named `dockerd` that point to this file. */
 const dockerd = findDockerd(process.env['PATH'], [process.argv[1] ?? '', fileURLToPath(import.meta.url)])
 

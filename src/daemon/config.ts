@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path'
 import { tryOr } from '../env/expected-errors.js'
 import { dockerSocketFdName, isDockerSocket } from '../model/services/docker-socket.js'
 import { OptionError, mergeOptions, parseConfigFile, type RawOptions } from './options.js'
-import { defaultsOf, type Defaults, type Machine } from './program.js'
+import { getDefaults, type Defaults, type Machine } from './program.js'
 import type { BrowserRules } from '../routes/http/browsers.js'
 import type { UiMode } from '../routes/ui/index.js'
 import { spawnConfig, type SpawnConfig } from './spawn-settings.js'
@@ -69,7 +69,7 @@ const defaultPort = 2375
 
 /** Builds the settings from the flags and the configuration file. @throws {OptionError} if they are invalid. */
 export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
-  const defaults = defaultsOf(machine)
+  const defaults = getDefaults(machine)
   const options = withFile(flags, defaults.configFile)
   const userRoot = resolve(options['data-root'] ?? options.graph ?? defaults.dataRoot)
   const dataRoot = join(userRoot, defaults.stateFolder)
@@ -111,10 +111,12 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
     tls,
     allowsInsecureTcp: openTcp,
     browsers: browserRules(options, listeners, tls),
-    ui: oneOf('--ui', options.ui ?? 'full', ['off', 'read', 'full'] as const),
+    ui: checkChoice('--ui', options.ui ?? 'full', ['off', 'read', 'full'] as const),
     logLevel:
-      options.debug === true ? 'debug' : oneOf('--log-level', options['log-level'] ?? 'info', logLevels),
-    logFormat: oneOf('--log-format', options['log-format'] ?? 'text', ['text', 'json'] as const),
+      options.debug === true
+        ? 'debug'
+        : checkChoice('--log-level', options['log-level'] ?? 'info', logLevels),
+    logFormat: checkChoice('--log-format', options['log-format'] ?? 'text', ['text', 'json'] as const),
     shutdownTimeoutMs: timeoutMs(options['shutdown-timeout'] ?? 15),
   }
 }
@@ -240,7 +242,7 @@ function browserRules(
       throw new OptionError(
         `invalid --allowed-origin ${origin}: use a URL without a path, such as https://example.com:8443`,
       )
-  const certificate = tls && certificateIn(tls.cert)
+  const certificate = tls && parseCertificate(tls.cert)
   return {
     hosts: [ownName, hostname(), ...hosts].map((name) => name.toLowerCase()),
     isCertified: (name) => certificate?.checkHost(name) !== undefined,
@@ -249,7 +251,7 @@ function browserRules(
   }
 }
 
-function certificateIn(pem: string): X509Certificate {
+function parseCertificate(pem: string): X509Certificate {
   try {
     return new X509Certificate(pem)
   } catch (error) {
@@ -276,7 +278,7 @@ function tlsFiles(options: RawOptions, usual: string | undefined): TlsFiles | un
   }
 }
 
-function oneOf<T extends string>(flag: string, value: string, allowed: readonly T[]): T {
+function checkChoice<T extends string>(flag: string, value: string, allowed: readonly T[]): T {
   const found = allowed.find((candidate) => candidate === value)
   if (found === undefined)
     throw new OptionError(`invalid ${flag} "${value}": must be one of ${allowed.join(', ')}`)

@@ -162,10 +162,10 @@ export async function cleanHost(config: DaemonConfig, invocation: Invocation): P
  * @throws {SwarmError} if dockerd refuses the settings, or cannot be asked.
  */
 export async function validateEngine({ spawn }: DaemonConfig, invocation: Invocation): Promise<void> {
-  if (spawn !== undefined) await validateEngineSettings(dockerdOf(spawn, invocation), spawn)
+  if (spawn !== undefined) await validateEngineSettings(resolveDockerd(spawn, invocation), spawn)
 }
 
-function dockerdOf(spawn: SpawnConfig, invocation: Invocation): string {
+function resolveDockerd(spawn: SpawnConfig, invocation: Invocation): string {
   const binary = spawn.dockerd ?? invocation.dockerd
   if (binary === undefined)
     throw new OptionError('no dockerd found in PATH: name one with --engine spawn:/path/to/dockerd')
@@ -206,7 +206,7 @@ async function prepare(
   const socketMounts = await openSocketMounts(env, choice.engine, config)
   if (socketMounts !== undefined) base.add('the socket mounts', () => socketMounts.close())
   if (config.spawn === undefined) return { engine: choice, network, socketMounts }
-  const engine = await openSpawnedEngine(env, dockerdOf(config.spawn, invocation), config.spawn, signal)
+  const engine = await openSpawnedEngine(env, resolveDockerd(config.spawn, invocation), config.spawn, signal)
   base.add('the engine', () => engine.stop())
   const reloads = new SerialQueue()
   const reloadNow = async () => {

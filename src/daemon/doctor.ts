@@ -83,7 +83,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     },
     space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineFolders ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
-    quorum: () => quorumOf(env, node),
+    quorum: () => readQuorum(env, node),
     openListeners: () => Promise.resolve(openListeners(config)),
     backup: () => Promise.resolve(backupTimes(env, node)),
     versions: () =>
@@ -128,7 +128,7 @@ async function networkState(
   }
 }
 
-async function quorumOf(env: Env, node: Node): Promise<Facts['quorum']> {
+async function readQuorum(env: Env, node: Node): Promise<Facts['quorum']> {
   const manager = node.localManager()
   if (manager === undefined) return undefined
   const leading = node.manager().then(

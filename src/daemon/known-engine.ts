@@ -19,14 +19,14 @@ const EngineOfTasksSchema = Type.Union([
 const engineShape = new Shape(EngineOfTasksSchema)
 type EngineOfTasks = KnownEngine | typeof simulated
 
-const pathIn = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
+const getRecordPath = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
 
 /**
  * Reads from disk which engine runs this node's tasks. It is saved because after a reboot, skepd may start before that
  * engine is up.
  */
 export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<EngineOfTasks | undefined> {
-  const path = pathIn(dataRoot)
+  const path = getRecordPath(dataRoot)
   const text = systemFiles.read(path)
   const known = engineShape.parse(text)
   if (text !== undefined && known === undefined)
@@ -37,7 +37,7 @@ export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<Eng
 /** Records in the data root which engine runs this node's tasks. */
 export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promise<void> {
   const known = engine instanceof DockerEngine ? engine.known : simulated
-  return replaceFile(systemFiles, pathIn(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
+  return replaceFile(systemFiles, getRecordPath(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
 }
 
 /**
@@ -52,7 +52,7 @@ export async function trackEngineOfTasks(
 ): Promise<() => Promise<void>> {
   const writes = new SerialQueue()
   const write = () => writes.run(() => writeEngineOfTasks(dataRoot, engine))
-  const warn = (error: unknown) => env.log.warn({ err: error }, `could not update ${pathIn(dataRoot)}`)
+  const warn = (error: unknown) => env.log.warn({ err: error }, `could not update ${getRecordPath(dataRoot)}`)
   if (engine instanceof DockerEngine) engine.onIdentified(() => void write().catch(warn))
   await write()
   return () => writes.idle()

@@ -61,7 +61,7 @@ export class Listeners {
     if (address.kind === 'unix') await prepareSocketPath(address.path)
     await bind(server, address)
     server.on('error', (err) => this.#log.error({ err }, 'the API could not accept a connection'))
-    const accepting = this.#acceptorOf(server, socketName)
+    const accepting = this.#getAcceptor(server, socketName)
     this.#servers.push(server)
     const bound = server.address()
     if (address.kind === 'unix') {
@@ -90,10 +90,10 @@ export class Listeners {
   }
 
   /** Returns the connection handler of a listening server. Only now is the kind of a socket from systemd known. */
-  async #acceptorOf(server: Server, socketName: SocketName): Promise<Accept> {
+  async #getAcceptor(server: Server, socketName: SocketName): Promise<Accept> {
     const { tls, allowsInsecureTcp = false } = this.#options
     const serve: Accept = (socket) =>
-      this.serve(socket, { name: nameOf(socket), from: socket.remoteAddress ?? socketName })
+      this.serve(socket, { name: describeSocket(socket), from: socket.remoteAddress ?? socketName })
     const bound = server.address()
     // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
     if (bound === null || typeof bound === 'string')
@@ -151,7 +151,7 @@ function secure(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Ac
   return withTls(server, handshakes)
 }
 
-function nameOf(socket: Socket): string {
+function describeSocket(socket: Socket): string {
   const name =
     socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate().subject?.CN : undefined
   return name === undefined ? localCallerName : `CN=${String(name)}`

@@ -45,7 +45,7 @@ export function hostNetwork(
 /** Adapts the data plane to the interface that the API routes use. */
 export function networkBackend(network: NodeNetwork | undefined): NetworkBackend {
   return {
-    hostPorts: () => hostPortsIn(network?.dataPath?.endpoints() ?? []),
+    hostPorts: () => indexHostPorts(network?.dataPath?.endpoints() ?? []),
     untilRouted: async (taskIds, signal) => network?.untilRouted(taskIds, signal),
     async diff(nameOrId) {
       if (network === undefined)
@@ -73,7 +73,7 @@ export function networkBackend(network: NodeNetwork | undefined): NetworkBackend
  * Maps each IP address of a container to the container's published host ports. Only its `docker_gwbridge` endpoint
  * lists these ports, so its other endpoints are found through their shared network namespace (`sandbox`).
  */
-function hostPortsIn(endpoints: readonly LocalEndpoint[]): ReturnType<NetworkBackend['hostPorts']> {
+function indexHostPorts(endpoints: readonly LocalEndpoint[]): ReturnType<NetworkBackend['hostPorts']> {
   const published = endpoints.filter(({ hostPorts = [] }) => hostPorts.length > 0)
   return new Map(
     published.flatMap(({ sandbox, hostPorts = [] }) =>

@@ -63,14 +63,14 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   }
   const { flags, rest } = given
   if (rest.length > 0) throw new OptionError(`skepd takes no arguments, but got: ${rest.join(' ')}`)
-  const isOn = (name: string) => flags.some(({ spec, value }) => spec.flag === name && value === 'true')
-  if (isOn('help')) return { action: 'help' }
-  if (isOn('version')) return { action: 'version' }
-  const action = (['validate', 'clean-host'] as const).find(isOn) ?? 'run'
-  return { action, options: optionsOf(flags) }
+  const isEnabled = (name: string) => flags.some(({ spec, value }) => spec.flag === name && value === 'true')
+  if (isEnabled('help')) return { action: 'help' }
+  if (isEnabled('version')) return { action: 'version' }
+  const action = (['validate', 'clean-host'] as const).find(isEnabled) ?? 'run'
+  return { action, options: collectOptions(flags) }
 }
 
-function optionsOf(flags: readonly GivenFlag<KnownFlag>[]): RawOptions {
+function collectOptions(flags: readonly GivenFlag<KnownFlag>[]): RawOptions {
   const options: Record<string, unknown> = {}
   const engine: EngineSetting[] = []
   for (const { spec: known, value } of flags) {

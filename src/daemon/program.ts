@@ -13,7 +13,7 @@ export interface Machine {
 }
 
 /** Decides from the executable's name whether to act as skepd or dockerd. `path` must not have symlinks resolved. */
-export function programOf(path: string | undefined): Program {
+export function detectProgram(path: string | undefined): Program {
   return basename(path ?? '') === 'dockerd' ? 'dockerd' : 'skepd'
 }
 
@@ -43,7 +43,7 @@ export interface Defaults {
  * Returns the defaults for `skepd` or `dockerd`.
  * Behaviour as dockerd: moby cmd/dockerd/daemon.go and daemon/config/config_linux.go.
  */
-export function defaultsOf({ program, isRoot, environment }: Machine): Defaults {
+export function getDefaults({ program, isRoot, environment }: Machine): Defaults {
   if (program === 'skepd') {
     const own = join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep')
     return {

@@ -22,7 +22,7 @@ export function serveUsers(env: Env, node: Node, hostname: string, port: UserPor
   const check = () => {
     const manager = node.localManager()
     if (manager !== undefined) follow(manager)
-    port.update(settingsOf(node, hostname))
+    port.update(readSettings(node, hostname))
     schedule(checkEveryMs)
   }
   schedule(0)
@@ -33,7 +33,7 @@ export function serveUsers(env: Env, node: Node, hostname: string, port: UserPor
   }
 }
 
-function settingsOf(node: Node, hostname: string): UserPortSettings | undefined {
+function readSettings(node: Node, hostname: string): UserPortSettings | undefined {
   const view = node.localManager()?.view
   const { spec, accessCa: ca } = (view && clusterOf(view)) ?? {}
   const listen = readValidLabel(spec?.Labels, 'skep.access.listen')

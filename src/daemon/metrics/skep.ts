@@ -44,7 +44,7 @@ export const skepMetrics: Collector = (gauge) => {
     const cluster = manager && clusterOf(manager.view)
     backup.set((cluster?.lastBackupMs ?? cluster?.createdAtMs ?? 0) / 1000)
     for (const { node, status } of managers) {
-      if (status.lag !== undefined) lag.set(labelsOf(node), status.lag)
+      if (status.lag !== undefined) lag.set(getNodeLabels(node), status.lag)
     }
   }
 }
@@ -64,7 +64,7 @@ export const nodeMetrics: Collector = (gauge) => {
     const view = swarm.localManager()?.view
     if (view === undefined) return
     await inSlices(env, view.nodes.list(), (node) => {
-      const labels = labelsOf(node)
+      const labels = getNodeLabels(node)
       const { NanoCPUs = 0, MemoryBytes = 0 } = node.description?.Resources ?? {}
       const reserved = reservedOn(view, node.id)
       cpus.set(labels, NanoCPUs / nanosPerCpu)
@@ -98,7 +98,7 @@ export const subnetMetrics: Collector = (gauge) => {
   }
 }
 
-function labelsOf({ id, description }: Node) {
+function getNodeLabels({ id, description }: Node) {
   return { node_id: id, hostname: description?.Hostname ?? '' }
 }
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { loadConfig, type DaemonConfig } from '../../../src/daemon/config.js'
 import { OptionError, parseCommandLine } from '../../../src/daemon/options.js'
-import { programOf, type Machine, type Program } from '../../../src/daemon/program.js'
+import { detectProgram, type Machine, type Program } from '../../../src/daemon/program.js'
 import { engineCommand } from '../../../src/worker/engine/index.js'
 import { findDockerd } from '../../../src/worker/engine/spawn/find-dockerd.js'
 import { findProgram, needs } from '../../lib/needs.js'
@@ -123,8 +123,8 @@ describe("dockerd's flags", () => {
 
 describe('the name of the program', () => {
   test("started through a link named dockerd, skepd uses dockerd's defaults", () => {
-    assert.equal(programOf('/usr/local/bin/dockerd'), 'dockerd')
-    assert.equal(programOf('/opt/skep/main.js'), 'skepd')
+    assert.equal(detectProgram('/usr/local/bin/dockerd'), 'dockerd')
+    assert.equal(detectProgram('/opt/skep/main.js'), 'skepd')
     const config = configOf('dockerd', '--config-file', fileWith({}))
     assert.deepEqual(config.listeners, [{ kind: 'unix', path: '/var/run/docker.sock' }])
     assert.equal(config.pidfile, '/var/run/docker.pid')
