@@ -40,7 +40,7 @@ export function chooseImage(
   wording: Wording,
 ): ImageChoice {
   const { registry, local, running } = facts
-  const tag = imageOf(spec)
+  const tag = getImage(spec)
   const hasDigest = tag.includes('@')
   if ('digest' in registry) {
     const image = hasDigest ? tag : `${tag}@${registry.digest}`
@@ -51,18 +51,18 @@ export function chooseImage(
   }
   const cause = `cannot ask the registry for ${tag} (${registry.failure})`
   if (hasDigest) {
-    const isKept = imageOf(deployed) === tag && keptPlatforms(spec, deployed).length > 0
+    const isKept = getImage(deployed) === tag && keptPlatforms(spec, deployed).length > 0
     return isKept ? asDeployed(spec, deployed, cause) : { spec }
   }
-  const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
+  const former = deployed !== undefined && isSameTag(getImage(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
   // The containerd image store gives even a built image a digest, which equals its ID.
-  const isOwn = local !== undefined && digestsOf(tag, local).every((digest) => digest === local.Id)
+  const isOwn = local !== undefined && listDigests(tag, local).every((digest) => digest === local.Id)
   // If the tag is unchanged, a registry outage or an expired login must not switch the service to a local image, which
   // would restart its tasks. So switch only if the registry refuses and the deployed image has no digest.
   const isRefused = registry.kind === 'missing' || registry.kind === 'denied'
   const mayBecomeLocal =
-    former === undefined ? isOwn || isRefused : isOwn && isRefused && !imageOf(former).includes('@')
+    former === undefined ? isOwn || isRefused : isOwn && isRefused && !getImage(former).includes('@')
   if (local !== undefined && (wasLocal || mayBecomeLocal)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`
     return { spec: asLocal(spec), ...(!wasLocal && { warning }) }
@@ -70,14 +70,14 @@ export function chooseImage(
   if (former !== undefined) {
     const kept = asDeployed(spec, former, cause)
     // An outage ends by itself. After a login has expired, no deployment gets a newer image until somebody acts.
-    const hasLostAccess = registry.kind === 'denied' && imageOf(former).includes('@') && !wasLocal
+    const hasLostAccess = registry.kind === 'denied' && getImage(former).includes('@') && !wasLocal
     return hasLostAccess
       ? { spec: kept.spec, withheld: `${kept.warning}. To get newer ones, ${wording.logIn()}` }
       : kept
   }
   if (running !== undefined)
     return {
-      spec: withImageOf(spec, running),
+      spec: withDeployedImage(spec, running),
       warning: `${cause}: ${spec.Name} gets the image of ${running.Name}`,
     }
   return {
@@ -98,26 +98,26 @@ export function keepImage(
   wording: Wording,
 ): ImageChoice {
   const { registry } = facts
-  const tag = imageOf(spec)
-  if (!('digest' in registry) || imageOf(writer).endsWith(`@${registry.digest}`))
+  const tag = getImage(spec)
+  if (!('digest' in registry) || getImage(writer).endsWith(`@${registry.digest}`))
     return chooseImage(spec, writer, facts, wording)
-  const fact = imageOf(writer).includes('@')
+  const fact = getImage(writer).includes('@')
     ? `a newer ${tag} was not deployed`
     : `${tag} was not pinned, so a restart may get a newer image`
   const withheld = `${spec.Name} has data, so it keeps its image: ${fact}. To deploy the newest, add ${wording.pull}`
-  return { spec: withImageOf(spec, writer), withheld }
+  return { spec: withDeployedImage(spec, writer), withheld }
 }
 
 function asDeployed(spec: ServiceSpec, deployed: ServiceSpec | undefined, cause: string): ImageChoice {
   const platforms = keptPlatforms(spec, deployed).length === 0 ? '' : ' and the platforms'
   return {
-    spec: withImageOf(spec, deployed),
+    spec: withDeployedImage(spec, deployed),
     warning: `${cause}: ${spec.Name} keeps the image${platforms} that it has`,
   }
 }
 
-function withImageOf(spec: ServiceSpec, deployed: ServiceSpec | undefined): ServiceSpec {
-  const same = withImage(spec, imageOf(deployed), keptPlatforms(spec, deployed))
+function withDeployedImage(spec: ServiceSpec, deployed: ServiceSpec | undefined): ServiceSpec {
+  const same = withImage(spec, getImage(deployed), keptPlatforms(spec, deployed))
   return usesLocalImage(deployed?.Labels) ? asLocal(same) : same
 }
 
@@ -135,7 +135,7 @@ export function toPlatform({ architecture, os }: RegistryPlatform): Platform {
  * the deployed image has no digest, because its platforms then came from the Compose file, not from the registry.
  */
 function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): readonly Platform[] {
-  if (spec.TaskTemplate?.Placement?.Platforms !== undefined || !imageOf(deployed).includes('@')) return []
+  if (spec.TaskTemplate?.Placement?.Platforms !== undefined || !getImage(deployed).includes('@')) return []
   return deployed?.TaskTemplate?.Placement?.Platforms ?? []
 }
 
@@ -145,14 +145,14 @@ export function withEnginesImage(
   RepoDigests: readonly string[],
   registry: RegistryAnswer,
 ): ServiceSpec | undefined {
-  const tag = imageOf(spec)
-  const digests = digestsOf(tag, { RepoDigests })
+  const tag = getImage(spec)
+  const digests = listDigests(tag, { RepoDigests })
   const digest = digests.find((one) => 'digest' in registry && one === registry.digest) ?? digests[0]
   return digest === undefined ? undefined : withImage(spec, `${tag}@${digest}`, [])
 }
 
 /** Returns the digests that the local image has in the tag's repository. */
-export function digestsOf(
+export function listDigests(
   tag: string,
   local: Omit<NonNullable<ImageFacts['local']>, 'Id'> | undefined,
 ): readonly string[] {
@@ -164,7 +164,7 @@ export function digestsOf(
 }
 
 /** Returns the image of a service spec, or an empty string. */
-export function imageOf(spec: ServiceSpec | undefined): string {
+export function getImage(spec: ServiceSpec | undefined): string {
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
 }
 

@@ -72,7 +72,7 @@ export function draftedStack(
   { written, current, project: { model, inactive } }: DeployContext,
 ): Omit<Stack, 'unused'> {
   const ordered = services.map((spec) => withStartFirst(spec, written.dependencies))
-  const isIn = (specs: readonly ServiceSpec[], name: string) => specs.some(({ Name }) => Name === name)
+  const hasName = (specs: readonly ServiceSpec[], name: string) => specs.some(({ Name }) => Name === name)
   const declared = Object.keys({ ...model.services, ...inactive }).map((key) =>
     toServiceName(model.name, key),
   )
@@ -80,9 +80,9 @@ export function draftedStack(
     ...written,
     dependencies: written.dependencies.filter(
       ({ serviceName, dependsOn }) =>
-        isIn(services, serviceName) && isIn([...services, ...current], dependsOn),
+        hasName(services, serviceName) && hasName([...services, ...current], dependsOn),
     ),
-    untouched: declared.filter((name) => !isIn(services, name)),
+    untouched: declared.filter((name) => !hasName(services, name)),
     secrets,
     configs,
     homes,

@@ -39,8 +39,8 @@ export async function checkExistingVolumes(
   const warnings = []
   let found: Awaited<ReturnType<typeof findCopies>> | undefined
   for (const [key, { name }] of Object.entries(model.volumes)) {
-    const [declared] = withMarkedLineBreaks(declarationsOf(specs.declared, name))
-    if (declared === undefined || declarationsOf(specs.deployed, name).length > 0) continue
+    const [declared] = withMarkedLineBreaks(listDeclarations(specs.declared, name))
+    if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
     found ??= await findCopies(api, nodeId)
     const own = found.filter((copy) => copy.name === name)
@@ -104,7 +104,7 @@ function driverName(name: string | undefined): string {
 }
 
 /** Returns the `VolumeOptions` of every mount of this volume. External volumes have no stack label and are skipped. */
-function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Declaration[] {
+function listDeclarations(services: readonly ServiceSpec[], name: string): readonly Declaration[] {
   return services
     .flatMap(getMounts)
     .flatMap(({ Source, VolumeOptions: options }) =>

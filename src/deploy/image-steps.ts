@@ -6,7 +6,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { ComposeError } from '../compose/positions.js'
 import { isAwaited } from '../compose/stack/dependencies.js'
-import { asLocal, imageOf, toPlatform, withImage } from './choose-image.js'
+import { asLocal, getImage, toPlatform, withImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { dryRun, type DeployStep } from './draft.js'
 import { afterRemoval, findAnonymousData, keepVolumes, readImageVolumes } from './image-volumes.js'
@@ -21,10 +21,10 @@ export const validateBeforeBuilds: DeployStep = async (draft, context) => {
 /** Drops the builds whose image can be pulled, and marks the services whose image comes from no registry. */
 export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
   const { builder, known } = context
-  const running = known.deployed.flatMap(({ spec }) => (usesLocalImage(spec.Labels) ? imageOf(spec) : []))
+  const running = known.deployed.flatMap(({ spec }) => (usesLocalImage(spec.Labels) ? getImage(spec) : []))
   const built = (await builder?.plan(running)) ?? []
   const local = [...built, ...(await neverPulled(built, context))]
-  const isLocal = (spec: ServiceSpec) => local.some((tag) => isSameTag(tag, imageOf(spec)))
+  const isLocal = (spec: ServiceSpec) => local.some((tag) => isSameTag(tag, getImage(spec)))
   return { services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : spec)) }
 }
 
@@ -39,13 +39,13 @@ export const build: DeployStep = (_, { builder }) => builder?.build()
 /** Refuses a new image if its platform alone keeps a service from every node. The swarm's scheduler decides that. */
 export const checkPlatforms: DeployStep = async (draft, context) => {
   const isNew = (spec: ServiceSpec) =>
-    !context.current.some((before) => before.Name === spec.Name && imageOf(before) === imageOf(spec))
+    !context.current.some((before) => before.Name === spec.Name && getImage(before) === getImage(spec))
   if (!draft.services.some(isNew)) return
   const services = await Promise.all(draft.services.map((spec) => withLocalPlatform(spec, context)))
   // A plan is slow, and most new images have the platforms of the one before.
   const ranBefore = (spec: ServiceSpec) =>
     context.current.some(
-      (before) => before.Name === spec.Name && isDeepStrictEqual(demandsOf(before), demandsOf(spec)),
+      (before) => before.Name === spec.Name && isDeepStrictEqual(getDemands(before), getDemands(spec)),
     )
   if (services.every(ranBefore)) return
   const { unplaced } = await dryRun({ ...draft, services }, context)
@@ -56,7 +56,7 @@ export const checkPlatforms: DeployStep = async (draft, context) => {
     const nodes = unplaced.find(isOwn)?.nodes
     if (nodes === undefined || otherwise.unplaced.some(isOwn)) continue
     const reasons = nodes.map(({ hostname, reasons: all }) => `\n    ${hostname}: ${all.join('; ')}`).join('')
-    const text = `no node for ${spec.Name} has the platform of ${imageOf(spec).split('@')[0]}. Build the image for the nodes' architecture${reasons}`
+    const text = `no node for ${spec.Name} has the platform of ${getImage(spec).split('@')[0]}. Build the image for the nodes' architecture${reasons}`
     throw imageError(text, spec, context.project)
   }
 }
@@ -67,7 +67,8 @@ export const uploadBuilds: DeployStep = async ({ services }, { api, images, isDe
   const digests = new Map<string, string>()
   for (const image of unsentImages(services))
     digests.set(image, await images.upload(image, api, project.model.name))
-  const pinned = (spec: ServiceSpec) => withImage(spec, `${imageOf(spec)}@${digests.get(imageOf(spec))}`, [])
+  const pinned = (spec: ServiceSpec) =>
+    withImage(spec, `${getImage(spec)}@${digests.get(getImage(spec))}`, [])
   return { services: services.map((spec) => (isUnsent(spec) ? pinned(spec) : spec)) }
 }
 
@@ -135,23 +136,23 @@ async function neverPulled(
 
 /** Whether the service's image is only on the engine that builds. It gets a digest when the swarm has it. */
 function isUnsent(spec: ServiceSpec): boolean {
-  return usesLocalImage(spec.Labels) && !imageOf(spec).includes('@')
+  return usesLocalImage(spec.Labels) && !getImage(spec).includes('@')
 }
 
 function unsentImages(services: readonly ServiceSpec[]): ReadonlySet<string> {
-  return new Set(services.filter(isUnsent).map(imageOf))
+  return new Set(services.filter(isUnsent).map(getImage))
 }
 
 /** For a dry run, describes an image that is not uploaded yet as an ordinary image with its local platform. */
 async function withLocalPlatform(spec: ServiceSpec, { images }: DeployContext): Promise<ServiceSpec> {
   if (!isUnsent(spec)) return spec
   const { [imageSourceLabel]: _, ...Labels } = spec.Labels ?? {}
-  const image = await images.find(imageOf(spec))
+  const image = await images.find(getImage(spec))
   const platform = toPlatform({ architecture: image?.Architecture ?? '', os: image?.Os ?? '' })
-  return withImage({ ...spec, Labels }, imageOf(spec), [platform])
+  return withImage({ ...spec, Labels }, getImage(spec), [platform])
 }
 
-function demandsOf({ TaskTemplate: task }: ServiceSpec) {
+function getDemands({ TaskTemplate: task }: ServiceSpec) {
   return [task?.Placement?.Platforms ?? [], task?.Placement?.Constraints ?? []]
 }
 

@@ -11,7 +11,7 @@ import { mountAt, mountName } from '../model/volumes/service-data.js'
 import { isJob } from '../model/services/service-mode.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { errorWithRemedies, option } from '../model/problems/remedies.js'
-import { imageOf } from './choose-image.js'
+import { getImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { readRunningVolumes } from './running-volumes.js'
 import type { ServiceNote } from '../compose/service-note.js'
@@ -38,13 +38,13 @@ export async function readImageVolumes(
   const tryRead = memoize((name: string) =>
     read(name).catch((error: unknown) => ({ failure: errorText(error) })),
   )
-  const entryOf = async (spec: ServiceSpec) => {
-    const found = await tryRead(referenceOf(spec))
+  const getEntry = async (spec: ServiceSpec) => {
+    const found = await tryRead(getImageReference(spec))
     // If this fails too, the user gets the first reason.
     const paths = 'failure' in found && (await readRunningVolumes(api, spec).catch(() => undefined))
     return [spec.Name, paths ? { paths } : found] as const
   }
-  return new Map(await Promise.all(services.filter(keepsVolumes).map(entryOf)))
+  return new Map(await Promise.all(services.filter(keepsVolumes).map(getEntry)))
 }
 
 /**
@@ -66,11 +66,11 @@ export async function findAnonymousData(
     context,
     started.filter(({ Labels }) => !usesLocalImage(Labels)),
   )
-  const targetsOf = (spec: ServiceSpec) => {
+  const listTargets = (spec: ServiceSpec) => {
     const found = volumes.get(spec.Name)
     return keptTargets(withKeptVolumes(spec, found !== undefined && 'paths' in found ? found.paths : []))
   }
-  return new Map(started.map((spec) => [spec.Name, targetsOf(spec)]))
+  return new Map(started.map((spec) => [spec.Name, listTargets(spec)]))
 }
 
 /** The state of a service before the deployment. */
@@ -126,14 +126,14 @@ export async function keepVolumes(
       'FailedPrecondition',
     )`${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'skep cp' first, and mount that. Then, or to go on without the data, add ${leave}`
   }
-  const fateOf = (target: string) => {
+  const describeOutcome = (target: string) => {
     if (!isData(target))
       return `${target} is scratch. If it is data, add skep.data=${target} to deploy.labels`
     return before === undefined || before.Mode?.Replicated?.Replicas === 0 || keptBefore.includes(target)
       ? `each replica keeps its data in ${target} across updates`
       : `its new tasks start without the data that is in ${target} now. Later updates keep the data there`
   }
-  const notes = keptTargets(kept).map((target) => ({ serviceName: name, text: fateOf(target) }))
+  const notes = keptTargets(kept).map((target) => ({ serviceName: name, text: describeOutcome(target) }))
   const isMounted = (path: string) =>
     path === 'all' ||
     mountAt(kept, path) !== undefined ||
@@ -196,6 +196,6 @@ export function afterRemoval(
  * Returns the image reference to look up in the engine. For a service with `skep.image=local`, the digest is removed:
  * it is the digest of the image's config, which neither engines nor registries accept in a reference.
  */
-function referenceOf(spec: ServiceSpec): string {
-  return usesLocalImage(spec.Labels) ? imageOf(spec).replace(/@.*/, '') : imageOf(spec)
+function getImageReference(spec: ServiceSpec): string {
+  return usesLocalImage(spec.Labels) ? getImage(spec).replace(/@.*/, '') : getImage(spec)
 }

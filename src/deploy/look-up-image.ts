@@ -4,7 +4,7 @@ import { imageKey, isSameTag } from '../model/images/image-reference.js'
 import { usesLocalImage } from '../model/images/local-images.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { call } from '../routes/call.js'
-import { digestsOf, imageOf, type ImageFacts } from './choose-image.js'
+import { listDigests, getImage, type ImageFacts } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { registryFailure } from '../model/images/registry-failure.js'
 import { askRegistry, type RegistryAnswer } from './registry.js'
@@ -23,21 +23,22 @@ export async function lookUpImage(
   // The engine's answer is kept for later.
   let [registry] = await Promise.all([askRegistry(api, image, pullHeaders), findOnManager(image, context)])
   const hasIt = ({ Name }: ServiceSpec) =>
-    current.some((spec) => spec.Name === Name && isSameTag(imageOf(spec), image))
-  const isNew = written.services.some((spec) => imageOf(spec) === image && !hasIt(spec))
-  const mustPull = !isDeployer && kindOf(registry) === 'unsupported'
+    current.some((spec) => spec.Name === Name && isSameTag(getImage(spec), image))
+  const isNew = written.services.some((spec) => getImage(spec) === image && !hasIt(spec))
+  const mustPull = !isDeployer && classifyResponse(registry) === 'unsupported'
   if (mustPull && (wantsNewest || (isNew && (await findOnManager(image, context)) === undefined)))
     registry = (await askByPull(image, wantsNewest, context)) ?? registry
   const hasLogin =
-    ['found', 'denied'].includes(kindOf(registry)) && 'X-Registry-Auth' in (await pullHeaders(image))
+    ['found', 'denied'].includes(classifyResponse(registry)) &&
+    'X-Registry-Auth' in (await pullHeaders(image))
   let needsLogin = false
-  if (kindOf(registry) === 'denied') {
+  if (classifyResponse(registry) === 'denied') {
     // A node tries its own login next.
     const second = await askRegistry(api, image, 'node')
-    if (['found', 'missing'].includes(kindOf(second))) registry = second
+    if (['found', 'missing'].includes(classifyResponse(second))) registry = second
   } else if (hasLogin && isNew && !options.withRegistryAuth && !isOnlyEngine) {
     // The only engine needs no login, because the deployment pulls the image there.
-    needsLogin = kindOf(await askRegistry(api, image, 'node')) === 'denied'
+    needsLogin = classifyResponse(await askRegistry(api, image, 'node')) === 'denied'
   }
   const local = await findOnManager(image, context)
   const running = 'digest' in registry ? undefined : await findRunning(image, context)
@@ -52,7 +53,7 @@ export function unlessEngineFails<T>(request: Promise<T>): Promise<T | undefined
   })
 }
 
-export function kindOf(answer: RegistryAnswer) {
+export function classifyResponse(answer: RegistryAnswer) {
   return 'kind' in answer ? answer.kind : 'found'
 }
 
@@ -79,7 +80,7 @@ async function askByPull(
 
 /** Returns what the registry would have said of an image when it was pulled. */
 export function answerOfPull(image: string, pulled: ImageInspect | undefined): RegistryAnswer | undefined {
-  const [digest] = digestsOf(image, pulled)
+  const [digest] = listDigests(image, pulled)
   const platform = { architecture: pulled?.Architecture ?? '', os: pulled?.Os ?? '' }
   return digest === undefined ? undefined : { digest, platforms: [platform] }
 }
@@ -89,5 +90,5 @@ async function findRunning(image: string, { api }: DeployContext): Promise<Servi
   const matches = (other: string) =>
     image.includes('@') ? imageKey(other) === imageKey(image) : other.includes('@') && isSameTag(other, image)
   const specs = (await call(api, 'GET /services')).map(({ Spec }) => Spec)
-  return specs.find((spec) => !usesLocalImage(spec.Labels) && matches(imageOf(spec)))
+  return specs.find((spec) => !usesLocalImage(spec.Labels) && matches(getImage(spec)))
 }

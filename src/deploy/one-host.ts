@@ -38,47 +38,47 @@ export function onOneHost(
   const free = services.filter(
     (spec) => spec.Mode?.Replicated !== undefined && getConstraints(spec).length === 0,
   )
-  const hostBound = free.filter((spec) => hostCauseOf(spec, free) !== undefined)
-  const causeOf = (spec: ServiceSpec) => hostCauseOf(spec, free) ?? 'proxy'
-  const reasonOf = (spec: ServiceSpec) => pinReason(causeOf(spec))
-  const deployedOf = (specs: readonly ServiceSpec[]) =>
+  const hostBound = free.filter((spec) => findPinCause(spec, free) !== undefined)
+  const getCause = (spec: ServiceSpec) => findPinCause(spec, free) ?? 'proxy'
+  const getReason = (spec: ServiceSpec) => pinReason(getCause(spec))
+  const findDeployed = (specs: readonly ServiceSpec[]) =>
     deployed.filter(({ spec: { Name } }) => specs.some((spec) => spec.Name === Name))
-  const pinned = deployedOf(hostBound).filter(({ spec }) => isPinnedToHost(spec))
+  const pinned = findDeployed(hostBound).filter(({ spec }) => isPinnedToHost(spec))
   // Prefer the data's current node, so that the other services follow it after a move or a restore.
   const [known] = [
     ...pinned.flatMap(({ data }) => listDataNodes(data)).map((node) => node.nodeId),
-    ...deployedOf(hostBound).flatMap(({ spec }) => requiredNodes(spec, ['node.id'])),
+    ...findDeployed(hostBound).flatMap(({ spec }) => requiredNodes(spec, ['node.id'])),
   ]
   const hostId = known ?? nodeId
   const elsewhere = deployed.filter(({ nodeId: id }) => id !== undefined && id !== hostId)
-  const isMovable = (spec: ServiceSpec) => !hasDataIn(spec, elsewhere, services)
+  const isMovable = (spec: ServiceSpec) => !needsDeployedData(spec, elsewhere, services)
 
   const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
   const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
   // Services that already run unpinned, for example after `docker stack deploy`, work where they are. Pinning them now
   // could move them away from their data.
-  if (known === undefined && pinned.length === 0 && deployedOf(hostBound.filter(isMovable)).length > 0)
+  if (known === undefined && pinned.length === 0 && findDeployed(hostBound.filter(isMovable)).length > 0)
     return { services, notes: [], warnings: [] }
 
   return {
     services: services.map((spec) =>
-      members.includes(spec) && isMovable(spec) ? withPin(spec, causeOf(spec), [pinTo(hostId)]) : spec,
+      members.includes(spec) && isMovable(spec) ? withPin(spec, getCause(spec), [pinTo(hostId)]) : spec,
     ),
     notes: members.filter(isMovable).map((spec) => ({
       serviceName: spec.Name ?? '',
-      text: `stays on the manager that first deployed it, because ${reasonOf(spec)}`,
+      text: `stays on the manager that first deployed it, because ${getReason(spec)}`,
     })),
     warnings: members
       .filter((spec) => !isMovable(spec))
       .map(
         (spec) =>
-          `${spec.Name}: may need the manager, because ${reasonOf(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
+          `${spec.Name}: may need the manager, because ${getReason(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
       ),
   }
 }
 
 /** Returns why a service must run on the stack's shared node, or undefined if it has no such need of its own. */
-function hostCauseOf(spec: ServiceSpec, services: readonly ServiceSpec[]): PinCause | undefined {
+function findPinCause(spec: ServiceSpec, services: readonly ServiceSpec[]): PinCause | undefined {
   const { Mode, TaskTemplate: task } = spec
   const inMemory = getMounts(spec).filter(
     ({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.['type'] === 'tmpfs',
@@ -94,7 +94,7 @@ function hostCauseOf(spec: ServiceSpec, services: readonly ServiceSpec[]): PinCa
  * True if one of the `deployed` services holds data that this service needs, either because it is the same service or
  * because they share volumes. Pinning this service away from that data would keep its tasks from starting.
  */
-function hasDataIn(
+function needsDeployedData(
   spec: ServiceSpec,
   deployed: readonly DeployedService[],
   services: readonly ServiceSpec[],

@@ -7,7 +7,7 @@ import { call } from '../routes/call.js'
 import type { KnownServices } from './bind-facts.js'
 import {
   chooseImage,
-  imageOf,
+  getImage,
   keepImage,
   withEnginesImage,
   type ImageChoice,
@@ -15,7 +15,7 @@ import {
 } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import type { StackDraft, DraftEdit } from './draft.js'
-import { answerOfPull, kindOf, lookUpImage, unlessEngineFails } from './look-up-image.js'
+import { answerOfPull, classifyResponse, lookUpImage, unlessEngineFails } from './look-up-image.js'
 import { imageError, keyOfService } from './refusals.js'
 import { whyUnusable } from './unusable-image.js'
 
@@ -27,21 +27,21 @@ import { whyUnusable } from './unusable-image.js'
  */
 export async function pinImages(draft: StackDraft, context: DeployContext): Promise<DraftEdit> {
   const { options, project } = context
-  const policyOf = ({ Name }: ServiceSpec) =>
+  const getPullPolicy = ({ Name }: ServiceSpec) =>
     ownValue(project.model.services, keyOfService(Name, project.model) ?? '')?.pull_policy
   // Skep treats `daily` and the other periods like `always`.
   const pulls = (spec: ServiceSpec) =>
-    options.pull || /^(always|refresh|daily|weekly|every_)/.test(policyOf(spec) ?? '')
+    options.pull || /^(always|refresh|daily|weekly|every_)/.test(getPullPolicy(spec) ?? '')
   const pulled = draft.services.filter(usesRegistry)
   const lookUp = async (image: string) => {
-    const wantsNewest = pulled.some((spec) => imageOf(spec) === image && pulls(spec))
+    const wantsNewest = pulled.some((spec) => getImage(spec) === image && pulls(spec))
     return [image, await lookUpImage(image, wantsNewest, context)] as const
   }
-  const found = new Map(await Promise.all([...new Set(pulled.map(imageOf))].map(lookUp)))
+  const found = new Map(await Promise.all([...new Set(pulled.map(getImage))].map(lookUp)))
 
   const choices: ImageChoice[] = []
   for (const sent of draft.services) {
-    const facts = usesRegistry(sent) ? found.get(imageOf(sent)) : undefined
+    const facts = usesRegistry(sent) ? found.get(getImage(sent)) : undefined
     choices.push(
       facts === undefined ? { spec: sent } : await choose(sent, facts, pulls(sent), draft, context),
     )
@@ -65,14 +65,14 @@ async function choose(
   const facts = await withPull(sent, found, context)
   const before = known.deployed.find(({ spec }) => spec.Name === sent.Name)?.spec
   const findWriter = async () => {
-    const writer = dataWriterOf(sent, known, (anonymous.get(sent.Name) ?? []).length > 0)
+    const writer = findDataWriter(sent, known, (anonymous.get(sent.Name) ?? []).length > 0)
     return writer ?? (before === undefined ? findComposeWriter(sent, facts, context) : undefined)
   }
-  const writer = pulls || imageOf(sent).includes('@') ? undefined : await findWriter()
+  const writer = pulls || getImage(sent).includes('@') ? undefined : await findWriter()
   const keeps = writer !== undefined && !(await wasPulled(sent, writer, facts, context))
   const choice = keeps ? keepImage(sent, writer, facts, wording) : chooseImage(sent, before, facts, wording)
   const current = all.find(({ Name }) => Name === sent.Name)
-  const refusal = whyUnusable(imageOf(sent), { chosen: choice.spec, current, pulls }, facts, wording)
+  const refusal = whyUnusable(getImage(sent), { chosen: choice.spec, current, pulls }, facts, wording)
   if (refusal !== undefined) throw imageError(refusal, sent, project)
   return choice
 }
@@ -89,9 +89,9 @@ async function withPull(
   facts: ImageFacts,
   { images }: DeployContext,
 ): Promise<ImageFacts> {
-  if (kindOf(facts.registry) !== 'unsupported' || facts.local === undefined) return facts
+  if (classifyResponse(facts.registry) !== 'unsupported' || facts.local === undefined) return facts
   const pulled = await images.find(pulledTag(spec.Name ?? ''))
-  const registry = pulled?.Id === facts.local.Id && answerOfPull(imageOf(spec), pulled)
+  const registry = pulled?.Id === facts.local.Id && answerOfPull(getImage(spec), pulled)
   return registry ? { ...facts, registry } : facts
 }
 
@@ -104,7 +104,7 @@ async function wasPulled(
 ): Promise<boolean> {
   if (isDeployer || !('digest' in registry)) return false
   const isNewest = (image: string) => image.endsWith(`@${registry.digest}`)
-  if (isNewest(imageOf(writer))) return false
+  if (isNewest(getImage(writer))) return false
   return (await unlessEngineFails(images.find(pulledTag(Name))))?.RepoDigests?.some(isNewest) === true
 }
 
@@ -113,12 +113,12 @@ async function wasPulled(
  * removal. A new service may be an old one under another name, so a service with the same data counts too.
  * @param hasAnonymousData whether the service's tasks have data that no mount of its spec shows.
  */
-export function dataWriterOf(
+export function findDataWriter(
   spec: ServiceSpec,
   { deployed, others }: KnownServices,
   hasAnonymousData: boolean,
 ): ServiceSpec | undefined {
-  const hasTag = (other: ServiceSpec) => isSameTag(imageOf(other), imageOf(spec))
+  const hasTag = (other: ServiceSpec) => isSameTag(getImage(other), getImage(spec))
   const own = deployed.find((service) => service.spec.Name === spec.Name)?.spec
   if (own !== undefined && (hasAnonymousData || protectedMounts(own).length > 0))
     return hasTag(own) ? own : undefined
@@ -137,7 +137,7 @@ async function findComposeWriter(
   const sources = protectedMounts(spec).map((mount) => mountLocation(mount).source)
   if (isDeployer || sources.length === 0) return undefined
   const { Constraints = [] } = spec.TaskTemplate?.Placement ?? {}
-  const query = { paths: sources, constraints: Constraints, image: imageOf(spec) }
+  const query = { paths: sources, constraints: Constraints, image: getImage(spec) }
   const { nodes } = await call(api, 'GET /skep/v1/paths', { query })
   // A path such as `/var/log` has files on all nodes, so take the node with most of the data.
   const [home] = nodes
@@ -151,5 +151,5 @@ async function findComposeWriter(
 }
 
 function usesRegistry(spec: ServiceSpec): boolean {
-  return parseImageReference(imageOf(spec)) !== undefined && !usesLocalImage(spec.Labels)
+  return parseImageReference(getImage(spec)) !== undefined && !usesLocalImage(spec.Labels)
 }

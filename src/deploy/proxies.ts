@@ -17,13 +17,13 @@ export function proxyWarnings(
 ): readonly string[] {
   const others = deployed.filter((spec) => !own.some((one) => inOneStack(one, spec)))
   const all = [...own, ...others]
-  const networksOf = ({ TaskTemplate: task }: ServiceSpec) =>
+  const listNetworks = ({ TaskTemplate: task }: ServiceSpec) =>
     (task?.Networks ?? []).map(({ Target = '' }) => networkNames.get(Target) ?? Target)
   const pairs = all.filter(isProxy).flatMap((proxy) => {
     // The networks of the whole stack count, because one service may read the socket for the real proxy.
-    const reached = all.filter((spec) => inOneStack(spec, proxy)).flatMap(networksOf)
+    const reached = all.filter((spec) => inOneStack(spec, proxy)).flatMap(listNetworks)
     return (own.includes(proxy) ? others : own)
-      .filter((spec) => mayRunAnywhere(spec) && networksOf(spec).some((name) => reached.includes(name)))
+      .filter((spec) => mayRunAnywhere(spec) && listNetworks(spec).some((name) => reached.includes(name)))
       .map((missed) => ({ proxy, missed }))
   })
   if (pairs.length === 0) return []

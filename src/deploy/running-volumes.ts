@@ -4,7 +4,7 @@ import { Shape } from '../model/validation/shape.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { keptTargets } from '../compose/files/kept-volumes.js'
 import type { DockerClient } from '../client/client.js'
-import { imageOf } from './choose-image.js'
+import { getImage } from './choose-image.js'
 import { readTimeoutMs, containerName, listTasks } from './tasks.js'
 
 const containerShape = new Shape(
@@ -24,9 +24,9 @@ export async function readRunningVolumes(
   spec: ServiceSpec,
 ): Promise<readonly string[] | undefined> {
   const { Name = '' } = spec
-  if (!imageOf(spec).includes('@')) return undefined
+  if (!getImage(spec).includes('@')) return undefined
   const task = (await listTasks(api, { service: [Name] })).find(
-    ({ Spec, Status }) => Status.State === 'running' && Spec.ContainerSpec?.Image === imageOf(spec),
+    ({ Spec, Status }) => Status.State === 'running' && Spec.ContainerSpec?.Image === getImage(spec),
   )
   if (task === undefined) return undefined
   const path = `/containers/${containerName(Name, task)}/json`

@@ -35,7 +35,7 @@ export const checkVolumes: DeployStep = async ({ services }, { api, project, cur
 
 export const keepOnOneHost: DeployStep = async ({ services }, context) => {
   const { known, managerId, isOneHost } = context
-  const found = await servicesWithFoundData(services, managerId, filesOf(context))
+  const found = await servicesWithFoundData(services, managerId, planFiles(context))
   const placed = onOneHost(services, [...known.deployed, ...found], managerId)
   return isOneHost ? { ...placed, notes: [] } : placed
 }
@@ -44,7 +44,7 @@ export const placeFiles: DeployStep = async (draft, context) => {
   const { paths, secrets, leaveData, ...placed } = await placeBinds(
     context.project,
     draft.services,
-    filesOf(context),
+    planFiles(context),
     context.isOneHost,
   )
   return {
@@ -58,9 +58,9 @@ export const placeFiles: DeployStep = async (draft, context) => {
 /** Drops the services that the user has not chosen, with the files and homes that only they have. */
 export const selectServices: DeployStep = (draft, { project: { model }, options, current }) => {
   const { selected = Object.keys(model.services), recreated = [] } = options
-  const isIn = (keys: readonly string[], name = '') =>
+  const includesService = (keys: readonly string[], name = '') =>
     keys.some((key) => toServiceName(model.name, key) === name)
-  const services = draft.services.filter(({ Name }) => isIn(selected, Name))
+  const services = draft.services.filter(({ Name }) => includesService(selected, Name))
   const [used, all] = [services.flatMap(filesUsedBy), draft.services.flatMap(filesUsedBy)]
   const isNeeded = ({ Name }: { readonly Name?: string }) => used.includes(Name) || !all.includes(Name)
   const forced = (spec: ServiceSpec) => {
@@ -68,12 +68,12 @@ export const selectServices: DeployStep = (draft, { project: { model }, options,
     return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 } }
   }
   return {
-    services: services.map((spec) => (isIn(recreated, spec.Name) ? forced(spec) : spec)),
+    services: services.map((spec) => (includesService(recreated, spec.Name) ? forced(spec) : spec)),
     secrets: draft.secrets.filter(isNeeded),
     configs: draft.configs.filter(isNeeded),
-    homes: draft.homes.filter(({ serviceName }) => isIn(selected, serviceName)),
+    homes: draft.homes.filter(({ serviceName }) => includesService(selected, serviceName)),
     leaveData: draft.leaveData.filter(
-      (mount) => options.leaveData?.includes(mount) || isIn(selected, mount.split(':')[0]),
+      (mount) => options.leaveData?.includes(mount) || includesService(selected, mount.split(':')[0]),
     ),
   }
 }
@@ -105,7 +105,7 @@ export const tieByData: DeployStep = async (draft, context) => {
     .filter(isPinnedToHost)
     .flatMap(deployedDataMounts)
     .flatMap(({ type, source }) => (type === 'bind' ? source : []))
-  const nodes = paths.length === 0 ? [] : await filesOf(context).findPaths(paths)
+  const nodes = paths.length === 0 ? [] : await planFiles(context).findPaths(paths)
   const { services, homes } = withoutDataPins(
     draft.services,
     nodes.flatMap(({ shared = [] }) => shared),
@@ -113,7 +113,7 @@ export const tieByData: DeployStep = async (draft, context) => {
   return { services, homes: [...draft.homes, ...homes] }
 }
 
-function filesOf({ api, files, known, options, isDeployer, managerId }: DeployContext) {
+function planFiles({ api, files, known, options, isDeployer, managerId }: DeployContext) {
   return {
     ...bindFacts(api, files, known, options.leaveData ?? []),
     ...(isDeployer && withoutNodePaths(api, managerId)),

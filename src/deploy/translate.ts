@@ -44,10 +44,10 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
   const { isDeployer, logins, limits } = job
   const project = readResolved((tryParseJson(job.model) ?? null) as Value, job.stack)
   const api = new ManagerClient(transportOver(ask, limits))
-  const loginFor = (image: string) => ownValue(logins, parseImageReference(image)?.domain ?? '')
+  const findLogin = (image: string) => ownValue(logins, parseImageReference(image)?.domain ?? '')
   const user: ImageUser = {
     pullHeaders(image) {
-      const login = loginFor(image)
+      const login = findLogin(image)
       return Promise.resolve(login === undefined ? {} : { 'X-Registry-Auth': login })
     },
     showStep: <T>(_: unknown, work: () => T) => work(),
@@ -61,7 +61,7 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
     options: { ...job.options, withRegistryAuth: true },
     isDeployer,
     images: isDeployer
-      ? deployerImages((image) => ask({ image, login: loginFor(image) }))
+      ? deployerImages((image) => ask({ image, login: findLogin(image) }))
       : new ManagerImages(api, user),
     files: noFiles,
     wording,

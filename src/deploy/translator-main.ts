@@ -42,7 +42,7 @@ function withShortRemarks({ notes, warnings, ...rest }: Translation): Translatio
   }
 }
 
-function refusalOf(error: unknown): Pick<SwarmError, 'code' | 'message' | 'details'> {
+function toRefusal(error: unknown): Pick<SwarmError, 'code' | 'message' | 'details'> {
   const message = clipped(errorText(error))
   if (error instanceof SwarmError) return { code: error.code, message, details: error.details }
   if (!(error instanceof ComposeError)) return { code: 'Internal', message, details: {} }
@@ -58,6 +58,6 @@ process.on('message', (message: TranslationJob | TranslatorAnswer) => {
   else
     translate(message, ask).then(
       (translation) => send({ translation: withShortRemarks(translation) }),
-      (error: unknown) => send({ refusal: refusalOf(error) }),
+      (error: unknown) => send({ refusal: toRefusal(error) }),
     )
 })

@@ -1,7 +1,7 @@
 import { parseImageReference } from '../model/images/image-reference.js'
 import { normalArchitecture } from '../model/placement/platform.js'
 import type { ServiceSpec } from '../model/spec/index.js'
-import { imageOf, type ImageFacts } from './choose-image.js'
+import { getImage, type ImageFacts } from './choose-image.js'
 import type { RegistryFailure } from '../model/images/registry-failure.js'
 import type { RegistryPlatform } from './registry.js'
 import type { Wording } from './wording.js'
@@ -28,20 +28,20 @@ export function whyUnusable(
 ): string | undefined {
   const { chosen, current, pulls } = request
   const { registry, local, hasLogin, isOnlyEngine, needsLogin } = facts
-  const isNew = imageOf(chosen) !== imageOf(current)
+  const isNew = getImage(chosen) !== getImage(current)
   // A service keeps the login of an earlier deployment, and the API never shows it.
-  const mayHaveLogin = repositoryOf(imageOf(current)) === repositoryOf(image)
+  const mayHaveLogin = getRepository(getImage(current)) === getRepository(image)
   if ('digest' in registry) {
     if (!isNew) return undefined
     if (needsLogin === true && !mayHaveLogin)
       return `${image} is private, and the nodes have no login for it. Add ${wording.registryAuth}`
-    return imageOf(chosen).endsWith(registry.digest)
+    return getImage(chosen).endsWith(registry.digest)
       ? whyOtherPlatform(image, chosen, registry.platforms)
       : undefined
   }
   if (pulls && !image.includes('@'))
     return `${failureText(image, registry, wording, hasLogin)}. To deploy without the newest image, use neither ${wording.pull} nor a pull_policy that pulls`
-  const isInSwarm = !isNew || imageOf(chosen) !== image || local !== undefined || facts.running !== undefined
+  const isInSwarm = !isNew || getImage(chosen) !== image || local !== undefined || facts.running !== undefined
   if (isInSwarm) return undefined
   const isCertain = {
     missing: true,
@@ -85,7 +85,7 @@ function whyOtherPlatform(
   return `${image} has no variant for ${wanted}, only for ${offered.join(', ')}. Build it for that architecture, or change \`platform\``
 }
 
-function repositoryOf(image: string): string {
+function getRepository(image: string): string {
   const { domain, path } = parseImageReference(image) ?? {}
   return `${domain}/${path}`
 }

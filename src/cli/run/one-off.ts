@@ -7,7 +7,7 @@ import { oneOffSpec } from '../../model/services/one-off.js'
 import type { ContainerSpec, ServiceSpec } from '../../model/spec/index.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
-import { imageOf } from '../../deploy/choose-image.js'
+import { getImage } from '../../deploy/choose-image.js'
 import { containerName, endStates, listTasks } from '../../deploy/tasks.js'
 import { pullHeaders } from '../deploy/registry-headers.js'
 import type { KnownService } from '../names/resolve.js'
@@ -21,7 +21,7 @@ const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 /** Returns `with the image web:2@sha256:0123456789ab`. The digest tells two builds of one tag apart. */
 export function describeImage(spec: ServiceSpec): string {
-  return `with the image ${imageOf(spec).replace(/(?<=@sha256:[0-9a-f]{12}).*/, '')}`
+  return `with the image ${getImage(spec).replace(/(?<=@sha256:[0-9a-f]{12}).*/, '')}`
 }
 
 /** Runs a service's container once, as a job that exists only meanwhile. @returns the exit code. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chooseImage, imageOf, keepImage, type ImageFacts } from '../../../src/deploy/choose-image.js'
-import { dataWriterOf } from '../../../src/deploy/pin-images.js'
+import { chooseImage, getImage, keepImage, type ImageFacts } from '../../../src/deploy/choose-image.js'
+import { findDataWriter } from '../../../src/deploy/pin-images.js'
 import { registryFailure } from '../../../src/model/images/registry-failure.js'
 import { whyUnusable } from '../../../src/deploy/unusable-image.js'
 import { changeTexts } from '../../../src/cli/change-text.js'
@@ -72,7 +72,7 @@ for (const [name, [registry, image, deployed, expected, warns]] of Object.entrie
       withheld = '',
       warning = withheld,
     } = chooseImage(web('app:1'), deployed, { registry, local: image }, flagWording)
-    assert.equal([imageOf(spec), spec.Labels?.['skep.image'] ?? []].flat().join(' '), expected)
+    assert.equal([getImage(spec), spec.Labels?.['skep.image'] ?? []].flat().join(' '), expected)
     assert.match(warning, warns)
   })
 }
@@ -85,7 +85,7 @@ test('a service gets the platform from its Compose file, or else the platforms o
   })
   const choose = (sent: ServiceSpec, registry: ImageFacts['registry'], deployed?: ServiceSpec) => {
     const { spec } = chooseImage(sent, deployed, { registry, local: undefined }, flagWording)
-    return [imageOf(spec), spec.TaskTemplate?.Placement?.Platforms]
+    return [getImage(spec), spec.TaskTemplate?.Placement?.Platforms]
   }
   const ofImage = [{ OS: 'linux', Architecture: 'arm64' }, { OS: 'linux' }]
   assert.deepEqual(choose(web('app:1'), responses, onAmd64(`app:1@${b}`)), [`app:1@${b}`, ofImage])
@@ -115,7 +115,7 @@ test('a plan shows platforms as a Compose file names them', () => {
 test('a service with data keeps its image, and the user learns of a newer one', () => {
   const keep = (writer: ServiceSpec, registry: ImageFacts['registry'] = responses) => {
     const { spec, withheld = '' } = keepImage(web('app:1'), writer, { registry, local: pulled }, flagWording)
-    return `${imageOf(spec)} ${spec.Labels?.['skep.image'] ?? ''} ${withheld}`.trim()
+    return `${getImage(spec)} ${spec.Labels?.['skep.image'] ?? ''} ${withheld}`.trim()
   }
   assert.match(
     keep(pinned),
@@ -144,16 +144,16 @@ test('a service keeps the image that wrote its data, unless the file names anoth
     others: [],
   })
   const old = db('db', `app:1@${a}`)
-  assert.equal(dataWriterOf(db('db', 'app:1'), known(old), false), old)
-  assert.equal(dataWriterOf(db('renamed', 'app:1'), known(old), false), old)
+  assert.equal(findDataWriter(db('db', 'app:1'), known(old), false), old)
+  assert.equal(findDataWriter(db('renamed', 'app:1'), known(old), false), old)
   assert.equal(
-    dataWriterOf(db('renamed', 'app:1'), { deployed: [], others: known(old).deployed }, false),
+    findDataWriter(db('renamed', 'app:1'), { deployed: [], others: known(old).deployed }, false),
     old,
   )
-  assert.equal(dataWriterOf(web('app:1'), known(pinned), true), pinned)
+  assert.equal(findDataWriter(web('app:1'), known(pinned), true), pinned)
   const free = [db('db', 'app:2'), db('new', 'app:1', 'other'), db('reader', 'app:1', 'data', true)]
-  for (const spec of free) assert.equal(dataWriterOf(spec, known(old), false), undefined)
-  assert.equal(dataWriterOf(web('app:1'), known(pinned), false), undefined)
+  for (const spec of free) assert.equal(findDataWriter(spec, known(old), false), undefined)
+  assert.equal(findDataWriter(web('app:1'), known(pinned), false), undefined)
 })
 
 /** Chooses the image of `sent` as a deployment does, and returns the refusal or else the image. */
@@ -164,7 +164,7 @@ function verdict(
 ): string {
   const all = { registry: responses, local: undefined, ...facts }
   const { spec: chosen } = chooseImage(sent, current, all, flagWording)
-  return whyUnusable(imageOf(sent), { chosen, current, pulls }, all, flagWording) ?? imageOf(chosen)
+  return whyUnusable(getImage(sent), { chosen, current, pulls }, all, flagWording) ?? getImage(chosen)
 }
 
 test('a new image is refused if the registry lacks it or refuses the login, and no node is known to have it', () => {

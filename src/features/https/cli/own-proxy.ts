@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { PlanImage } from '../../../cli/host/images.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
-import { imageOf } from '../../../deploy/choose-image.js'
+import { getImage } from '../../../deploy/choose-image.js'
 import { usesLocalImage } from '../../../model/images/local-images.js'
 import { programs } from '../../../model/images/programs.js'
 import { isProxy, proxyName } from '../../../model/services/sites.js'
@@ -33,7 +33,7 @@ export async function deployProxy(
 export const planProxyImage: PlanImage = async (api, nextImage, { format }) => {
   const proxy = (await call(api, 'GET /services')).find(isOwnProxy)
   if (proxy === undefined) return undefined
-  const current = imageOf(proxy.Spec)
+  const current = getImage(proxy.Spec)
   const image = usesLocalImage(proxy.Spec.Labels) ? current : await nextImage(programs.traefik, current)
   const spec = { ...proxy.Spec, TaskTemplate: proxyTemplate({ image }, proxy.Spec) }
   if (isDeepStrictEqual(spec, proxy.Spec)) return undefined
