@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
-import { countsOf } from '../env/counts.js'
+import { countOccurrences } from '../env/counts.js'
 import type { Env } from '../env/env.js'
 
 /** How long to measure the event loop's delay before logging the state dump. */
@@ -50,6 +50,6 @@ function processState() {
     heapMb: mb(heapUsed),
     externalMb: mb(external),
     openFiles: readdirSync('/proc/self/fd').length,
-    waitsFor: countsOf(process.getActiveResourcesInfo()),
+    waitsFor: countOccurrences(process.getActiveResourcesInfo()),
   }
 }

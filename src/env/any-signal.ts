@@ -25,7 +25,7 @@ export function anySignal(sources: readonly AbortSignal[]): AnySignal {
     controller.abort(reason)
   }
   const aborted = sources.find((source) => source.aborted)
-  if (aborted === undefined) for (const source of sources) followersOf(source).add(abort)
+  if (aborted === undefined) for (const source of sources) getFollowers(source).add(abort)
   else controller.abort(aborted.reason)
   return { signal: controller.signal, release }
 }
@@ -43,7 +43,7 @@ export async function withAnySignal<T>(
   }
 }
 
-function followersOf(source: AbortSignal): Set<(reason: unknown) => void> {
+function getFollowers(source: AbortSignal): Set<(reason: unknown) => void> {
   const known = followersBySource.get(source)
   if (known !== undefined) return known
   const followers = new Set<(reason: unknown) => void>()

@@ -1,5 +1,5 @@
 /** Splits `items` into chunks of `size`, keeping their order. The last chunk may be smaller. */
-export function chunksOf<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
+export function splitIntoChunks<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
   const count = Math.ceil(items.length / size)
   return Array.from({ length: count }, (_, at) => items.slice(at * size, (at + 1) * size))
 }

@@ -76,7 +76,7 @@ export class ErrorBoundary {
     const { sink, backoff = defaultBackoff } = this.#options
     if (sink === undefined) throw error
     if (this.#isStopped || this.isBackingOff(key)) return
-    const entry = this.#entryOf(key)
+    const entry = this.#getEntry(key)
     entry.error = error
     entry.isBackingOff = true
     this.#setTimer(entry, backoffMs(backoff, ++entry.count), () => this.#retry(entry))
@@ -87,7 +87,7 @@ export class ErrorBoundary {
   failBatch(keys: readonly string[], error: unknown): void {
     for (const key of keys) {
       if (keys.length === 1) this.fail(key, error)
-      else if (!this.#isStopped && !this.isBackingOff(key)) this.#retry(this.#entryOf(key))
+      else if (!this.#isStopped && !this.isBackingOff(key)) this.#retry(this.#getEntry(key))
     }
   }
 
@@ -114,7 +114,7 @@ export class ErrorBoundary {
     for (const entry of this.#entries.values()) this.#delete(entry)
   }
 
-  #entryOf(key: string): Entry {
+  #getEntry(key: string): Entry {
     const reset = () => {
       this.#delete(entry)
       this.#options.retry(key)

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import type { Env } from './env.js'
-import { socketOf } from './paced-socket.js'
+import { getSocket } from './paced-socket.js'
 
 // The API keeps a connection open after its client has stopped writing. A client that has closed it completely looks
 // the same until the next write, which a quiet container may never cause.
@@ -13,7 +13,7 @@ const probeEveryMs = 5000
  * followed logs, this means that the client has gone. Behaviour: Go net/http.
  */
 export function onHalfClose(response: ServerResponse, listener: () => void): void {
-  const socket = socketOf(response.req)
+  const socket = getSocket(response.req)
   if (socket.readableEnded) listener()
   socket.once('end', listener)
   response.once('close', () => socket.off('end', listener))
@@ -21,7 +21,7 @@ export function onHalfClose(response: ServerResponse, listener: () => void): voi
 
 /** Closes a hijacked connection once its client is gone. A client that has only ended its input keeps it. */
 export function closeWhenGone(env: Env, request: IncomingMessage): void {
-  const socket = socketOf(request)
+  const socket = getSocket(request)
   if (!(socket instanceof Socket)) return
   let cancel: () => void = () => undefined
   const probe = () => {

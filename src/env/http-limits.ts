@@ -12,7 +12,7 @@ const pending = new WeakMap<Duplex, Set<ServerResponse>>()
 const lastResponse = (socket: Duplex) => [...(pending.get(socket) ?? [])].at(-1)
 
 /** Returns the number of requests on a connection whose responses are unfinished. */
-export const unansweredOn = (socket: Duplex): number => pending.get(socket)?.size ?? 0
+export const countPendingResponses = (socket: Duplex): number => pending.get(socket)?.size ?? 0
 
 export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || (headers['content-length'] ?? '0') !== '0'

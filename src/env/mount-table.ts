@@ -10,30 +10,30 @@ async function readTable(path: string): Promise<string> {
 }
 
 /** Returns the type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
-export function fileSystemOf(path: string, mountInfo: string): string {
-  return mountOf(path, mountsIn(mountInfo)).type
+export function findFileSystemType(path: string, mountInfo: string): string {
+  return findMount(path, parseMounts(mountInfo)).type
 }
 
 /** Returns the types of the file systems that are mounted below a path. */
 export function fileSystemsBelow(path: string, mountInfo: string): readonly string[] {
-  return mountsIn(mountInfo)
+  return parseMounts(mountInfo)
     .filter(({ mountPoint }) => mountPoint !== path && contains(path, mountPoint))
     .map(({ type }) => type)
 }
 
 /** Also finds a bind mount, which may have the device of its parent. @param path contains no links. */
 export function isMountPoint(path: string, mountInfo: string): boolean {
-  return mountOf(path, mountsIn(mountInfo)).mountPoint === path
+  return findMount(path, parseMounts(mountInfo)).mountPoint === path
 }
 
 /** Returns the type of the file system that should contain a path, but is not mounted. Empty if there is none. */
-export function missingFileSystemOf(path: string, mountInfo: string, fstab: string): string {
+export function findUnmountedFileSystem(path: string, mountInfo: string, fstab: string): string {
   const wanted = Array.from(
     fstab.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*?)\/*[ \t]+(\S+)/gm),
     ([, folder, type = '']) => ({ mountPoint: unescaped(folder), type }),
   )
-  const { mountPoint, type } = mountOf(path, wanted)
-  return mountPoint.length > mountOf(path, mountsIn(mountInfo)).mountPoint.length ? type : ''
+  const { mountPoint, type } = findMount(path, wanted)
+  return mountPoint.length > findMount(path, parseMounts(mountInfo)).mountPoint.length ? type : ''
 }
 
 type Mount = Readonly<Record<'mountPoint' | 'type', string>>
@@ -42,7 +42,7 @@ const contains = (folder: string, path: string) => folder === '/' || `${path}/`.
 const unescaped = (path = '') =>
   path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 8)))
 
-function mountsIn(mountInfo: string): readonly Mount[] {
+function parseMounts(mountInfo: string): readonly Mount[] {
   return Array.from(
     mountInfo.matchAll(/^\S+ \S+ \S+ \S+ (\S+) .*? - (\S+)/gm),
     ([, mountPoint, type = '']) => ({
@@ -52,7 +52,7 @@ function mountsIn(mountInfo: string): readonly Mount[] {
   )
 }
 
-function mountOf(path: string, mounts: readonly Mount[]): Mount {
+function findMount(path: string, mounts: readonly Mount[]): Mount {
   let best = { mountPoint: '', type: '' }
   // A later mount hides an earlier one at the same mount point.
   for (const mount of mounts)

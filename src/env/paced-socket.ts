@@ -90,6 +90,6 @@ export class PacedSocket extends Duplex {
 }
 
 /** Returns the socket that a request arrived on. Use it to identify the client: `request.socket` may be a wrapper. */
-export function socketOf({ socket }: Pick<IncomingMessage, 'socket'>): Socket {
+export function getSocket({ socket }: Pick<IncomingMessage, 'socket'>): Socket {
   return socket instanceof PacedSocket ? socket.socket : socket
 }

@@ -89,11 +89,11 @@ async function feed(entries: Extract, archive: AsyncIterable<Uint8Array>): Promi
 async function write(stream: ReturnType<Pack['entry']>, piece: Uint8Array): Promise<boolean> {
   if (!stream.destroying && !stream.write(piece))
     await new Promise<void>((resolve) => {
-      const goOn = () => {
-        stream.off('drain', goOn).off('close', goOn)
+      const resume = () => {
+        stream.off('drain', resume).off('close', resume)
         resolve()
       }
-      stream.on('drain', goOn).on('close', goOn)
+      stream.on('drain', resume).on('close', resume)
     })
   return !stream.destroying
 }

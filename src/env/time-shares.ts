@@ -36,7 +36,7 @@ export class TimeShares {
 
   of(client: string): TimeShare {
     const defer = (fn: () => void) => {
-      this.#accountOf(client).waiting.push(fn)
+      this.#getAccount(client).waiting.push(fn)
       this.#schedule()
     }
     return {
@@ -45,14 +45,14 @@ export class TimeShares {
     }
   }
 
-  #accountOf(client: string): Account {
+  #getAccount(client: string): Account {
     const account = this.#accounts.get(client) ?? { budget: new Budget(this.#env, this.#limits), waiting: [] }
     this.#accounts.set(client, account)
     return account
   }
 
   #spend(client: string, ms: number): void {
-    this.#accountOf(client).budget.spend(ms)
+    this.#getAccount(client).budget.spend(ms)
     this.#all.spend(ms)
   }
 
@@ -66,7 +66,7 @@ export class TimeShares {
       startMs = this.#env.monotonicMs()
       served = this.#next()
       if (served === undefined) return
-      const account = this.#accountOf(served)
+      const account = this.#getAccount(served)
       this.#accounts.delete(served)
       this.#accounts.set(served, account)
       account.waiting.shift()?.()

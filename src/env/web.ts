@@ -8,7 +8,7 @@ import { readAtMost } from './read-at-most.js'
 /** Requests to servers outside the swarm. */
 export interface Web {
   /** Returns the A and AAAA records of a name, and ignores `/etc/hosts`. @throws if the DNS server fails. */
-  addressesOf(name: string): Promise<readonly string[]>
+  resolveAddresses(name: string): Promise<readonly string[]>
   /** Follows no redirects. @throws if there is no complete response of a sensible size. */
   request(request: WebRequest, signal: AbortSignal): Promise<WebResponse>
 }
@@ -34,7 +34,7 @@ const resolverLimits = { timeout: 2000, tries: 2 }
 const connectOptions = { agent: false, autoSelectFamilyAttemptTimeout: 3000 }
 
 export const systemWeb: Web = {
-  async addressesOf(name) {
+  async resolveAddresses(name) {
     const resolver = new Resolver(resolverLimits)
     const lookups = [resolver.resolve4(name), resolver.resolve6(name)]
     const records = await Promise.all(lookups.map((one) => one.catch(ignoring('ENODATA', 'ENOTFOUND'))))

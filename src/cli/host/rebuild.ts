@@ -154,14 +154,14 @@ function getPublicIp({ destination, sshAddress }: HostInventory): string {
 
 /** Says which names of the sites do not lead only to these addresses. Returns an empty text without sites. */
 export async function describeDnsChanges(
-  web: Pick<Web, 'addressesOf'>,
+  web: Pick<Web, 'resolveAddresses'>,
   siteUrls: readonly string[],
   ips: readonly string[],
 ): Promise<string> {
   const names = [...new Set(siteUrls.map((url) => new URL(url).hostname))].toSorted()
   const wrong = await Promise.all(
     names.map((name) =>
-      web.addressesOf(name).then(
+      web.resolveAddresses(name).then(
         (found) =>
           found.length > 0 && found.every((ip) => ips.includes(ip))
             ? []

@@ -1,7 +1,7 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { socketOf } from '../../env/paced-socket.js'
+import { getSocket } from '../../env/paced-socket.js'
 import { refusedUpgrade } from '../../client/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { ConnectionCounter } from '../../node/cluster-port/connection-limits.js'
@@ -114,7 +114,7 @@ export class BrowserProxy {
     const { method = '', url = '' } = request
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
-    this.#options.anonymous.admitted(socketOf(request))
+    this.#options.anonymous.admitted(getSocket(request))
     // Never cache whether changes are allowed, because skepd may have restarted with a different `--ui` setting.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(

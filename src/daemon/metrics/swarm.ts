@@ -1,4 +1,4 @@
-import { chunksOf } from '../../env/chunks.js'
+import { splitIntoChunks } from '../../env/chunks.js'
 import { inSlices } from '../../env/turns.js'
 import { clusterOf } from '../../model/cluster/cluster-of.js'
 import type { NodeState, Task } from '../../model/objects.js'
@@ -48,7 +48,7 @@ export const swarmMetrics: Collector = (gauge) => {
     const countTasks = (some: readonly Task[]) => {
       for (const { status } of some) taskCounts.set(status.state, (taskCounts.get(status.state) ?? 0) + 1)
     }
-    await inSlices(env, chunksOf(manager?.view.tasks.unsorted() ?? [], tasksAtOnce), countTasks)
+    await inSlices(env, splitIntoChunks(manager?.view.tasks.unsorted() ?? [], tasksAtOnce), countTasks)
     for (const [state, count] of taskCounts) tasks.set({ state: taskStateName(state) }, count)
 
     for (const { table, size } of tables) size.set(manager?.view[table].size ?? 0)

@@ -16,18 +16,18 @@ export interface Manifest {
 export const manifestSchema = `CREATE TABLE IF NOT EXISTS manifests (
     name TEXT PRIMARY KEY, data BLOB NOT NULL) WITHOUT ROWID`
 
-const contextOf = (name: string) => `manifest ${name}`
+const getSealContext = (name: string) => `manifest ${name}`
 
 /** Tells `reseal` which column of the `manifests` table to re-encrypt when the key changes. */
 export const sealedManifests: SealedColumn = {
   table: 'manifests',
   column: 'data',
   key: ['name'],
-  context: (row) => contextOf(textColumn(row, 'name')),
+  context: (row) => getSealContext(textColumn(row, 'name')),
 }
 
 export function putManifest(sealer: Sealer, { name, summary }: Manifest): SqlOp {
-  const data = sealer.seal(Buffer.from(JSON.stringify(summary)), contextOf(name))
+  const data = sealer.seal(Buffer.from(JSON.stringify(summary)), getSealContext(name))
   return { sql: 'INSERT OR REPLACE INTO manifests (name, data) VALUES (?, ?)', params: [name, data] }
 }
 
@@ -38,5 +38,5 @@ export async function readManifest(
   name: string,
 ): Promise<unknown> {
   const [row] = await db.read('SELECT data FROM manifests WHERE name = ?', [name])
-  return row && JSON.parse(Buffer.from(sealer.open(blobColumn(row, 'data'), contextOf(name))).toString())
+  return row && JSON.parse(Buffer.from(sealer.open(blobColumn(row, 'data'), getSealContext(name))).toString())
 }

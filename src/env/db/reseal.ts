@@ -47,16 +47,20 @@ export async function reseal(
       const rowContext = context(row)
       ops.push({
         sql: `UPDATE ${table} SET ${column} = ? WHERE ${isRow} AND ${column} = ?`,
-        params: [sealer.seal(sealer.open(sealed, rowContext), rowContext), ...keyOf(row, key), sealed],
+        params: [
+          sealer.seal(sealer.open(sealed, rowContext), rowContext),
+          ...getPrimaryKey(row, key),
+          sealed,
+        ],
       })
     }
     if (ops.length > 0) await db.write(ops)
     const last = rows.at(-1)
     if (last === undefined || rows.length < pageRows) return
-    after = keyOf(last, key)
+    after = getPrimaryKey(last, key)
   }
 }
 
-function keyOf(row: SqlRow, key: readonly string[]): readonly SqlValue[] {
+function getPrimaryKey(row: SqlRow, key: readonly string[]): readonly SqlValue[] {
   return key.map((each) => row[each] ?? null)
 }

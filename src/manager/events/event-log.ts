@@ -12,7 +12,7 @@ import {
   type SqlOp,
   type SqlRow,
 } from '../../env/db/index.js'
-import { chunksOf } from '../../env/chunks.js'
+import { splitIntoChunks } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { KeyGuard } from '../../env/error-boundary.js'
 import type { Companion } from '../../store/persistence.js'
@@ -191,7 +191,7 @@ export class EventLog implements Companion {
       const isKind = ({ type }: SwarmEvent) => (type === 'task') === (kind === 'tasks')
       // Write only the newest `keptEvents` events of each kind. Older ones would be pruned right away.
       const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
-      return chunksOf(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
+      return splitIntoChunks(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
     })
     const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
     const done = () => {

@@ -1,5 +1,5 @@
 import { asError } from '../../env/as-error.js'
-import { chunksOf } from '../../env/chunks.js'
+import { splitIntoChunks } from '../../env/chunks.js'
 import { ownTurn } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
 import { hasCode, hasReason } from '../../model/errors.js'
@@ -130,7 +130,7 @@ export class Work {
     fn: (tx: Tx, key: string) => void,
     dirty: Keys = queue,
   ): Promise<void> {
-    for (const chunk of chunksOf([...dirty], perTransaction)) {
+    for (const chunk of splitIntoChunks([...dirty], perTransaction)) {
       if (!this.canContinue) return
       for (const key of chunk) dirty.delete(key)
       const due = chunk.filter((key) => !queue.errors.isBackingOff(key))

@@ -1,4 +1,4 @@
-import { chunksOf } from '../../env/chunks.js'
+import { splitIntoChunks } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
 import { runsNoTasks } from '../../model/services/releases.js'
@@ -215,7 +215,7 @@ class ServiceLoop implements Loop {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
     }
-    const steps = chunksOf(slotIds, slotsPerStep).map((some) => ({
+    const steps = splitIntoChunks(slotIds, slotsPerStep).map((some) => ({
       cost: some.length * costPerSlot,
       run: (tx: Tx) => {
         const service = current(tx)

@@ -1,6 +1,6 @@
 // Prepares the swarm state that skepd will start from, while Docker's swarm is still running.
 import { KeyReadWriter, certificateIdentity } from '../../ca/index.js'
-import { chunksOf } from '../../env/chunks.js'
+import { splitIntoChunks } from '../../env/chunks.js'
 import { groupBy } from '../../env/group-by.js'
 import { newId } from '../../env/id.js'
 import type { IoEnv, NetworkInterface } from '../../env/io.js'
@@ -106,7 +106,7 @@ function untilLeading({ raft }: Replica): Promise<void> {
  */
 export async function writeToStore(store: Store, { objects, idle }: SwarmContent): Promise<void> {
   const writeEach = async <T>(items: readonly T[], write: (tx: Tx, item: T) => unknown) => {
-    for (const chunk of chunksOf(items, writesAtOnce))
+    for (const chunk of splitIntoChunks(items, writesAtOnce))
       await Promise.all(chunk.map((item) => store.update((tx) => void write(tx, item))))
   }
   for (const table of importedTables)

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
-import { socketOf } from '../../env/paced-socket.js'
+import { getSocket } from '../../env/paced-socket.js'
 import {
   findConfig,
   findNetwork,
@@ -122,7 +122,7 @@ export class AccessCheck {
   }
 
   #callerOf(request: IncomingMessage): ConnectionCaller {
-    const caller = this.#callers === undefined ? inProcess : this.#callers.get(socketOf(request))
+    const caller = this.#callers === undefined ? inProcess : this.#callers.get(getSocket(request))
     if (caller === undefined) throw new SwarmError('Unauthenticated', 'this connection has no caller')
     return caller
   }

@@ -1,8 +1,8 @@
 import type { FastifyReply } from 'fastify'
 import type { Env } from '../../env/env.js'
-import { hasBody, unansweredOn } from '../../env/http-limits.js'
+import { hasBody, countPendingResponses } from '../../env/http-limits.js'
 import { addTo } from '../../env/maps.js'
-import { socketOf } from '../../env/paced-socket.js'
+import { getSocket } from '../../env/paced-socket.js'
 import { TimeShares } from '../../env/time-shares.js'
 import { apiLabel } from '../../model/services/discovery.js'
 import { SwarmError } from '../../model/errors.js'
@@ -74,12 +74,12 @@ export class TaskRequests {
     const { taskId } = task
     const { raw: request } = reply.request
     const waiting = this.#waiting.get(taskId) ?? 0
-    if (waiting >= limits.waiting || unansweredOn(request.socket) > limits.pipelined) {
+    if (waiting >= limits.waiting || countPendingResponses(request.socket) > limits.pipelined) {
       request.socket.destroy()
       throw new SwarmError('Unavailable', 'this task has too many open requests')
     }
     this.#waiting.set(taskId, waiting + 1)
-    const [share, socket] = [this.#shares.of(taskId), socketOf(request)]
+    const [share, socket] = [this.#shares.of(taskId), getSocket(request)]
     const checked = check(task, definition, reply)
     return new Promise((resolve) => {
       // The route waits for no I/O, so it responds within this turn.

@@ -4,7 +4,7 @@ import type { RateLimitPluginOptions } from '@fastify/rate-limit'
 import type { FastifyReply } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
 import { addTo } from '../../env/maps.js'
-import { socketOf } from '../../env/paced-socket.js'
+import { getSocket } from '../../env/paced-socket.js'
 import type { ApiCaller } from '../../model/access/access.js'
 import { SwarmError } from '../../model/errors.js'
 import { closingOf } from '../http/stream.js'
@@ -20,7 +20,7 @@ export function rateLimitOptions(callers?: WeakMap<Duplex, ApiCaller | TaskCalle
     max: userLimits.requestsPerMinute,
     timeWindow: 60_000,
     keyGenerator({ raw }) {
-      const caller = callers?.get(socketOf(raw))
+      const caller = callers?.get(getSocket(raw))
       return caller === undefined || 'taskId' in caller ? '' : keyOf(caller)
     },
   }

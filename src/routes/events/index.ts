@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
-import { chunksOf } from '../../env/chunks.js'
+import { splitIntoChunks } from '../../env/chunks.js'
 import { Condition } from '../../env/condition.js'
 import { inTime } from '../../env/deadline.js'
 import { ownValue } from '../../env/own.js'
@@ -59,7 +59,7 @@ async function streamEvents(
   }
   // Filters run here, not when an event happens, so that a commit never waits for them.
   const send = async (items: readonly QueuedEvent[]) => {
-    for (const chunk of chunksOf(items, eventsPerWrite)) {
+    for (const chunk of splitIntoChunks(items, eventsPerWrite)) {
       let text = ''
       const add = (item: QueuedEvent) =>
         (text += typeof item === 'string' ? format.encode(item) : lineOf(item))

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { socketOf } from '../../env/paced-socket.js'
+import { getSocket } from '../../env/paced-socket.js'
 import { SwarmError } from '../../model/errors.js'
 
 /** The host names that clients may use for this daemon, and the web sites that may call it. */
@@ -53,7 +53,7 @@ export class BrowserGuard {
    * @throws {SwarmError} PermissionDenied. The message names the flag that allows the request.
    */
   check(request: IncomingMessage, isUpgrade: boolean): void {
-    if (this.#trusted.has(socketOf(request))) return
+    if (this.#trusted.has(getSocket(request))) return
     const { method = '', headers } = request
     const host = headers.host?.toLowerCase() ?? ''
     const name = host

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { countsOf } from '../../env/counts.js'
+import { countOccurrences } from '../../env/counts.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import type { FailureSink } from '../../env/error-boundary.js'
@@ -422,7 +422,7 @@ export class Agent {
       awaits: this.#waitReason,
       engineGone: this.#engineDownReason ?? '',
       hasSession: session?.isOpen ?? false,
-      tasks: countsOf(states),
+      tasks: countOccurrences(states),
     }
   }
 

@@ -4,9 +4,9 @@ import type { Env } from '../../env/env.js'
 import { hasErrno, ignoring } from '../../env/expected-errors.js'
 import { newId } from '../../env/id.js'
 import {
-  fileSystemOf,
+  findFileSystemType,
   fileSystemsBelow,
-  missingFileSystemOf,
+  findUnmountedFileSystem,
   readFstab,
   readMountInfo,
 } from '../../env/mount-table.js'
@@ -248,9 +248,9 @@ export async function inspectPath(
 ): Promise<InspectedData> {
   if (mountInfo === undefined) return { isLocal: true, exists: true, hasFiles: false }
   // Ask the mount table first, because a dead file server blocks every call.
-  const fileSystem = fileSystemOf(path, mountInfo)
+  const fileSystem = findFileSystemType(path, mountInfo)
   if (isNetworkFileSystem(fileSystem)) return offDisk(path, fileSystem)
-  const lacksShare = (one: string) => isNetworkFileSystem(missingFileSystemOf(one, mountInfo, fstab))
+  const lacksShare = (one: string) => isNetworkFileSystem(findUnmountedFileSystem(one, mountInfo, fstab))
   let target: string
   try {
     target = await realpath(path)
@@ -265,7 +265,7 @@ export async function inspectPath(
     }
   }
   if (lacksShare(target)) return unmounted
-  const actual = fileSystemOf(target, mountInfo)
+  const actual = findFileSystemType(target, mountInfo)
   if (!keepsLocalData(actual)) return offDisk(target, actual)
   const file = await stat(target)
   if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectFolder(target)) }
@@ -315,7 +315,7 @@ async function findWriters(
 ): Promise<readonly string[]> {
   if (!isLocal) return []
   const isFolder = async (path: string) => {
-    if (folder === undefined || !path.startsWith('/') || !keepsLocalData(fileSystemOf(path, mountInfo)))
+    if (folder === undefined || !path.startsWith('/') || !keepsLocalData(findFileSystemType(path, mountInfo)))
       return false
     const other = await ifVisible(realpath(path))
     // Also count a mount of a direct subfolder, because PostgreSQL 18 moved its mount one level up. Top-level folders

@@ -57,7 +57,7 @@ export class FakeAcme implements Web {
     this.#thumbprintOf = thumbprintOf
   }
 
-  addressesOf(name: string): Promise<readonly string[]> {
+  resolveAddresses(name: string): Promise<readonly string[]> {
     return Promise.resolve(this.records.get(name) ?? [swarmAddress])
   }
 

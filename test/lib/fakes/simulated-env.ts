@@ -65,7 +65,7 @@ export class SimulatedEnv implements IoEnv {
   }
 
   readonly web: Web = {
-    addressesOf: () => Promise.resolve([]),
+    resolveAddresses: () => Promise.resolve([]),
     request: () => Promise.reject(new Error('this test has no web')),
   }
 

@@ -75,7 +75,7 @@ export class Pebble {
   /** Returns the means to call Pebble from the machine outside the hosts. */
   webOn({ outside }: Pick<Hosts, 'outside'>): Web {
     return {
-      addressesOf: () => Promise.resolve([]),
+      resolveAddresses: () => Promise.resolve([]),
       request: async ({ method, url, headers, body }) => {
         const flags = [
           ...(method === 'HEAD' ? ['-I'] : ['-i']),

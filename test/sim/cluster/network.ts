@@ -22,7 +22,7 @@ const synRetryMs = 1000
 export class SimulatedNetwork implements Links {
   /** The servers outside the swarm. A test replaces the methods. */
   web: Web = {
-    addressesOf: () => Promise.resolve([]),
+    resolveAddresses: () => Promise.resolve([]),
     request: () => Promise.reject(new Error('no such host')),
   }
   /** Directions, as `FROM>TO`. */

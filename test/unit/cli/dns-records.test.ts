@@ -9,12 +9,12 @@ test('the list of DNS changes names each site once, unless all its records are r
     ['half', ['10.0.0.2', 'fd00::1']],
     ['none', []],
   ])
-  const addressesOf = (name: string) => {
+  const resolveAddresses = (name: string) => {
     const found = records.get(name)
     return found ? Promise.resolve(found) : Promise.reject(new Error('timeout'))
   }
   const urls = [...records.keys(), 'old/api', 'silent'].map((name) => `https://${name}`)
-  const text = await describeDnsChanges({ addressesOf }, urls, ['10.0.0.2'])
+  const text = await describeDnsChanges({ resolveAddresses }, urls, ['10.0.0.2'])
   assert.deepEqual(text.replaceAll(/  +/g, '|').split('\n').slice(2), [
     'half|10.0.0.2, fd00::1|10.0.0.2',
     'none|no record|10.0.0.2',

@@ -21,7 +21,7 @@ import {
   type Companion,
 } from '../../../src/store/persistence.js'
 import type { Store, Tx } from '../../../src/store/store.js'
-import { chunksOf } from '../../../src/env/chunks.js'
+import { splitIntoChunks } from '../../../src/env/chunks.js'
 import { aService, aTask, newObject } from '../../lib/fakes/builders.js'
 import { eventually } from '../../lib/eventually.js'
 import { written } from '../../lib/fakes/log-fields.js'
@@ -100,7 +100,7 @@ const largeSpec = (id: string) => ({ Name: id, Labels: { text: 'x'.repeat(2000) 
 
 async function createMany(store: Store, prefix: string, count: number): Promise<void> {
   const ids = Array.from({ length: count }, (_, at) => `${prefix}${at}`)
-  for (const chunk of chunksOf(ids, 200))
+  for (const chunk of splitIntoChunks(ids, 200))
     await store.update((tx) => {
       for (const id of chunk) tx.create('services', newObject(aService({ id, spec: largeSpec(id) })))
     })

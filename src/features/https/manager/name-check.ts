@@ -23,7 +23,7 @@ export async function nameProblem(
   thumbprint: string,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const addresses = await web.addressesOf(host).catch((error: unknown) => errorText(error))
+  const addresses = await web.resolveAddresses(host).catch((error: unknown) => errorText(error))
   if (typeof addresses === 'string') return `its DNS look-up fails: ${addresses}`
   if (addresses.length === 0) return 'it has no A or AAAA record'
   const token = env.randomBytes(16).toString('base64url')

@@ -26,10 +26,10 @@ export interface NodeAddress extends IpAddress {
 /** Returns the same list while no node changes. */
 export function nodeAddresses(view: View): readonly NodeAddress[] {
   const [first, ...others] = view.nodes.unsorted()
-  return first === undefined ? [] : addressesOf(first, ...others)
+  return first === undefined ? [] : resolveAddresses(first, ...others)
 }
 
-const addressesOf = memoize((first: Node, ...others: readonly Node[]) =>
+const resolveAddresses = memoize((first: Node, ...others: readonly Node[]) =>
   [first, ...others].flatMap((node): readonly NodeAddress[] => {
     const { gateway = '', hostAddresses = [] } = node.dataPath ?? {}
     return hostAddresses.flatMap((text) => {

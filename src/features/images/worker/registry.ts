@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { asError } from '../../../env/as-error.js'
 import { limitRequests } from '../../../env/http-limits.js'
-import { socketOf } from '../../../env/paced-socket.js'
+import { getSocket } from '../../../env/paced-socket.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { Chunks, ImageEnv } from './blob-store.js'
 import {
@@ -131,7 +131,7 @@ export class LoopbackRegistry {
       response.writeHead(401, { 'WWW-Authenticate': 'Basic realm="skep"', Connection: 'close' }).end()
       return
     }
-    this.#unauthenticated.delete(socketOf(request))
+    this.#unauthenticated.delete(getSocket(request))
     grant.wasReached = true
     respond(grant.peer, request, response).catch((error: unknown) => {
       // If the engine has hung up, it reports the reason itself.

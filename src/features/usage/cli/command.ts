@@ -2,7 +2,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Command } from 'commander'
 import { findScope } from '../../../cli/names/index.js'
 import { table } from '../../../cli/table.js'
-import { chunksOf } from '../../../env/chunks.js'
+import { splitIntoChunks } from '../../../env/chunks.js'
 import { byteText } from '../../../model/text/units.js'
 import { call } from '../../../routes/call.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../../../cli/flags.js'
@@ -92,7 +92,7 @@ function charts({ stepSeconds, nanoCpus, memoryBytes }: Usage['history']): reado
   if (nanoCpus.length === 0) return []
   const chart = (series: readonly number[], text: (amount: number) => string) => {
     const peak = Math.max(...series)
-    const minutes = chunksOf(series.toReversed(), 60 / stepSeconds).map((steps) => Math.max(...steps))
+    const minutes = splitIntoChunks(series.toReversed(), 60 / stepSeconds).map((steps) => Math.max(...steps))
     const line = minutes.map((value) => bars.charAt(Math.round((value / (peak || 1)) * (bars.length - 1))))
     return [text(peak), line.reverse().join('')]
   }

@@ -1,5 +1,5 @@
 // Stops, starts and restarts services. None of this changes a spec, so releases and replicas stay as they are.
-import { chunksOf } from '../../../env/chunks.js'
+import { splitIntoChunks } from '../../../env/chunks.js'
 import { waitingText } from '../../../model/stacks/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
 import { hostnameOf, type Service, type Task } from '../../../model/objects.js'
@@ -160,7 +160,7 @@ export async function requestRebalance(
   { store }: ControlContext,
   { ids }: WriteArgs<'requestRebalance'>,
 ): Promise<void> {
-  for (const some of chunksOf(ids, servicesPerTransaction)) {
+  for (const some of splitIntoChunks(ids, servicesPerTransaction)) {
     await store.update((tx) => {
       for (const id of some) {
         if (tx.services.get(id) === undefined) continue

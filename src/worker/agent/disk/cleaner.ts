@@ -1,4 +1,4 @@
-import { chunksOf } from '../../../env/chunks.js'
+import { splitIntoChunks } from '../../../env/chunks.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { groupBy } from '../../../env/group-by.js'
@@ -111,7 +111,7 @@ export class Cleaner {
       (digests) => this.#unneeded(digests),
       dryRun,
     )) ?? { builds: [], storedBytes: 0, freedBytes: 0 }
-    for (const digests of chunksOf(dryRun ? [] : builds, maxImageNames))
+    for (const digests of splitIntoChunks(dryRun ? [] : builds, maxImageNames))
       session()?.send({ type: 'images-pruned', digests: [...digests] })
     const sizes = await this.#sizes()
     if (!dryRun) await this.#awaitPulls()
@@ -164,7 +164,7 @@ export class Cleaner {
 
   async #unneeded(names: readonly string[]): Promise<readonly string[]> {
     const needed = new Set<string>()
-    for (const chunk of chunksOf(names, maxImageNames))
+    for (const chunk of splitIntoChunks(names, maxImageNames))
       for (const name of await this.#ask(chunk)) needed.add(name)
     return names.filter((name) => !needed.has(name))
   }

@@ -1,6 +1,6 @@
 import { closeSync, openSync, write, writeSync } from 'node:fs'
 import { promisify } from 'node:util'
-import { chunksOf } from '../../../env/chunks.js'
+import { splitIntoChunks } from '../../../env/chunks.js'
 import { groupBy } from '../../../env/group-by.js'
 import { cFunctionInPool, libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
@@ -132,7 +132,7 @@ class HostKernel extends HostPrograms implements Kernel {
   ): Promise<void> {
     if (connections.length === 0) return
     await this.#withConntrack(namespace, 'delete connections', async (socket) => {
-      for (const chunk of chunksOf(connections, requestsAtOnce))
+      for (const chunk of splitIntoChunks(connections, requestsAtOnce))
         for (const result of await socket.requestInPool(chunk.map(deleteConnection)))
           if (result instanceof SystemCallError && result.code !== 'ENOENT') throw result
     })
@@ -187,7 +187,7 @@ async function sendAll(
   fail: (operation: KernelOperation, error: unknown) => void,
 ): Promise<void> {
   const indexes = await indexesOf(socket, new Set(operations.flatMap(({ entry }) => entry?.device ?? [])))
-  for (const chunk of chunksOf(operations, requestsAtOnce)) {
+  for (const chunk of splitIntoChunks(operations, requestsAtOnce)) {
     const sent = chunk.flatMap((operation) => {
       try {
         const device = operation.entry?.device
@@ -208,7 +208,7 @@ async function sendAll(
 /** Looks up interface indexes by name. Avoids `SIOCGIFINDEX`, which runs `modprobe` for a missing device. */
 async function indexesOf(socket: NetlinkSocket, devices: ReadonlySet<string>) {
   const indexes = new Map<string, number>()
-  for (const names of chunksOf([...devices], requestsAtOnce)) {
+  for (const names of splitIntoChunks([...devices], requestsAtOnce)) {
     for (const result of await socket.requestInPool(names.map(getLink))) {
       const link = result instanceof SystemCallError ? undefined : result && linkEventOf(result)
       if (link !== undefined) indexes.set(link.name, link.index)

@@ -6,7 +6,7 @@ import {
 } from 'node:http'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { chunksOf } from '../../../env/chunks.js'
+import { splitIntoChunks } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { closeWhenGone, onHalfClose } from '../../../env/half-close.js'
 import { engineUnreachable, keepOpen } from '../../../client/connection.js'
@@ -35,7 +35,7 @@ const hopByHop = new Set([
 /** Groups Node's flat `rawHeaders` by name, in their own spelling, and leaves out the hop-by-hop headers. */
 function endToEnd(rawHeaders: readonly string[]): (readonly [name: string, values: string | string[]])[] {
   const headers = new Map<string, readonly [string, string | string[]]>()
-  for (const [name = '', value = ''] of chunksOf(rawHeaders, 2)) {
+  for (const [name = '', value = ''] of splitIntoChunks(rawHeaders, 2)) {
     const key = name.toLowerCase()
     const [spelling = name, earlier] = headers.get(key) ?? []
     if (!hopByHop.has(key))

@@ -1,6 +1,6 @@
 import { realpath } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
-import { fileSystemOf, readMountInfo } from '../../../env/mount-table.js'
+import { findFileSystemType, readMountInfo } from '../../../env/mount-table.js'
 import { wrongState } from '../../../model/errors.js'
 import { isBelow, keepsLocalData } from '../../../model/volumes/local-volumes.js'
 import { followPath } from '../../engine/host-paths.js'
@@ -44,7 +44,7 @@ async function writableFolders(containers: readonly VolumeUser[]) {
   return Promise.all(
     mounts.map(async ({ writer, folder }) => {
       // A dead file server blocks every call.
-      const isLocal = keepsLocalData(fileSystemOf(folder, mountInfo))
+      const isLocal = keepsLocalData(findFileSystemType(folder, mountInfo))
       return { writer, folder: isLocal ? await realpath(folder).catch(() => folder) : folder }
     }),
   )

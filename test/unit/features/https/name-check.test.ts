@@ -7,7 +7,7 @@ import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 /** Checks a name whose port 80 redirects to `target`, in which `/PATH` stands for the path. */
 async function check(target: string, status = 200): Promise<string> {
   const web: Web = {
-    addressesOf: () => Promise.resolve(['192.0.2.1']),
+    resolveAddresses: () => Promise.resolve(['192.0.2.1']),
     request({ url, acceptsAnyCertificate }) {
       const { protocol, pathname } = new URL(url)
       assert.ok(acceptsAnyCertificate)

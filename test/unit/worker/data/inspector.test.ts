@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { fileSystemOf, isMountPoint } from '../../../../src/env/mount-table.js'
+import { findFileSystemType, isMountPoint } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import { DataInspector, inspectPath } from '../../../../src/worker/data/inspector.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -43,7 +43,7 @@ test('the innermost and latest mount decides whether a path is local', () => {
   ].join('\n')
   const paths = ['/srv', '/mnt/my share/db', '/gfs', '/gfs2', '/gfs/pool/a', '/run/app']
   assert.deepEqual(
-    paths.filter((path) => keepsLocalData(fileSystemOf(path, mountInfo))),
+    paths.filter((path) => keepsLocalData(findFileSystemType(path, mountInfo))),
     ['/srv', '/gfs2', '/gfs/pool/a'],
   )
 })

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { isIP, isIPv6 } from 'node:net'
-import { chunksOf } from '../../../../env/chunks.js'
+import { splitIntoChunks } from '../../../../env/chunks.js'
 import type { Env } from '../../../../env/env.js'
 import { tryOr } from '../../../../env/expected-errors.js'
 import { resolverAddress } from '../../addresses.js'
@@ -73,7 +73,7 @@ export class DnsMonitor {
   }
 
   async #reconcile(sandboxes: readonly ServedSandbox[]): Promise<void> {
-    for (const batch of chunksOf(sandboxes, batchSize)) {
+    for (const batch of splitIntoChunks(sandboxes, batchSize)) {
       await Promise.all(batch.map((sandbox) => sandbox.reconcile()))
     }
     for (const sandbox of sandboxes) {

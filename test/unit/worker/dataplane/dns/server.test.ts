@@ -6,7 +6,7 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { decode, encode, streamDecode, streamEncode } from 'dns-packet'
-import { chunksOf } from '../../../../../src/env/chunks.js'
+import { splitIntoChunks } from '../../../../../src/env/chunks.js'
 import { diffDns } from '../../../../../src/worker/dataplane/dns/change.js'
 import { emptyDnsConfig, zoneOf, type DnsSandbox } from '../../../../../src/worker/dataplane/dns/config.js'
 import { takeDatagrams } from '../../../../../src/worker/dataplane/dns/server/datagrams.js'
@@ -177,7 +177,7 @@ test('each query restarts the idle timeout of its TCP connection', async (t) => 
 test('TCP messages are reassembled from any chunks, up to the first that is too long', async () => {
   const bytes = Buffer.from('\0\x02ab\0\0\0\x03cde\0\x04long', 'latin1')
   for (const size of [1, 3, bytes.length]) {
-    const chunks = chunksOf([...bytes], size).map((chunk) => Buffer.from(chunk))
+    const chunks = splitIntoChunks([...bytes], size).map((chunk) => Buffer.from(chunk))
     const socket = Object.assign(new Socket(), {
       [Symbol.asyncIterator]: () => Readable.from(chunks)[Symbol.asyncIterator](),
     })
