@@ -51,7 +51,7 @@ import {
   backupPlans,
   checkTakeOver,
   findBackup,
-  hasBackupsIn,
+  hasBackups,
   isRebuilding,
   outermost,
   replicaData,
@@ -71,8 +71,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     ownNode().call(backupCalls.open, {
       repository: repositoryAccess(target, swarmRepository),
       swarmId: existingCluster(view).id,
-      mustExist:
-        target.url === existingCluster(view).backupTarget?.url && hasBackupsIn(view, swarmRepository),
+      mustExist: target.url === existingCluster(view).backupTarget?.url && hasBackups(view, swarmRepository),
     })
 
   /** Like `openTarget`, but read-only if a restored swarm finds the original swarm's backups there. */
@@ -93,16 +92,16 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     change: Partial<BackupTarget>,
     takesOver = false,
   ) {
-    const targetIn = (view: View) => ({ ...requiredTarget(view), ...change })
+    const getTarget = (view: View) => ({ ...requiredTarget(view), ...change })
     const before = (await access.manager()).view
-    const { isEmpty } = await (takesOver ? openTarget : tryTarget)(before, targetIn(before))
+    const { isEmpty } = await (takesOver ? openTarget : tryTarget)(before, getTarget(before))
     // The trial takes time, so the target may have changed.
     const { view, control } = await access.manager()
-    await control.setBackupTarget({ target: targetIn(view), isEmpty, takesOver })
+    await control.setBackupTarget({ target: getTarget(view), isEmpty, takesOver })
   }
 
   /** Lists the snapshots that have all these volumes and paths, oldest first. */
-  async function snapshotsOf(view: View, names: readonly string[], replica = '') {
+  async function findSnapshots(view: View, names: readonly string[], replica = '') {
     const [name = ''] = names
     const { id, repository } = name === swarmPlan.id ? swarmPlan : findBackup(view, name, replica)
     const tag = id === swarmPlan.id ? swarmTag(existingCluster(view).id) : replicaTag(id)
@@ -123,10 +122,10 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       throw errorWithRemedies(
         'InvalidArgument',
       )`name the volumes to restore, and only one with ${option('as')}`
-    const untilMs = limitOf(at)
+    const untilMs = parseTimeLimit(at)
     const { view } = await access.manager()
     const nodeId = node && findReadyNode(view, node).id
-    const { replica, repository, snapshots } = await snapshotsOf(view, names, body.replica)
+    const { replica, repository, snapshots } = await findSnapshots(view, names, body.replica)
     const found = chooseSnapshot(snapshots, untilMs, env.nowMs())
     if (found === undefined)
       throw new SwarmError(
@@ -166,14 +165,14 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
   })
 
   serve(app, operations.setTarget, async ({ access, body }, reply) => {
-    const target = targetOf(body)
+    const target = parseTarget(body)
     const { isEmpty } = await tryTarget((await access.manager()).view, target)
     await (await access.manager()).control.setBackupTarget({ target, isEmpty })
     return sendNothing(reply)
   })
 
   serve(app, operations.setImage, async ({ access, body: { image } }, reply) => {
-    await renewTarget(access, { image: imageOf(image) })
+    await renewTarget(access, { image: parseImage(image) })
     return sendNothing(reply)
   })
 
@@ -198,7 +197,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
 
   serve(app, operations.snapshots, async ({ access, query }, reply) => {
     const { volume, replica } = query
-    const { repository, snapshots } = await snapshotsOf(
+    const { repository, snapshots } = await findSnapshots(
       (await access.manager()).view,
       [parseVolumeName(volume).source],
       replica,
@@ -243,8 +242,13 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     app,
     operations.restoreSwarm,
     async ({ access, body: { at = '', listenAddr = '', advertiseAddr = '', ...body } }, reply) => {
-      const target = targetOf(body)
-      const manifest = await restoreSwarm(swarm, { target, atMs: limitOf(at), listenAddr, advertiseAddr })
+      const target = parseTarget(body)
+      const manifest = await restoreSwarm(swarm, {
+        target,
+        atMs: parseTimeLimit(at),
+        listenAddr,
+        advertiseAddr,
+      })
       events.attach()
       // The saved URL and credentials may be out of date.
       await (await access.manager()).control.setBackupTarget({ target })
@@ -265,7 +269,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
   // The status stays quiet until a backup fails, but this list must not invite anybody to delete the data.
   const staleDump = (plan: BackupPlan) =>
     awaitsStart(view, plan) ? `${plan.id} does not run, so no dump has its latest writes` : undefined
-  const stateOf = (
+  const buildState = (
     name: string,
     copies: readonly LocalVolume[],
     plan: BackupPlan | undefined,
@@ -303,33 +307,33 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
   }
   return [
     ...replicaData(view, skipFailing)
-      .map(({ replica, copies }) => stateOf(replica, copies, plans.get(replica)))
+      .map(({ replica, copies }) => buildState(replica, copies, plans.get(replica)))
       .toSorted((a, b) => (a.name < b.name ? -1 : 1)),
-    ...[...plans.values()].flatMap((plan) => (plan.kind === 'data' ? [] : stateOf(plan.id, [], plan))),
+    ...[...plans.values()].flatMap((plan) => (plan.kind === 'data' ? [] : buildState(plan.id, [], plan))),
   ]
 }
 
 /** @throws {SwarmError} InvalidArgument. */
-function targetOf({
+function parseTarget({
   url,
   credentials = '',
   backupKey: key,
   image,
 }: Spec<typeof BackupTargetSchema>): BackupTarget {
-  const target = { url, credentials, key, image: imageOf(image) }
+  const target = { url, credentials, key, image: parseImage(image) }
   variablesOf(target)
   parseUnlockKey(key)
   return target
 }
 
 /** @throws {SwarmError} InvalidArgument. */
-function imageOf(image = ''): string {
+function parseImage(image = ''): string {
   if (image !== '' && parseImageReference(image) === undefined) throw badRequest(`invalid image ${image}`)
   return image || defaultResticImage
 }
 
 /** Returns the end of the second or day that a user has named, in Unix ms. */
-function limitOf(at: string): number {
+function parseTimeLimit(at: string): number {
   const ms = at === '' ? Infinity : (parseTime(at) ?? parseTime(`${at}T23:59:59Z`))
   if (ms !== undefined) return ms + 999
   throw badRequest(

@@ -30,10 +30,10 @@ export async function findSavedData(api: Api, wanted: readonly string[], replica
   // Replicas can share a volume. It goes with the one that has most of the names.
   const count = (saved: readonly string[]) => saved.filter((name) => names.includes(name)).length
   const replicas = backups.toSorted((a, b) => count(b.saved) - count(a.saved))
-  const replicaOf = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name
+  const findReplica = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name
   const own = `${projectHere()?.stack}_${replica}`
   return {
-    groups: [...groupBy([...new Set(names)], replicaOf).values()],
+    groups: [...groupBy([...new Set(names)], findReplica).values()],
     replica: backups.some(({ name }) => name === own) ? own : replica,
   }
 }

@@ -27,11 +27,11 @@ import { volumeCalls } from '../../../wire/calls/volume-calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 import { backupCalls, type Repository } from '../calls.js'
 import {
-  activeTasksOf,
+  listActiveTasks,
   awaitsBackupKey,
   copiesToHold,
-  hasBackupsIn,
-  subjectOf,
+  hasBackups,
+  getBackupSubject,
   type BackupPlan,
   type DataPlan,
 } from './plans.js'
@@ -105,7 +105,7 @@ export class BackupAttempt {
     const { id, ...result } = await (plan.kind === 'data' ? this.#saveData(plan) : this.#saveSwarm())
     const published = await this.#callee.call(backupCalls.publish, { ...this.#task, id }, options)
     if (plan.kind !== 'data') return result
-    const [subject, generation] = [subjectOf(plan), this.#target.former?.length ?? 0]
+    const [subject, generation] = [getBackupSubject(plan), this.#target.former?.length ?? 0]
     return { ...result, snapshot: { id: published.id, generation, subject, ...this.#copiedAt } }
   }
 
@@ -148,9 +148,9 @@ export class BackupAttempt {
       if (store.view.nodes.get(copy.nodeId)?.status.state !== 'ready')
         throw new Error(`${location}, which is down`)
     }
-    if (activeTasksOf(store.view, plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
+    if (listActiveTasks(store.view, plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
       throw new Error('it runs on another node than its recorded data')
-    if (!hasBackupsIn(store.view, plan.repository)) {
+    if (!hasBackups(store.view, plan.repository)) {
       const { calleeOf, ownNodeId } = this.#context
       await calleeOf(ownNodeId).call(backupCalls.create, this.#task.repository, { signal: this.#signal })
     }
@@ -162,7 +162,7 @@ export class BackupAttempt {
     if (rules.mode === 'pause') return this.#saveCopies(plan, this.#signal, firstAtMs)
 
     // A missing backup does less harm than a service that stays stopped.
-    const tasks = () => this.#tasksOn(copiesToHold(store.view, copies, this.#nodeId)).filter(isRunning)
+    const tasks = () => this.#listUsingTasks(copiesToHold(store.view, copies, this.#nodeId)).filter(isRunning)
     const stop = { tasks, nodeId: this.#nodeId, refusal: 'could not start again after a stop' }
     await prepareSuccessors(this.#context, stop, this.#signal)
     const held = copiesToHold(store.view, copies, this.#nodeId)
@@ -174,11 +174,11 @@ export class BackupAttempt {
       async (signal) => {
         this.hasStopped = true
         await this.#update({ step: 'stopping' }, (tx) => hold(tx, plan.id, held))
-        while (this.#tasksOn(held).length > 0) await sleep(env, pollMs, signal)
+        while (this.#listUsingTasks(held).length > 0) await sleep(env, pollMs, signal)
         return this.#saveCopies(plan, signal, firstAtMs)
       },
     )
-    if (this.#tasksOn(copiesToHold(store.view, copies, this.#nodeId)).length > 0)
+    if (this.#listUsingTasks(copiesToHold(store.view, copies, this.#nodeId)).length > 0)
       throw new Error('a task started on a subfolder of its data during the copy')
     // This write fails if leadership was lost. So its success proves that the holds lasted for the whole copy.
     await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
@@ -196,7 +196,7 @@ export class BackupAttempt {
   async #runBefore(plan: DataPlan, command: string): Promise<void> {
     await this.#waitForReplica(plan)
     const isOwn = (task: Task) => task.serviceAnnotations.name === serviceNameIn(plan.id) && isRunning(task)
-    const containerId = this.#tasksOn(plan.copies).find(isOwn)?.status.container?.containerId
+    const containerId = this.#listUsingTasks(plan.copies).find(isOwn)?.status.container?.containerId
     if (containerId === undefined)
       throw new Error(
         `${plan.id} does not run, so skep.backup.before cannot save its latest writes: start it first`,
@@ -235,7 +235,7 @@ export class BackupAttempt {
       .toSorted()
     const tags = [
       replicaTag(id),
-      subjectTag(subjectOf(plan)),
+      subjectTag(getBackupSubject(plan)),
       `data=${createHash('sha256').update(folders.join()).digest('hex').slice(0, 12)}`,
     ]
     const args = { ...this.#task, volumes, tags }
@@ -270,14 +270,14 @@ export class BackupAttempt {
     return withProgress(watch, call({ signal }), (progress) => this.#update(progress))
   }
 
-  #tasksOn(copies: readonly LocalVolume[]): readonly Task[] {
+  #listUsingTasks(copies: readonly LocalVolume[]): readonly Task[] {
     return copies.flatMap((copy) => tasksUsing(this.#context.store.view, copy, copy.nodeId))
   }
 
   #waitForReplica(plan: DataPlan): Promise<void> {
     return this.#waitAWhile(() => {
       // The task of a new release may wait beside the one that runs.
-      const tasks = activeTasksOf(this.#context.store.view, plan)
+      const tasks = listActiveTasks(this.#context.store.view, plan)
       return tasks.length === 0 || tasks.some(isRunning)
     })
   }

@@ -22,7 +22,7 @@ import {
   checkPlan,
   ensureBackupJob,
   isRebuilding,
-  periodOf,
+  computePeriod,
   requestBackup,
   swarmPlan,
   type BackupPlan,
@@ -35,11 +35,11 @@ const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 const recheckMs = 10_000
 /** A frequent job has its repository checked after this many backups, because only a check deletes old ones. */
 const backupsPerCheck = 288
-/** A data backup also triggers a backup of the swarm if the last one is this old, even if `outlineOf` is unchanged. */
+/** A data backup also triggers a backup of the swarm if the last one is this old, even if `summarizeState` is unchanged. */
 const swarmEveryMs = 3600_000
 
 interface RunningAttempt {
-  /** The attempt ends when its `basisOf` changes. */
+  /** The attempt ends when its `fingerprintPlan` changes. */
   readonly basis: string
   readonly plan: BackupPlan
   /** Monotonic time. */
@@ -60,7 +60,7 @@ export function backupLoop(
     /** By job ID. */
     const attempts = new Map<string, RunningAttempt>()
     const fairQueue = new FairQueue()
-    /** The `outlineOf` the swarm when its last backup began. */
+    /** The `summarizeState` the swarm when its last backup began. */
     let savedOutline = ''
 
     function tryStart(plan: BackupPlan, target: BackupTarget): boolean {
@@ -68,16 +68,16 @@ export function backupLoop(
       const { id, repository } = plan
       const nowMs = env.monotonicMs()
       const running = Array.from(attempts.values(), (one) => ({ ...one, ageMs: nowMs - one.startedAtMs }))
-      const state = view.nodes.get(nodeOf(plan))?.status.state ?? 'down'
+      const state = view.nodes.get(getNodeId(plan))?.status.state ?? 'down'
       const checkWaits = view.backups.get(checkPlan(repository).id)?.isRequested === true
       if (
         attempts.has(id) ||
-        !mayStartJob(plan, running, { periodMs: periodOf(plan, env.nowMs()), checkWaits }) ||
+        !mayStartJob(plan, running, { periodMs: computePeriod(plan, env.nowMs()), checkWaits }) ||
         yieldsToMove(view, plan) ||
         (state !== 'ready' && state !== 'down')
       )
         return false
-      attempts.set(id, { basis: basisOf(plan), plan, startedAtMs: nowMs })
+      attempts.set(id, { basis: fingerprintPlan(plan), plan, startedAtMs: nowMs })
       queue.run(id, (signal) => {
         const ended = new AbortController()
         return withAnySignal([signal, ended.signal], (until) => runAttempt(plan, target, until)).finally(
@@ -99,8 +99,8 @@ export function backupLoop(
         })
       const run = { step: 'preparing', doneBytes: 0, totalBytes: 0 } as const
       await write((tx) => tx.update('backups', id, { isRequested: undefined, run }))
-      if (plan.kind === 'swarm') savedOutline = outlineOf(store.view)
-      const attempt = new BackupAttempt(context, plan, nodeOf(plan), target, signal)
+      if (plan.kind === 'swarm') savedOutline = summarizeState(store.view)
+      const attempt = new BackupAttempt(context, plan, getNodeId(plan), target, signal)
       let result: AttemptResult
       try {
         result = await withinLimit(env, attempt.run())
@@ -109,7 +109,7 @@ export function backupLoop(
         env.log.warn({ job: id, err: error }, 'backup failed')
         // A retry could stop the service again and again, so the job then waits for its schedule.
         await write((tx) => {
-          endRun(tx, id, { failure: failureOf(tx, id, errorText(error), !attempt.hasStopped) })
+          endRun(tx, id, { failure: buildFailure(tx, id, errorText(error), !attempt.hasStopped) })
           // Request a repository check. Otherwise the next successful backup would hide that earlier ones are damaged.
           const check = checkPlan(plan.repository)
           if (hasLostPacks(error) && tx.backups.get(check.id)?.failure === undefined) requestBackup(tx, check)
@@ -128,18 +128,18 @@ export function backupLoop(
       const { isRequested, scheduledAfterMs } = ensureBackupJob(tx, swarmPlan)
       return (
         isRequested !== true &&
-        (tx.nowMs - scheduledAfterMs >= swarmEveryMs || outlineOf(tx) !== savedOutline)
+        (tx.nowMs - scheduledAfterMs >= swarmEveryMs || summarizeState(tx) !== savedOutline)
       )
     }
 
-    function nodeOf(plan: BackupPlan): string {
+    function getNodeId(plan: BackupPlan): string {
       return (plan.kind === 'data' ? plan.copies[0]?.nodeId : undefined) ?? ownNodeId
     }
 
-    function basisOf(plan: BackupPlan): string {
+    function fingerprintPlan(plan: BackupPlan): string {
       const { view } = store
       const copies = plan.kind === 'data' ? plan.copies.map(({ id }) => id) : []
-      const state = view.nodes.get(nodeOf(plan))?.status.state
+      const state = view.nodes.get(getNodeId(plan))?.status.state
       const yields = yieldsToMove(view, plan) || (plan.kind === 'swarm' && awaitsBackupKey(view))
       return [clusterOf(view)?.backupTarget?.setAtMs, state, yields, ...copies].join()
     }
@@ -170,7 +170,7 @@ export function backupLoop(
         )
         for (const [id, { basis }] of attempts) {
           const plan = plans.get(id)
-          if (plan === undefined || guard(id, () => basisOf(plan)) !== basis) queue.forget(id)
+          if (plan === undefined || guard(id, () => fingerprintPlan(plan)) !== basis) queue.forget(id)
           if (!queue.isRunning(id)) attempts.delete(id)
         }
         const neededIn = memoize((tx: Tx) => new Set(backupPlans(tx, guard).map(({ id }) => id)))
@@ -189,11 +189,11 @@ export function backupLoop(
         await work.updateInChunks(records, ids.size, update, ids)
         await work.end()
         // Within a stack, the job that has waited longest goes first, so that a frequent one cannot starve the others.
-        const turnOf = ({ id }: BackupPlan) => view.backups.get(id)?.scheduledAfterMs ?? 0
+        const getScheduledTime = ({ id }: BackupPlan) => view.backups.get(id)?.scheduledAfterMs ?? 0
         const waiting = [...plans.values()].filter(({ id }) => view.backups.get(id)?.isRequested === true)
         if (target === undefined || !work.canContinue) return
         fairQueue.serve(
-          waiting.toSorted((a, b) => turnOf(a) - turnOf(b)),
+          waiting.toSorted((a, b) => getScheduledTime(a) - getScheduledTime(b)),
           ({ repository }) => repository,
           (plan) => guard(plan.id, () => tryStart(plan, target)) === true,
         )
@@ -203,7 +203,7 @@ export function backupLoop(
 }
 
 /** Sums up what a rebuilt swarm must know to use the newest data: the specs that wrote it, and where it is. */
-function outlineOf(view: View): string {
+function summarizeState(view: View): string {
   return JSON.stringify([
     view.services.list().map(({ id, specVersion }) => [id, specVersion]),
     view.localVolumes.list().map(({ id, users, marker }) => [id, users, marker?.id]),
@@ -275,7 +275,7 @@ function endRun(tx: Tx, id: string, patch: Patch<BackupJob>): void {
   tx.update('backups', id, { run: undefined, ...patch })
 }
 
-function failureOf(tx: Tx, id: string, error: string, retries: boolean): BackupJob['failure'] {
+function buildFailure(tx: Tx, id: string, error: string, retries: boolean): BackupJob['failure'] {
   const count = (tx.backups.get(id)?.failure?.count ?? 0) + 1
   return { error, count, ...(retries && { retryAtMs: tx.clusterMs + backoffMs(retryBackoff, count) }) }
 }
@@ -291,7 +291,7 @@ function succeed(tx: Tx, plan: BackupPlan, { error, ...result }: AttemptResult):
     successes: successes + 1,
     ...(error === undefined
       ? { failure: undefined, dueSinceMs: isRequested && tx.clusterMs }
-      : { failure: failureOf(tx, id, error, plan.kind !== 'data') }),
+      : { failure: buildFailure(tx, id, error, plan.kind !== 'data') }),
   })
   if (plan.kind !== 'check' && (successes + 1) % backupsPerCheck === 0)
     requestBackup(tx, checkPlan(repository))

@@ -15,7 +15,7 @@ import {
   isRebuilding,
   possibleJobs,
   requiredTarget,
-  subjectOf,
+  getBackupSubject,
   type JobName,
 } from './plans.js'
 
@@ -63,7 +63,7 @@ export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory
         const list = (...tags: string[]) =>
           listSnapshots(view, calleeOf(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
         const plan = failoverPlans(view).find(({ id }) => id === job.id)
-        const subject = plan === undefined ? '' : subjectOf(plan)
+        const subject = plan === undefined ? '' : getBackupSubject(plan)
         const usable = plan === undefined ? [] : await list(subjectTag(subject))
         answers.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })
       }

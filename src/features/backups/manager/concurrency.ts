@@ -31,14 +31,14 @@ export function mayStartJob(
   const siblings = running.filter(sharesRepository)
   // A due check needs the repository to itself, so start no further backup there, unless a running one is slow.
   if (checkWaits && siblings.length > 0 && siblings.every(({ ageMs }) => ageMs < slowMs)) return false
-  const neighbours = running.filter((other) => queueNameOf(other.plan) === queueNameOf(plan))
+  const neighbours = running.filter((other) => getQueueName(other.plan) === getQueueName(plan))
   const copyLimits = { maxConcurrent: 1, waitPerCopyMs: Math.min(slowMs, periodMs / waitsPerPeriod) }
   const copies = neighbours.map(({ plan: { id }, ageMs }) => ({ owner: id, ageMs }))
   return neighbours.filter(sharesRepository).length < maxPerStack && mayStartCopy(copyLimits, copies, plan.id)
 }
 
 /** Names the queue whose concurrency limit applies to a job: that of its data's node, or one on the leader. */
-const queueNameOf = (plan: BackupPlan) =>
+const getQueueName = (plan: BackupPlan) =>
   plan.kind === 'data' ? `node ${plan.copies[0]?.nodeId}` : plan.kind
 
 /**

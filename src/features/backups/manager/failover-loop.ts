@@ -13,9 +13,15 @@ import { errorText, hasCode, SwarmError, wrongState } from '../../../model/error
 import { hostnameOf, type BackupJob, type Node } from '../../../model/objects.js'
 import type { Tx } from '../../../store/store.js'
 import { backupCalls } from '../calls.js'
-import { failoverCandidates, failoverPlans, obstacleOf, whyNotReady, type FailoverPlan } from './failover.js'
+import {
+  failoverCandidates,
+  failoverPlans,
+  findFailoverObstacle,
+  whyNotReady,
+  type FailoverPlan,
+} from './failover.js'
 import { wantedLeases } from './leases.js'
-import { attemptsOf, createRestore } from './writes.js'
+import { listRestoreAttempts, createRestore } from './writes.js'
 
 const recheckMs = 5000
 const rehearseEveryMs = 30_000
@@ -58,7 +64,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
       })
     }
 
-    function unreadinessOf(plan: FailoverPlan, { unready }: BackupJob): BackupJob['unready'] {
+    function findUnreadyReason(plan: FailoverPlan, { unready }: BackupJob): BackupJob['unready'] {
       const { view, clock } = manager.store
       if (view.nodes.get(plan.nodeId)?.status.state !== 'ready') return unready
       const reason = whyNotReady(view, plan, clock.nowMs())
@@ -116,9 +122,9 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         return undefined
       if (nowMs - outage.answeredAtMs < aliveMs)
         return `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`
-      const obstacle = obstacleOf(view, plan, node)
+      const obstacle = findFailoverObstacle(view, plan, node)
       if (obstacle !== undefined) return obstacle
-      const tried = plan.copies.flatMap((copy) => attemptsOf(view, copy)).map(({ to }) => to.nodeId)
+      const tried = plan.copies.flatMap((copy) => listRestoreAttempts(view, copy)).map(({ to }) => to.nodeId)
       const hasUntried = failoverCandidates(view, plan).some(({ id }) => !tried.includes(id))
       const dueAtMs = Math.max(
         Math.max(outage.seenAtMs, outage.answeredAtMs) + plan.delayMs,
@@ -201,7 +207,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
             const failoverObstacle = await tryFailover(plan)
             const job = view.backups.get(plan.id)
             if (job === undefined) return
-            const unready = unreadinessOf(plan, job)
+            const unready = findUnreadyReason(plan, job)
             if (job.failoverObstacle !== failoverObstacle || !isDeepStrictEqual(job.unready, unready))
               await store.update((tx) => tx.update('backups', plan.id, { failoverObstacle, unready }))
           })

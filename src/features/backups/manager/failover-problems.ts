@@ -93,7 +93,7 @@ function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): R
   }
 }
 
-function readinessOf(view: View, plan: FailoverPlan, nowMs: number): Findings {
+function checkReadiness(view: View, plan: FailoverPlan, nowMs: number): Findings {
   const reason = whyNotReady(view, plan, nowMs)
   if (reason === undefined) return {}
   const name = serviceNameIn(plan.id)
@@ -124,7 +124,7 @@ function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findi
   const [services, names] = [[serviceNameIn(id)], plan.copies.map(({ source }) => source)]
   const warn = (text: string) => ({ warnings: [{ text, services }] })
   const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
-  if (state !== 'down') return readinessOf(view, plan, nowMs)
+  if (state !== 'down') return checkReadiness(view, plan, nowMs)
   const move = activeMoveOf(view, names[0] ?? '')
   if (move?.restore) return move.failover ? warn(`${id} is failing over to ${move.to.hostname}`) : {}
   const obstacle = view.backups.get(id)?.failoverObstacle

@@ -8,8 +8,8 @@ import { restartGraceMs } from '../../../model/nodes/node-absence.js'
 import type { LocalVolume, Node } from '../../../model/objects.js'
 import { timetableOf } from '../../../model/services/timetable.js'
 import type { View } from '../../../store/store.js'
-import { backupPlans, isRebuilding, subjectOf, type BackupPlan, type DataPlan } from './plans.js'
-import { attemptsOf, fittingNodes } from './writes.js'
+import { backupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
+import { listRestoreAttempts, fittingNodes } from './writes.js'
 
 /** The rules of `skep.failover`. `../DESIGN.md` shows why they allow no second writer. */
 
@@ -66,7 +66,7 @@ export function failoverCandidates(view: View, { id, copies, nodeId }: FailoverP
 export function hasMissedBackups(view: View, plan: FailoverPlan, lostAtMs: number): boolean {
   const { id, schedule } = plan
   const snapshot = view.backups.get(id)?.last?.snapshot
-  if (snapshot?.subject !== subjectOf(plan)) return false
+  if (snapshot?.subject !== getBackupSubject(plan)) return false
   const timetable = timetableOf({ schedule, timezone: 'UTC' })
   let staleAtMs = snapshot.atMs
   for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = timetable.after(staleAtMs)
@@ -78,7 +78,7 @@ export function hasMissedBackups(view: View, plan: FailoverPlan, lostAtMs: numbe
 export function lackOfBackup(view: View, plan: FailoverPlan, lostAtMs: number): string | undefined {
   if (isRebuilding(view) || plan.copies.some(({ isUnconfirmed }) => isUnconfirmed))
     return 'the swarm is being rebuilt'
-  if (view.backups.get(plan.id)?.last?.snapshot?.subject !== subjectOf(plan))
+  if (view.backups.get(plan.id)?.last?.snapshot?.subject !== getBackupSubject(plan))
     return 'it has no backup of its present data in this mode yet'
   return hasMissedBackups(view, plan, lostAtMs)
     ? `it has missed ${maxMissedRuns} or more backups in a row`
@@ -116,14 +116,18 @@ export function whyNotReady(view: View, plan: FailoverPlan, nowMs: number): stri
 }
 
 /** Says why a replica must not leave its node, which is down. The loop also asks the host itself. */
-export function obstacleOf(view: View, plan: FailoverPlan, { status, spec }: Node): string | undefined {
+export function findFailoverObstacle(
+  view: View,
+  plan: FailoverPlan,
+  { status, spec }: Node,
+): string | undefined {
   const { id, hostname, copies } = plan
   if (status.wasAnnounced)
     return `${hostname} has reported its own stop, so it probably still has the newest data`
   if (spec.Availability === 'drain') return `${hostname} is drained`
   if (
     copies
-      .flatMap((copy) => attemptsOf(view, copy))
+      .flatMap((copy) => listRestoreAttempts(view, copy))
       .some(({ state, failover }) => failover && state === 'cancelled')
   )
     return 'its restore was cancelled'

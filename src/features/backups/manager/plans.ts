@@ -78,7 +78,7 @@ export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
  * Identifies the folders that a plan saves, and whether their copy is consistent. It changes with a restore, so a
  * failover cannot bring back what a user has replaced.
  */
-export function subjectOf({ copies, rules }: DataPlan): string {
+export function getBackupSubject({ copies, rules }: DataPlan): string {
   const folders = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
   return JSON.stringify([rules.mode === 'live', folders])
 }
@@ -103,7 +103,7 @@ export function replicaData(view: View, guard = unguarded): readonly ReplicaData
     firstReplicas(copy).flatMap((replica) => {
       const service = serviceOfReplica(view, replica)
       return service !== undefined &&
-        guard(replica, () => mountOf(view, service, replica, copy)) !== undefined
+        guard(replica, () => findMount(view, service, replica, copy)) !== undefined
         ? { replica, service, copy }
         : []
     }),
@@ -116,7 +116,7 @@ export function replicaData(view: View, guard = unguarded): readonly ReplicaData
 }
 
 /** Finds the mount through which a replica writes to a volume or path. */
-export function mountOf(
+export function findMount(
   view: View,
   service: Service,
   replica: string,
@@ -178,14 +178,14 @@ function dataPlan({ replica: id, service, copies: all }: ReplicaData): DataPlan 
 }
 
 /** Lists a replica's tasks that should run, including one that has no node yet. */
-export function activeTasksOf(view: View, { id, copies }: DataPlan): readonly Task[] {
+export function listActiveTasks(view: View, { id, copies }: DataPlan): readonly Task[] {
   const tasks = copies.flatMap((copy) => view.tasks.by('localVolume', volumeKey(copy)))
   return tasks.filter((task) => replicaName(task) === id && isActiveTask(task))
 }
 
 /** Whether a job cannot run `skep.backup.before` until a user starts its replica. */
 export function awaitsStart(view: View, plan: BackupPlan): boolean {
-  return plan.kind === 'data' && plan.rules.before !== undefined && activeTasksOf(view, plan).length === 0
+  return plan.kind === 'data' && plan.rules.before !== undefined && listActiveTasks(view, plan).length === 0
 }
 
 /** Lists a replica's data that may have a backup, and that a restore of the swarm has not found again. */
@@ -222,14 +222,14 @@ export function awaitsBackupKey(view: View): boolean {
 }
 
 /** Returns the milliseconds between a job's next two runs. */
-export function periodOf({ schedule }: BackupPlan, afterMs: number): number {
+export function computePeriod({ schedule }: BackupPlan, afterMs: number): number {
   const timetable = timetableOf({ schedule, timezone: 'UTC' })
   const nextMs = timetable.after(afterMs)
   return timetable.after(nextMs) - nextMs
 }
 
 /** Whether the target has had a backup in this repository. Skep must then not create it again, which would hide a loss. */
-export function hasBackupsIn(view: View, repository: string): boolean {
+export function hasBackups(view: View, repository: string): boolean {
   return view.backups.unsorted().some((job) => job.repository === repository && job.last !== undefined)
 }
 
@@ -240,7 +240,7 @@ export function backupFault(view: View, plan: BackupPlan, nowMs: number): string
   if (failure !== undefined) return failure.error
   if (nowMs - dueSinceMs < (run === undefined ? overdue.minWaitMs : overdue.minRunMs)) return undefined
   // The first copy takes much longer than the others.
-  const periodMs = last === undefined ? Infinity : periodOf(plan, last.atMs)
+  const periodMs = last === undefined ? Infinity : computePeriod(plan, last.atMs)
   if (nowMs - dueSinceMs < Math.min(overdue.periods * periodMs, overdue.maxMs)) return undefined
   return run === undefined
     ? 'it waits for its node, a move, a check or another backup'

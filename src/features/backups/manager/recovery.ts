@@ -16,7 +16,7 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/store.js'
-import { endedAfter, hasRunSince, jobsUndoneBy, lastTasks, stackAround, standInFor } from './reruns.js'
+import { endedAfter, hasRunSince, jobsUndoneBy, lastTasks, stackAround, findRerunJob } from './reruns.js'
 
 /** A task must serve for this long. A database may listen while it still replays its log, and then give up. */
 const steadyMs = 3000
@@ -47,7 +47,7 @@ export function nextStep(facts: Facts): NextStep | undefined {
     jobs.includes(service) || wasRestarted(facts, service) || tasksLeftDown(facts, service).length > 0
   const due = (services: readonly Service[]) =>
     services.filter(isDue).flatMap((service) => startOrder(view, service))
-  const stepOf = (service: Service) => {
+  const chooseStep = (service: Service) => {
     if (mustComplete(view, service)) return isDue(service) ? stepOfJob(facts, service) : undefined
     const tasks = view.tasks
       .by('service', service.id)
@@ -60,33 +60,33 @@ export function nextStep(facts: Facts): NextStep | undefined {
       last.every((task) => hasCompleted(task) && !isDesired(task)) && (service !== owner || jobs.length === 0)
     const isUp = (task: Task) =>
       isDesired(task) && isServing(task) && facts.nowMs - statusTimeMs(task) >= steadyMs
-    return isIdle || tasks.some(isUp) ? undefined : waitFor(facts, service)
+    return isIdle || tasks.some(isUp) ? undefined : planWait(facts, service)
   }
   const order = new Set([
     ...due(startOrder(view, owner)),
     owner,
     ...due([...jobs, ...dependents]),
-    ...sharersOf(view, replica),
+    ...listSharingServices(view, replica),
   ])
-  return [...order].flatMap((service) => stepOf(service) ?? [])[0]
+  return [...order].flatMap((service) => chooseStep(service) ?? [])[0]
 }
 
 function stepOfJob(facts: Facts, job: Service): NextStep | undefined {
   const { view, replica = '', sinceMs, nowMs } = facts
-  const runner = standInFor(view, job) ?? job
+  const runner = findRerunJob(view, job) ?? job
   // A deployment or another restore may already have run the job on the restored files.
   if ([job, runner].some((one) => hasRunSince(view, one, sinceMs, nowMs))) return undefined
   const tasks = lastTasks(view, runner)
   const isBusy = (task: Task) =>
     isActiveTask(task) && !hasPlacementError(task) && !(task.restart && task.desiredState === TaskState.Ready)
-  if (wasRestarted(facts, job) || tasks.length === 0 || tasks.some(isBusy)) return waitFor(facts, runner)
+  if (wasRestarted(facts, job) || tasks.length === 0 || tasks.some(isBusy)) return planWait(facts, runner)
   const late = stackAround(view, replica).find((service) => awaitsRestore(view, service))
   return late
     ? { kind: 'wait', service: late, obstacle: 'its data must be restored first' }
     : { kind: 'rerun', service: job }
 }
 
-function waitFor({ view, nowMs }: Facts, service: Service): NextStep {
+function planWait({ view, nowMs }: Facts, service: Service): NextStep {
   const { state, reason } = serviceState(view, service, nowMs)
   const active = lastTasks(view, service).filter(isActiveTask)
   const isStuck = ({ status, restart }: Task) =>
@@ -119,7 +119,7 @@ function startOrder(view: View, service: Service, seen = new Set<Service>()): re
 }
 
 /** Lists the services that share a replica's data, and have all their other data. The restore has stopped them too. */
-function sharersOf(view: View, replica: string): readonly Service[] {
+function listSharingServices(view: View, replica: string): readonly Service[] {
   return view.localVolumes
     .by('replica', replica)
     .flatMap(({ users }) => users)

@@ -59,14 +59,14 @@ export function hasRunSince(view: View, job: Service, sinceMs: number, nowMs: nu
 }
 
 /** Finds the one-off job that `rerun` has created in the place of `job`. */
-export function standInFor(view: View, job: Service): Service | undefined {
+export function findRerunJob(view: View, job: Service): Service | undefined {
   return view.services
     .by('stack', stackOf(job) ?? '')
     .find(({ spec }) => spec.Labels?.[oneOffLabel] === job.spec.Name && spec.Name.endsWith(suffix))
 }
 
-export function removeStandIn(tx: Tx, job: Service): void {
-  const standIn = standInFor(tx, job)
+export function removeRerunJob(tx: Tx, job: Service): void {
+  const standIn = findRerunJob(tx, job)
   if (standIn !== undefined) deleteService(tx, standIn.id)
 }
 
@@ -78,7 +78,7 @@ export function removeStandIn(tx: Tx, job: Service): void {
 export function rerun(tx: Tx, job: Service, newId: string, parts: readonly ControlPart[]): void {
   const { id, jobStatus } = job
   const tasks = lastTasks(tx, job)
-  removeStandIn(tx, job)
+  removeRerunJob(tx, job)
   const isUnproven = (task: Task) => !hasCompleted(task) || isTaskDirty(job, task, tx.nodes.get(task.nodeId))
   // After a rollback, the job's own release is the one that the restored data needs.
   if (job.isComplete) tx.update('services', id, { isComplete: undefined })

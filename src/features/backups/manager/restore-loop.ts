@@ -15,7 +15,7 @@ import type { Tx } from '../../../store/store.js'
 import { lostWritesId } from './failover-problems.js'
 import { backupFault, backupPlans, isRebuilding, requestBackup } from './plans.js'
 import { nextStep } from './recovery.js'
-import { removeStandIn, rerun, stackAround } from './reruns.js'
+import { removeRerunJob, rerun, stackAround } from './reruns.js'
 import { skipForDump } from './restored-dumps.js'
 
 const recheckMs = 500
@@ -99,7 +99,7 @@ function removeStandIns(tx: Tx, { replica = '' }: VolumeRestore): void {
     .flatMap(({ restore, recovery }) =>
       recovery?.step === 'starting' ? stackAround(tx, restore?.replica ?? '') : [],
     )
-  for (const service of stackAround(tx, replica)) if (!needed.includes(service)) removeStandIn(tx, service)
+  for (const service of stackAround(tx, replica)) if (!needed.includes(service)) removeRerunJob(tx, service)
 }
 
 /** Takes the next step of a recovery. @returns its new state. */

@@ -38,7 +38,7 @@ import {
   backupPlans,
   checkTakeOver,
   isRebuilding,
-  mountOf,
+  findMount,
   outermost,
   rebuildingText,
   replicaData,
@@ -150,7 +150,7 @@ export function planRestore(
   const to = { nodeId: target.id, hostname: hostnameOf(target) }
   const [source] = as === '' ? used : []
   if (source !== undefined) checkWholeReplica(view, replica, used, source, target)
-  const resident = residentOn(view, replica, replaced, target)
+  const resident = findOtherReplica(view, replica, replaced, target)
   if (resident !== undefined)
     throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
 
@@ -191,7 +191,7 @@ export function planRestore(
 function labelsOfPlainVolume(view: View, replica: string, name: string): Readonly<Record<string, string>> {
   const service = serviceOfReplica(view, replica)
   const { Labels = {}, DriverConfig } =
-    (service && mountOf(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
+    (service && findMount(view, service, replica, parseVolumeName(name)))?.VolumeOptions ?? {}
   if (isPlainVolume({ Driver: 'local', Options: DriverConfig?.Options ?? {} })) return Labels
   throw errorWithRemedies(
     'FailedPrecondition',
@@ -225,7 +225,12 @@ function checkWholeReplica(
 }
 
 /** Finds another replica whose files the restore would replace, although it does not share them with `replica`. */
-function residentOn(view: View, replica: string, names: readonly string[], node: Node): string | undefined {
+function findOtherReplica(
+  view: View,
+  replica: string,
+  names: readonly string[],
+  node: Node,
+): string | undefined {
   return names.map(parseVolumeName).flatMap((volume) => {
     const sharers = copyUsedBy(view, replica, volumeKey(volume))?.users ?? [replica]
     const residents = copyOn(view, volume, node.id)?.users ?? []
@@ -236,7 +241,7 @@ function residentOn(view: View, replica: string, names: readonly string[], node:
 }
 
 /** Lists the restores of a copy since its node last went down. */
-export function attemptsOf(view: View, { nodeId, source }: LocalVolume): readonly VolumeMove[] {
+export function listRestoreAttempts(view: View, { nodeId, source }: LocalVolume): readonly VolumeMove[] {
   return view.volumeMoves
     .list()
     .filter(
@@ -257,7 +262,9 @@ export function fittingNodes(view: View, replica: string, names: readonly string
       ({ status, spec, witness }) =>
         status.state !== 'down' && (spec.Availability ?? 'active') === 'active' && !witness,
     )
-    .filter((node) => nodeMatches(constraints, node) && residentOn(view, replica, names, node) === undefined)
+    .filter(
+      (node) => nodeMatches(constraints, node) && findOtherReplica(view, replica, names, node) === undefined,
+    )
 }
 
 /**
@@ -277,7 +284,9 @@ function chooseNode(
   const all = fittingNodes(view, replica, names).filter(acceptsTasks)
   const failedOn = [
     ...Object.keys(view.backups.get(replica)?.unfitNodes ?? {}),
-    ...(used ? attemptsOf(view, used) : []).flatMap(({ state, to }) => (state === 'failed' ? to.nodeId : [])),
+    ...(used ? listRestoreAttempts(view, used) : []).flatMap(({ state, to }) =>
+      state === 'failed' ? to.nodeId : [],
+    ),
   ]
   const failures = ({ id }: Node) => failedOn.filter((other) => other === id).length
   const fewest = Math.min(...all.map(failures))

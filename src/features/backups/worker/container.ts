@@ -105,7 +105,7 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
     // An aborted request could still create the container, and nobody would remove it.
     const id = await api.createContainer(
       name,
-      specOf(name, repository, [...sealed, ...ownMounts], owner, memoryBytes),
+      buildContainerSpec(name, repository, [...sealed, ...ownMounts], owner, memoryBytes),
       new AbortController().signal,
     )
     let running = 0
@@ -128,7 +128,7 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
   }
 }
 
-function specOf(
+function buildContainerSpec(
   name: string,
   { url, path, image }: Repository,
   mounts: readonly EngineMount[],

@@ -11,6 +11,6 @@ export function dataUsers(tasks: Iterable<TaskManager>, keys: readonly string[])
   return [...tasks].filter(({ task }) => usesData(task, keys))
 }
 
-export function containerIdsOf(tasks: readonly TaskManager[]): readonly string[] {
+export function listContainerIds(tasks: readonly TaskManager[]): readonly string[] {
   return tasks.flatMap(({ status }) => status.container?.containerId || [])
 }

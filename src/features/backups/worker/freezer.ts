@@ -13,13 +13,13 @@ export interface Freezer {
 
 export function engineFreezer(engine: ApiTransport): Freezer {
   const client = new DockerClient(engine)
-  const statusOf = async (id: string) =>
+  const readStatus = async (id: string) =>
     (await tolerating([404], client.read(containerShape, 'GET', `/containers/${id}/json`)))?.State.Status
   return {
-    isActive: async (id) => ['running', 'stopping'].includes((await statusOf(id)) ?? ''),
+    isActive: async (id) => ['running', 'stopping'].includes((await readStatus(id)) ?? ''),
     pause: async (id) => void (await client.send('POST', `/containers/${id}/pause`)),
     async unpause(id) {
-      if ((await statusOf(id)) !== 'paused') return false
+      if ((await readStatus(id)) !== 'paused') return false
       await client.send('POST', `/containers/${id}/unpause`)
       return true
     },

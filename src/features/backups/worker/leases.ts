@@ -10,7 +10,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import type { WorkerContext } from '../../../worker/agent/part.js'
 import { LeasesSchema, renewLeasesCall, type Lease } from '../calls.js'
 import type { Alarm, NamedAlarms, Watchdog } from './alarms.js'
-import { containerIdsOf, dataUsers, usesData } from './data-users.js'
+import { listContainerIds, dataUsers, usesData } from './data-users.js'
 
 /**
  * Deadlines as fractions of a lease's `delayMs`, counted from the last request that the leader has answered. skepd
@@ -85,7 +85,7 @@ export class Leases {
     if (needed().length === 0) return
     if (!mayStart()) this.renewSoon()
     await this.#change.until(mayStart, signal)
-    if (!signal.aborted) await this.#tell(this.#alarmsOf(needed()))
+    if (!signal.aborted) await this.#tell(this.#buildAlarms(needed()))
   }
 
   #isValid({ isRenewed, sinceMs, delayMs }: HeldLease): boolean {
@@ -133,18 +133,18 @@ export class Leases {
     this.#change.notify()
     for (const { key } of ended) this.#toDisarm.add(key)
     const removals = Object.fromEntries(Array.from(this.#toDisarm, (key) => [key, null]))
-    if ((await this.#tell({ ...removals, ...this.#alarmsOf(leases) })) === undefined) return false
+    if ((await this.#tell({ ...removals, ...this.#buildAlarms(leases) })) === undefined) return false
     this.#toDisarm.clear()
     return true
   }
 
-  #alarmsOf(leases: readonly HeldLease[]): NamedAlarms {
-    const alarmOf = ({ key, sinceMs, delayMs }: HeldLease): Alarm => ({
+  #buildAlarms(leases: readonly HeldLease[]): NamedAlarms {
+    const buildAlarm = ({ key, sinceMs, delayMs }: HeldLease): Alarm => ({
       action: 'kill',
-      containerIds: containerIdsOf(dataUsers(this.#context.tasks(), [key])),
+      containerIds: listContainerIds(dataUsers(this.#context.tasks(), [key])),
       atMs: sinceMs + fractions.kill * delayMs,
     })
-    return Object.fromEntries(leases.map((lease) => [lease.key, alarmOf(lease)]))
+    return Object.fromEntries(leases.map((lease) => [lease.key, buildAlarm(lease)]))
   }
 
   /** Updates the watchdog's alarms. A failure stops no task: the next renewal reports it, which disables the failover. */

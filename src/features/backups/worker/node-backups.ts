@@ -26,7 +26,7 @@ const loggedErrorChars = 500
  */
 const openTimeoutMs = 60_000
 
-function mountOf({ type, source }: VolumeName, Target: string, ReadOnly: boolean): EngineMount {
+function buildMount({ type, source }: VolumeName, Target: string, ReadOnly: boolean): EngineMount {
   return {
     Type: type,
     Source: source,
@@ -92,7 +92,7 @@ export class NodeBackups {
    */
   async *fetchSwarm(repository: Repository, atMs: number): AsyncGenerator<Buffer> {
     const { swarmFolder } = this.#host
-    const ownMounts = [mountOf({ type: 'bind', source: swarmFolder }, '/restored', false)]
+    const ownMounts = [buildMount({ type: 'bind', source: swarmFolder }, '/restored', false)]
     const archive = join(swarmFolder, archiveName)
     const restore = async (restic: Restic) => {
       const snapshot = chooseSnapshot(await restic.list(), atMs, this.#env.nowMs())
@@ -112,7 +112,7 @@ export class NodeBackups {
   /** Saves the second copy of `mode=pause`. The pause begins only when restic has opened the repository. */
   savePaused(pauses: Pauses, args: BackupArgs<'savePaused'>, signal: AbortSignal) {
     const sinceMs = this.#env.nowMs() - args.baseAgeMs
-    const taskMounts = args.volumes.map((volume) => mountOf(volume, volume.path, false))
+    const taskMounts = args.volumes.map((volume) => buildMount(volume, volume.path, false))
     const paths = args.volumes.map(({ path }) => path)
     return this.#with(args, { taskMounts }, signal, async (restic) => {
       const { proceed, draft } = await restic.prepareSave(paths, args.tags)
@@ -178,7 +178,7 @@ export class NodeBackups {
   #save(args: BackupArgs<'save'>, signal: AbortSignal) {
     const { isBase, baseAgeMs } = args
     const sinceMs = baseAgeMs === undefined ? undefined : this.#env.nowMs() - baseAgeMs
-    const taskMounts = args.volumes.map((volume) => mountOf(volume, volume.path, sinceMs === undefined))
+    const taskMounts = args.volumes.map((volume) => buildMount(volume, volume.path, sinceMs === undefined))
     const paths = args.volumes.map(({ path }) => path)
     return this.#with(args, { taskMounts }, signal, async (restic) => {
       if (isBase) await restic.flush(paths)
@@ -193,7 +193,7 @@ export class NodeBackups {
     const ownMounts = swarmParts.map((part) => {
       const source = join(swarmFolder, part)
       files.makeFolder(source)
-      return mountOf({ type: 'bind', source }, `/swarm/${part}`, true)
+      return buildMount({ type: 'bind', source }, `/swarm/${part}`, true)
     })
     return this.#with(args, { ownMounts }, signal, async (restic) => {
       const archive = join(swarmFolder, archiveName)
@@ -210,7 +210,7 @@ export class NodeBackups {
   async #fetch(volumes: NodeVolumes, args: BackupArgs<'fetch'>, signal: AbortSignal) {
     let bytes = 0
     await volumes.fill(args, signal, async (staging, until) => {
-      const taskMounts = [mountOf(parseVolumeName(staging), '/staging', false)]
+      const taskMounts = [buildMount(parseVolumeName(staging), '/staging', false)]
       bytes = await this.#with(args, { taskMounts }, until, (restic) =>
         restic.restore(args.id, args.path, '/staging/restored'),
       )

@@ -14,7 +14,7 @@ import type { WorkerContext } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import type { PauseRequest } from '../calls.js'
 import type { Watchdog } from './alarms.js'
-import { containerIdsOf, dataUsers, usesData } from './data-users.js'
+import { listContainerIds, dataUsers, usesData } from './data-users.js'
 import type { Freezer } from './freezer.js'
 
 const pollMs = 100
@@ -71,7 +71,7 @@ export class Pauses {
     const beganAtMs = env.monotonicMs()
     const [outcome] = await Promise.allSettled([
       withDeadline(env, request.maxMs, async (late) => {
-        for (const id of containerIdsOf(tasks)) {
+        for (const id of listContainerIds(tasks)) {
           if (!(await this.#freezer.isActive(id))) continue
           paused.push(id)
           await this.#pause(id, beganAtMs + request.maxMs + watchdogDelayMs)
@@ -80,7 +80,7 @@ export class Pauses {
           throw late.aborted ? tooLong(request) : error
         })
         // A user who had paused a container may have let it run again.
-        for (const id of containerIdsOf(tasks).filter((other) => !paused.includes(other)))
+        for (const id of listContainerIds(tasks).filter((other) => !paused.includes(other)))
           if (await this.#freezer.isActive(id)) throw wrongState(disturbedText)
       }),
     ])
