@@ -1,4 +1,4 @@
-import { stepsOf } from '../../../src/features/csi/manager/steps.js'
+import { planSteps } from '../../../src/features/csi/manager/steps.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
 import { clusterVersion } from '../../../src/model/cluster/cluster-version.js'
@@ -72,7 +72,7 @@ function* ofSwarm(
 function* ofClusterVolumes({ storage }: Cluster, view: View): Generator<string> {
   for (const volume of view.volumes.list()) {
     const { spec, publishStatus = [] } = volume
-    for (const { call, status } of stepsOf(volume))
+    for (const { call, status } of planSteps(volume))
       yield `the leader must ${call} ${spec.Name}: ${(status ?? volume).error ?? ''}`
     const attachedTo = storage?.disks.get(spec.Name)?.attachedTo
     if (attachedTo !== publishStatus[0]?.pluginNodeId) yield `${spec.Name} is attached to ${attachedTo}`

@@ -9,7 +9,7 @@ import {
   recordFailure,
   runStep,
   stepKey,
-  stepsOf,
+  planSteps,
   type CsiAccess,
   type CsiStep,
   type RecordOutcome,
@@ -35,7 +35,7 @@ export function csiLoop(access: CsiAccess): LoopFactory {
     function nextStep(volume: Volume): CsiStep | undefined {
       const isHeld = (key: string | undefined) => key !== undefined && holds.isWaiting(key)
       const failures = (step: CsiStep) => holds.failures(holdKey(volume, step))
-      return stepsOf(volume)
+      return planSteps(volume)
         .filter((step) => ![volume.id, step.status?.nodeId, holdKey(volume, step)].some(isHeld))
         .toSorted((a, b) => failures(a) - failures(b))[0]
     }
@@ -87,7 +87,7 @@ export function csiLoop(access: CsiAccess): LoopFactory {
     }
 
     for (const volume of store.view.volumes.list()) {
-      if (queue.errors.guard(volume.id, () => stepsOf(volume).length) !== 0)
+      if (queue.errors.guard(volume.id, () => planSteps(volume).length) !== 0)
         holds.addAfter(volume.id, takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
       for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])

@@ -30,7 +30,7 @@ export interface CsiAccess {
 export type RecordOutcome = (tx: Tx, current: Volume) => void
 
 /** Returns the CSI calls that a volume needs next, at most one per node. They can run in any order. */
-export function stepsOf(volume: Volume): readonly CsiStep[] {
+export function planSteps(volume: Volume): readonly CsiStep[] {
   const { spec, info, publishStatus = [], unconfirmed, pendingDelete } = volume
   if (info === undefined) return [{ call: 'create' }]
   if (unconfirmed !== undefined) {

@@ -48,7 +48,7 @@ export class NodeCsi implements ClusterVolumeMounts {
   async refresh(): Promise<boolean> {
     try {
       const plugins = (await this.#listPlugins()).filter(({ roles }) => roles.includes('node'))
-      const infos = (await Promise.all(plugins.map((plugin) => this.#infoOf(plugin)))).flat()
+      const infos = (await Promise.all(plugins.map((plugin) => this.#fetchNodeInfo(plugin)))).flat()
       const before = this.#infos
       this.#infos = infos.toSorted((a, b) => (a.PluginName ?? '').localeCompare(b.PluginName ?? ''))
       return !isDeepStrictEqual(before, this.#infos)
@@ -81,7 +81,7 @@ export class NodeCsi implements ClusterVolumeMounts {
       }),
       handle(csiCalls.confirm, async ({ volume, taskIds }, { signal }) => {
         await requireUnused(volume.id, signal, taskIds)
-        const plugin = await this.#pluginOf(volume, 'node')
+        const plugin = await this.#getPlugin(volume, 'node')
         if (plugin === undefined) return null
         if (taskIds.length === 0) await this.#unmount(volume, requireUnused, signal)
         return (await plugin.call('Node/NodeGetInfo', {}, signal)).nodeId
@@ -164,7 +164,7 @@ export class NodeCsi implements ClusterVolumeMounts {
     )
   }
 
-  async #pluginOf(volume: CsiVolume, role: CsiPlugin['roles'][number]): Promise<CsiPlugin | undefined> {
+  async #getPlugin(volume: CsiVolume, role: CsiPlugin['roles'][number]): Promise<CsiPlugin | undefined> {
     const plugins = await this.#listPlugins()
     return plugins.find(({ name, roles }) => isPluginOf(volume, name) && roles.includes(role))
   }
@@ -174,7 +174,7 @@ export class NodeCsi implements ClusterVolumeMounts {
     role: CsiPlugin['roles'][number],
     signal: AbortSignal,
   ): Promise<VolumeCalls> {
-    const plugin = await this.#pluginOf(volume, role)
+    const plugin = await this.#getPlugin(volume, role)
     if (plugin !== undefined) return new VolumeCalls(plugin, volume, signal)
     const where = role === 'node' ? 'this node' : 'every manager'
     throw wrongState(`there is no CSI plugin ${volume.spec.Driver.Name}; install and enable it on ${where}`)
@@ -184,7 +184,7 @@ export class NodeCsi implements ClusterVolumeMounts {
    * Calls the plugin's `NodeGetInfo`. On failure, returns an empty list, so that tasks that need the plugin are not
    * scheduled on this node.
    */
-  async #infoOf(plugin: CsiPlugin): Promise<readonly PluginInfo[]> {
+  async #fetchNodeInfo(plugin: CsiPlugin): Promise<readonly PluginInfo[]> {
     try {
       const { nodeId, maxVolumesPerNode, topology } = await withDeadline(this.#env, infoTimeoutMs, (signal) =>
         plugin.call('Node/NodeGetInfo', {}, signal),

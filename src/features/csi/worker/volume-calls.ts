@@ -40,7 +40,7 @@ export class VolumeCalls {
     const { volume } = await this.#call('Controller/CreateVolume', {
       name: spec.Name,
       parameters: spec.Driver.Options,
-      volumeCapabilities: [capabilityOf(this.#volume)],
+      volumeCapabilities: [buildCapability(this.#volume)],
       secrets,
       // Omits an empty capacity range or topology. Docker's CLI always sends both, but CSI forbids empty ones.
       ...((range?.RequiredBytes || range?.LimitBytes) && { capacityRange: range }),
@@ -92,7 +92,7 @@ export class VolumeCalls {
   get #use() {
     const { info, secrets } = this.#volume
     const { volumeId = '', volumeContext = {} } = info ?? {}
-    return { volumeId, volumeContext, secrets, volumeCapability: capabilityOf(this.#volume) }
+    return { volumeId, volumeContext, secrets, volumeCapability: buildCapability(this.#volume) }
   }
 
   /**
@@ -142,14 +142,14 @@ function withoutSecrets(error: unknown, { secrets }: CsiVolume): unknown {
     : new SwarmError(error instanceof SwarmError ? error.code : 'Unknown', text)
 }
 
-function capabilityOf({ spec }: CsiVolume): VolumeCapability {
+function buildCapability({ spec }: CsiVolume): VolumeCapability {
   const { Scope, Sharing, MountVolume: mount } = spec.AccessMode ?? {}
-  const accessMode = { mode: modeOf(Scope === 'multi', Sharing) }
+  const accessMode = { mode: toAccessMode(Scope === 'multi', Sharing) }
   if (mount === undefined) return { accessMode, block: {} }
   return { accessMode, mount: { fsType: mount.FsType ?? '', mountFlags: mount.MountFlags ?? [] } }
 }
 
-function modeOf(isMulti: boolean, sharing: string | undefined): number {
+function toAccessMode(isMulti: boolean, sharing: string | undefined): number {
   if (sharing === 'readonly') return isMulti ? modes.multiNodeReader : modes.singleNodeReader
   if (isMulti && sharing === 'onewriter') return modes.multiNodeSingleWriter
   return isMulti && sharing === 'all' ? modes.multiNodeMultiWriter : modes.singleNodeWriter
