@@ -29,7 +29,7 @@ export function discover(
   const changed = 'since' in request ? feed.since(request.since, pageLength) : page(view, request)
   const changes = changed?.flatMap(({ table, id }) => {
     const known = discoverableTables.find((name) => name === table)
-    return known === undefined ? [] : changeOf(view, known, id)
+    return known === undefined ? [] : buildChange(view, known, id)
   })
   const managers = view.nodes.unsorted().flatMap((node) => {
     const status = node.role === 'manager' ? manager.managerStatus(node) : undefined
@@ -53,7 +53,7 @@ function page(view: View, { table, afterId }: Extract<DiscoveryRequest, { table:
   return all.slice(start, start + pageLength).map(({ id }) => ({ table, id }))
 }
 
-function changeOf<K extends keyof Discoverable>(
+function buildChange<K extends keyof Discoverable>(
   view: { readonly [T in keyof Discoverable]: { get(id: string): Discoverable[T] | undefined } },
   table: K,
   id: string,
