@@ -1,7 +1,7 @@
 // Each state of a service meets each thing that acts on it. A cell says what a user expects.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sitesOf } from '../../../src/features/https/manager/proxy-state.js'
+import { collectSites } from '../../../src/features/https/manager/proxy-state.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { second } from '../../../src/model/text/duration.js'
 import { hasCode } from '../../../src/model/errors.js'
@@ -325,7 +325,7 @@ async function awaitRun(scene: Scene): Promise<string> {
 
 async function guardSite(scene: Scene): Promise<string> {
   const { shop, spec } = scene
-  const allowed = () => sitesOf(shop.manager.view).services.map(({ allow = ['all'] }) => allow.join())
+  const allowed = () => collectSites(shop.manager.view).services.map(({ allow = ['all'] }) => allow.join())
   const Labels = { ...spec.Labels, 'skep.http.allow': '203.0.113.0/24' }
   if (scene.state === 'rolled back') {
     await update(shop, { Labels, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } })
@@ -409,7 +409,7 @@ async function rebuild(scene: Scene): Promise<string> {
   const lost = shop.nodeOf(shop.home)
   const { name } = await shop.rebuild()
   assert.deepEqual(
-    sitesOf(shop.manager.view).services.map(({ auth }) => auth?.length),
+    collectSites(shop.manager.view).services.map(({ auth }) => auth?.length),
     [1],
   )
   await shop.untilDown(shop.home)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../src/features/https/manager/index.js'
-import { sitesOf } from '../../../src/features/https/manager/proxy-state.js'
+import { collectSites } from '../../../src/features/https/manager/proxy-state.js'
 import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
@@ -146,7 +146,7 @@ test('a site keeps its old routes until their tasks are gone, or another site ta
   const site = (routes: string) => ({ Labels: { 'skep.http': routes } })
   const { view, add, stopOld } = await released(site('a.test:80,b.test:80'), site('c.test:3000'))
   const hosts = () =>
-    sitesOf(view)
+    collectSites(view)
       .services.find(({ name }) => name === 'web')
       ?.prefixes.map(({ host }) => host)
   assert.deepEqual(hosts(), ['c.test', 'a.test', 'b.test'])

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../src/features/https/manager/index.js'
-import { sitesOf } from '../../../src/features/https/manager/proxy-state.js'
+import { collectSites } from '../../../src/features/https/manager/proxy-state.js'
 import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
@@ -218,7 +218,7 @@ for (const [before, after, meanwhile, atLast] of [
     const site = (labels: Labels) => aSpec({ Labels: { 'skep.http': 'a.test:80', ...labels } })
     const { update, start, stop, view } = await aService(site(before))
     function admitted(): string {
-      const { allow, auth, guards = [] } = sitesOf(view).services[0] ?? assert.fail()
+      const { allow, auth, guards = [] } = collectSites(view).services[0] ?? assert.fail()
       const clients = allow ?? auth?.map((line) => line.split(':')[0]) ?? ['all']
       const routed = view.tasks
         .list()
@@ -240,5 +240,5 @@ test('an old task gets no requests once its users are unknown', async () => {
   const { update, view, write } = await aService(site('ann'))
   await update(site('ann-bob'))
   await write((tx) => tx.remove('secrets', view.secrets.by('name', 'ann')[0]?.id ?? ''))
-  assert.deepEqual(sitesOf(view).services[0]?.guards, guardIds(auth('ann-bob')))
+  assert.deepEqual(collectSites(view).services[0]?.guards, guardIds(auth('ann-bob')))
 })

@@ -107,7 +107,7 @@ export function proxyTemplate(
   const Args = withValues(
     [
       ...kept,
-      ...defaultArgs.filter((arg) => !kept.some(hasNameOf(arg))),
+      ...defaultArgs.filter((arg) => !kept.some(hasSameFlagName(arg))),
       ...(isCounting ? [] : countingArgs),
       ...(knowsAliasFlag(version) && !kept.some(isAliasFlag) ? onEntryPoints(`${aliasFlag}=delete`) : []),
     ],
@@ -134,12 +134,12 @@ export function proxyTemplate(
 
 /** Sets items of the form `NAME=VALUE`. An empty value removes the item. The order stays, because a new one would replace the tasks. */
 function withValues(items: readonly string[], changes: readonly string[]): string[] {
-  const added = changes.filter((change) => !items.some(hasNameOf(change)))
-  return [...items.map((item) => changes.find(hasNameOf(item)) ?? item), ...added].filter(
+  const added = changes.filter((change) => !items.some(hasSameFlagName(change)))
+  return [...items.map((item) => changes.find(hasSameFlagName(item)) ?? item), ...added].filter(
     (item) => !(changes.includes(item) && item.endsWith('=')),
   )
 }
 
 /** Traefik ignores the case of flags. */
-const nameOf = (item: string) => item.split('=')[0]?.toLowerCase()
-const hasNameOf = (item: string) => (other: string) => nameOf(other) === nameOf(item)
+const getFlagName = (item: string) => item.split('=')[0]?.toLowerCase()
+const hasSameFlagName = (item: string) => (other: string) => getFlagName(other) === getFlagName(item)

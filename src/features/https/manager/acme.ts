@@ -114,7 +114,7 @@ export class AcmeClient {
    */
   async logIn(email: string | undefined): Promise<string> {
     const account = { termsOfServiceAgreed: true, contact: email === undefined ? [] : [`mailto:${email}`] }
-    this.#accountUrl = locationOf(await this.#post((await this.#directory()).newAccount, account))
+    this.#accountUrl = getLocation(await this.#post((await this.#directory()).newAccount, account))
     return this.#accountUrl
   }
 
@@ -135,7 +135,7 @@ export class AcmeClient {
   /** @returns the order's URL. */
   async order(host: string): Promise<string> {
     const identifiers = [{ type: 'dns', value: host }]
-    return locationOf(await this.#post((await this.#directory()).newOrder, { identifiers }))
+    return getLocation(await this.#post((await this.#directory()).newOrder, { identifiers }))
   }
 
   /** Takes an order from whatever state it has to its end. @returns the certificate chain in PEM. */
@@ -143,7 +143,7 @@ export class AcmeClient {
     const { env, signal } = this.#options
     for (let polls = 1; ; polls++) {
       const response = await this.#post(orderUrl)
-      const order = bodyOf(response, shapes.order)
+      const order = parseBody(response, shapes.order)
       if (order.certificate !== undefined) return (await this.#post(order.certificate)).body
       if (order.status === 'pending' || order.status === 'invalid')
         for (const url of order.authorizations) await this.#authorize(url)
@@ -164,7 +164,7 @@ export class AcmeClient {
       .find(([id]) => decodeOid(id) === extensionOids.authorityKeyIdentifier)
     const keyId = children(fromDer(decodeBytes(issuer?.at(-1)))).find((part) => isContext(part, 0))
     const id = [decodeBytes(keyId), serialNumber].map((bytes) => bytes.toString('base64url')).join('.')
-    const { start, end } = bodyOf(
+    const { start, end } = parseBody(
       await this.#send('GET', `${renewalInfo}/${id}`),
       shapes.renewal,
     ).suggestedWindow
@@ -174,7 +174,7 @@ export class AcmeClient {
 
   /** Asks the authority to fetch the challenge. The proxies can answer it without knowing its token. */
   async #authorize(url: string): Promise<void> {
-    const { challenges } = bodyOf(await this.#post(url), shapes.authorization)
+    const { challenges } = parseBody(await this.#post(url), shapes.authorization)
     const challenge = challenges.find(({ type }) => type === 'http-01')
     if (challenge === undefined)
       throw new AcmeError(403, { type: '', detail: 'it offers no challenge HTTP-01' })
@@ -198,7 +198,7 @@ export class AcmeClient {
   }
 
   async #directory() {
-    return (this.#urls ??= bodyOf(await this.#send('GET', this.#options.directory), shapes.directory))
+    return (this.#urls ??= parseBody(await this.#send('GET', this.#options.directory), shapes.directory))
   }
 
   /** Sends a signed request. Without `payload`, it only reads. */
@@ -230,13 +230,13 @@ export class AcmeClient {
   }
 }
 
-function bodyOf<S extends TSchema>({ body }: WebResponse, shape: Shape<S>): Static<S> {
+function parseBody<S extends TSchema>({ body }: WebResponse, shape: Shape<S>): Static<S> {
   const value = shape.parse(body)
   if (value === undefined) throw new Error('its response is not one of ACME')
   return value
 }
 
-function locationOf({ headers: { location } }: WebResponse): string {
+function getLocation({ headers: { location } }: WebResponse): string {
   if (typeof location !== 'string') throw new Error('its response has no Location')
   return location
 }

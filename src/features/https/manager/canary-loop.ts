@@ -80,22 +80,22 @@ export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
 
 function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
   const { id, spec, previousSpec = spec, previousSpecVersion = 0 } = service
-  const nodeOf = (nodeId: string | undefined) => view.nodes.get(nodeId)
+  const getNode = (nodeId: string | undefined) => view.nodes.get(nodeId)
   const serving = view.tasks.by('service', id).filter(servesAsDesired)
   const routes = routesOf(spec.Labels)
   const old = serving.filter(
     (task) =>
-      isTaskDirty(service, task, nodeOf(task.nodeId)) &&
+      isTaskDirty(service, task, getNode(task.nodeId)) &&
       routesOf(task.serviceAnnotations.labels).some((route) => hasRoute(routes, route)),
   )
   // Prefer the tasks of the previous spec as the baseline. Other old tasks may be canaries of an earlier bad release.
   const previous = { spec: previousSpec, specVersion: previousSpecVersion }
-  const proven = old.filter((task) => !isTaskDirty(previous, task, nodeOf(task.nodeId)))
+  const proven = old.filter((task) => !isTaskDirty(previous, task, getNode(task.nodeId)))
   return {
     nowMs,
     canaries: canaries(view, service),
     controls: proven.length > 0 ? proven : old,
     weights: unevenWeights(serving),
-    holdsUpDrain: serving.some((task) => isDrained(task, nodeOf)),
+    holdsUpDrain: serving.some((task) => isDrained(task, getNode)),
   }
 }

@@ -4,7 +4,7 @@ import { liveReleases } from '../../../model/services/releases.js'
 import { isProxy, sitePrefixes } from '../../../model/services/sites.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { hasServingProxy, orderedHosts } from './proxy-state.js'
-import { acmeSettingsOf, nextStep } from './plan.js'
+import { getAcmeSettings, nextStep } from './plan.js'
 import { steps } from './steps.js'
 
 /** Limits how many steps begin in `pacingMs`, so that hundreds of new names do not flood the authority. */
@@ -27,7 +27,7 @@ export function certificateLoop(web: Web): LoopFactory {
     function visit(host: string, isWanted: boolean): void {
       const certificate = view.certificates.get(host)
       if (certificate === undefined && !isWanted) return hosts.forget(host)
-      const settings = acmeSettingsOf(existingCluster(view))
+      const settings = getAcmeSettings(existingCluster(view))
       const { kind, atMs } = nextStep(certificate ?? {}, isWanted, settings, env.nowMs())
       if (atMs > env.nowMs()) hosts.addAfter(host, Math.min(atMs - env.nowMs(), maxTimerMs))
       else if (hosts.startedWithin(pacingMs) >= maxStarts) hosts.addAfter(host, pacingMs)

@@ -5,17 +5,17 @@ import { existingCluster } from '../../../model/cluster/cluster-of.js'
 import type { Cluster } from '../../../model/objects.js'
 import { formatTime } from '../../../model/text/time.js'
 import type { Patch } from '../../../store/action.js'
-import { acmeSettingsOf, isRetired, retiredAccounts, retiredChains } from './plan.js'
+import { getAcmeSettings, isRetired, retiredAccounts, retiredChains } from './plan.js'
 import { hasServingProxy, laggingProxies } from './proxy-state.js'
 
 const acmeAccount: KeyFinder = ({ view, cluster }) => {
   if (cluster.acmeKeyPem === undefined) return undefined
-  const { directory } = acmeSettingsOf(cluster)
+  const { directory } = getAcmeSettings(cluster)
   const { acmeAccounts: accounts = [] } = cluster
   const retired = retiredAccounts(cluster)
   const own = accounts.findLast((one) => one.directory === directory && !retired.includes(one))?.url
   const hosts = sorted(view.certificates.list().map(({ id }) => id)).join(', ')
-  const hostOf = (url: string) => new URL(url).host
+  const getHost = (url: string) => new URL(url).host
   const refusals = retired.flatMap(({ url, failure }) =>
     failure?.isFinal
       ? `Ask the authority to close the account ${url}. A thief may have changed its key, because ${failure.text}`
@@ -25,17 +25,17 @@ const acmeAccount: KeyFinder = ({ view, cluster }) => {
   const restrict = ` To stop further ones, add a CAA record with accounturi=${own}`
   return {
     step: 'swarm',
-    names: sorted([directory, ...accounts.map((one) => one.directory)].map(hostOf)),
+    names: sorted([directory, ...accounts.map((one) => one.directory)].map(getHost)),
     waitsFor: retired
       .filter(({ failure }) => !failure?.isFinal)
-      .map((one) => one.failure?.text ?? `${hostOf(one.directory)} must close the old account`),
+      .map((one) => one.failure?.text ?? `${getHost(one.directory)} must close the old account`),
     refusals,
     remedies: hosts === '' ? [] : [{ text: watch + (own === undefined ? '' : restrict) }],
   }
 }
 
 const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
-  const settings = acmeSettingsOf(cluster)
+  const settings = getAcmeSettings(cluster)
   const certificates = view.certificates
     .list()
     .filter(({ issued, order, former }) => issued ?? order ?? former?.[0])
@@ -70,7 +70,7 @@ const siteKeys: KeyFinder = ({ view, cluster, nowMs }) => {
 function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
   const { acmeKeyPem: keyPem, acmeAccounts: known = [] } = cluster
   if (keyPem === undefined) return {}
-  const { directory } = acmeSettingsOf(cluster)
+  const { directory } = getAcmeSettings(cluster)
   const isKnown = known.some((one) => one.keyPem === keyPem && one.directory === directory)
   return {
     acmeKeyPem: privateKeyPem(generateKey(env)),

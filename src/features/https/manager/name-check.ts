@@ -35,7 +35,7 @@ export async function nameProblem(
       const way = `${record} ${redirects === 0 ? 'leads to another server' : `redirects to ${url.origin}`}`
       try {
         const { status, headers, body } = await web.request(
-          requestFor(url, url.hostname === host ? address : url.hostname),
+          buildRequest(url, url.hostname === host ? address : url.hostname),
           until,
         )
         if (status === 200 && body === `${token}.${thumbprint}`) return undefined
@@ -67,7 +67,7 @@ export async function nameProblem(
  * Builds the request for one address. Like the authority, it skips TLS verification, because the site may have no
  * certificate yet.
  */
-function requestFor({ protocol, host, pathname, search }: URL, server: string): WebRequest {
+function buildRequest({ protocol, host, pathname, search }: URL, server: string): WebRequest {
   const url = `${protocol}//${isIPv6(server) ? `[${server}]` : server}${pathname}${search}`
   return { method: 'GET', url, headers: { Host: host }, acceptsAnyCertificate: true }
 }

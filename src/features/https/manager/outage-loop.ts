@@ -7,7 +7,7 @@ import { isLive, newestTask, servesAsDesired } from '../../../model/tasks/task-p
 import { isUpdating } from '../../../model/services/update-state.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { OutageWatch, pollMs } from './outage.js'
-import { mustWork, probe, recordAnswers, urlsOf, type RouteAnswer } from './probe.js'
+import { mustWork, probe, recordAnswers, listUrls, type RouteAnswer } from './probe.js'
 import { readTraffic } from './traffic.js'
 
 /** The gaps between the probes of a route that has never worked. They grow with the age of its newest task. */
@@ -25,7 +25,7 @@ export function outageLoop(calleeOf: CalleeOf): LoopFactory {
     const [polls, sites] = [newQueue(), newQueue()]
     /** By service ID. */
     const watches = new Map<string, OutageWatch>()
-    const isProven = (service: Service) => urlsOf(service).every((url) => mustWork(service, url))
+    const isProven = (service: Service) => listUrls(service).every((url) => mustWork(service, url))
 
     function track(service: Service): void {
       if (!watches.has(service.id)) watches.set(service.id, new OutageWatch())

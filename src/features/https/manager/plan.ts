@@ -30,7 +30,7 @@ export interface AcmeSettings {
   readonly account: string
 }
 
-export function acmeSettingsOf({
+export function getAcmeSettings({
   spec: { Labels },
   acmeKeyPem,
 }: Pick<Cluster, 'spec' | 'acmeKeyPem'>): AcmeSettings {
@@ -120,7 +120,7 @@ export function retiredAccounts({ acmeAccounts = [], acmeKeyPem }: Cluster): rea
 
 /** Lists the certificates of replaced keys that the proxies no longer get, and that are neither revoked nor expired. */
 export function retiredChains(view: View, nowMs: number) {
-  const settings = acmeSettingsOf(existingCluster(view))
+  const settings = getAcmeSettings(existingCluster(view))
   return view.certificates
     .list()
     .flatMap(({ id: host, former = [] }) => former.map((chain) => ({ ...chain, host })))

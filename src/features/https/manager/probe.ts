@@ -52,7 +52,7 @@ export async function probe(
 }
 
 /** Lists the URLs of all releases that a site may run. */
-export function urlsOf(service: Service): readonly string[] {
+export function listUrls(service: Service): readonly string[] {
   const routes = liveReleases(service).flatMap(({ spec }) => routesOf(spec.Labels))
   return [...new Set(routes.map((route) => urlOf(route, service.spec.Labels)))]
 }
@@ -72,7 +72,7 @@ export function recordAnswers(
   if (service?.specVersion !== probed.specVersion) return
   const { id, workingUrls: known = [] } = service
   const proven = new Set([...known, ...answers.filter(works).map(({ url }) => url)])
-  const workingUrls = urlsOf(service).filter((url) => proven.has(url))
+  const workingUrls = listUrls(service).filter((url) => proven.has(url))
   if (!isDeepStrictEqual(workingUrls, known)) tx.update('services', id, { workingUrls })
   const errorAnswers = answers.filter(isError).map(({ url, status = 0 }) => ({ url, status }))
   if (!isDeepStrictEqual(errorAnswers, service.errorAnswers ?? []))

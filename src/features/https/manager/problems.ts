@@ -174,16 +174,16 @@ export function siteProblems(
 
 /** Finds the host names that a service shares with a stack whose deployers may serve there. */
 export function sharedHostWarnings(view: View, service: Service): readonly Warning[] {
-  const hostsOf = ({ spec }: Service) => sitePrefixes(spec.Labels).map(({ host }) => host)
+  const listHosts = ({ spec }: Service) => sitePrefixes(spec.Labels).map(({ host }) => host)
   const { Name: name } = service.spec
-  return [...new Set(hostsOf(service))].flatMap((host) =>
+  return [...new Set(listHosts(service))].flatMap((host) =>
     view.stacks
       .list()
       .filter(
         ({ id, grants }) =>
           id !== stackOf(service) &&
           grantsOfKind(grants, 'host').includes(host) &&
-          view.services.by('stack', id).some((other) => hostsOf(other).includes(host)),
+          view.services.by('stack', id).some((other) => listHosts(other).includes(host)),
       )
       .map(({ id }) => ({
         text: `${name} shares ${host} with the stack ${id}, whose deployers can act as its visitors: give each stack its own host name, unless you trust them`,

@@ -25,7 +25,7 @@ import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
 import { nodeAddresses, trustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
-import { allowListOf, satisfiedGuards, siteUsers } from './site-guards.js'
+import { getAllowList, satisfiedGuards, siteUsers } from './site-guards.js'
 
 export function proxyTasks(view: View): readonly Task[] {
   return view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
@@ -52,7 +52,7 @@ export function proxyNodes(view: View): readonly Node[] {
  * Lists a site's URL prefixes. Includes those of its earlier releases that are in use, unless another site claims
  * them.
  */
-function prefixesOf(view: View, service: Service): readonly UrlPrefix[] {
+function listPrefixes(view: View, service: Service): readonly UrlPrefix[] {
   const [prefixes = [], ...earlier] = specsInUse(view, service).map(({ Labels }) => sitePrefixes(Labels))
   const isFree = (prefix: UrlPrefix, at: number, all: readonly UrlPrefix[]) =>
     all.findIndex((other) => isSamePrefix(other, prefix)) === at &&
@@ -68,18 +68,18 @@ export const orderedHosts = (view: View, service: Service): readonly string[] =>
     tlsOf(Labels).mode === 'auto' ? sitePrefixes(Labels).map(({ host }) => host) : [],
   )
 
-function outlineOf({ id, spec: { Name, Labels } }: Service) {
+function summarizeService({ id, spec: { Name, Labels } }: Service) {
   return { serviceId: id, name: Name, prefixes: sitePrefixes(Labels), tls: tlsOf(Labels).mode }
 }
 
 function servedSite(view: View, service: Service, nodes: readonly NodeAddress[]): ServedSite {
   const { Labels } = service.spec
-  const allow = allowListOf(view, service)
+  const allow = getAllowList(view, service)
   const users = siteUsers(view, service)
   const satisfied = satisfiedGuards(view, service)
   return {
-    ...outlineOf(service),
-    prefixes: prefixesOf(view, service),
+    ...summarizeService(service),
+    prefixes: listPrefixes(view, service),
     balancing: awaitsVerdict(service) ? 'uneven' : readValidLabel(Labels, 'skep.lb'),
     ...(allow && { allow: withoutNodes(allow, nodes) }),
     ...(users !== undefined && { auth: typeof users === 'string' ? [] : users }),
@@ -89,7 +89,7 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
 
 /** Returns a hash for each guard of a site. It changes with the guard's value and with the site's routes. */
 export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, string> {
-  const values = { allow: allowListOf(view, service), auth: siteUsers(view, service) }
+  const values = { allow: getAllowList(view, service), auth: siteUsers(view, service) }
   const prefixes = routesOf(service.spec.Labels).map(({ host, path }) => host + path)
   const hashOf = (guard: Guard) =>
     createHash('sha256')
@@ -100,14 +100,14 @@ export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, 
 }
 
 /** Returns the routes and certificates for the nodes with a proxy. */
-export function sitesOf(view: View, guard = unguarded): Sites {
+export function collectSites(view: View, guard = unguarded): Sites {
   const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
-  const pairs = sites.flatMap((service) => guard(service.id, () => pairsOf(view, service)) ?? [])
+  const pairs = sites.flatMap((service) => guard(service.id, () => listSiteCertificates(view, service)) ?? [])
   const accountKeyPem = clusterOf(view)?.acmeKeyPem
   return {
     services: sites.map(
       (service) =>
-        guard(service.id, () => servedSite(view, service, nodes)) ?? closedSite(outlineOf(service)),
+        guard(service.id, () => servedSite(view, service, nodes)) ?? closedSite(summarizeService(service)),
     ),
     trusted: withoutNodes(trustedSubnets(view), nodes),
     protections: sites
@@ -122,13 +122,15 @@ export function sitesOf(view: View, guard = unguarded): Sites {
  * Returns a site's certificates and keys. Omits those of earlier releases unless they have another host name, because
  * a proxy could prefer them to the new ones.
  */
-function pairsOf(view: View, service: Service): readonly ChainAndKey[] {
+function listSiteCertificates(view: View, service: Service): readonly ChainAndKey[] {
   const hosts = new Set(sitePrefixes(service.spec.Labels).map(({ host }) => host))
-  const hasOwnName = prefixesOf(view, service).some(({ host }) => !hosts.has(host))
-  return (hasOwnName ? liveReleases(service) : [service]).flatMap(({ spec }) => pairsIn(view, spec))
+  const hasOwnName = listPrefixes(view, service).some(({ host }) => !hosts.has(host))
+  return (hasOwnName ? liveReleases(service) : [service]).flatMap(({ spec }) =>
+    listSpecCertificates(view, spec),
+  )
 }
 
-function pairsIn(view: View, { Labels }: Service['spec']): readonly ChainAndKey[] {
+function listSpecCertificates(view: View, { Labels }: Service['spec']): readonly ChainAndKey[] {
   const tls = tlsOf(Labels)
   if (tls.mode === 'auto')
     return sitePrefixes(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])

@@ -25,7 +25,7 @@ export function siteCheck({
     clusterOf(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
 
   /** Skips the routes without tasks or a proxy, because the status already names that. */
-  async function answersOf(service: Service, signal: AbortSignal): Promise<readonly RouteAnswer[]> {
+  async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly RouteAnswer[]> {
     const { Labels } = service.spec
     const served = siteStates({ view, unixMs: env.nowMs() }, service)
       .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
@@ -49,7 +49,7 @@ export function siteCheck({
       // After the verdict, the outage loop probes such a site.
       if (outage !== undefined && deployment.attempt?.state !== 'running')
         return isExcused ? undefined : objection('its site still fails', true)
-      const answers = await answersOf(service, signal)
+      const answers = await probeRoutes(service, signal)
       const seemsToWork = answers.some(works) || declaresHealthCheck(service)
       const bad = answers.filter(
         (one) => one.fault !== undefined || (isError(one) && (!seemsToWork || mustWork(service, one.url))),

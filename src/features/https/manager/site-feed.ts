@@ -5,7 +5,7 @@ import { wholeCluster } from '../../../manager/loop/loop.js'
 import { guardsOf, isProxy, joinsProxyNetwork, type Sites } from '../../../model/services/sites.js'
 import { isDesired, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
-import { proxyTasks, sitesOf } from './proxy-state.js'
+import { proxyTasks, collectSites } from './proxy-state.js'
 
 /** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
 export class SiteFeed implements SiteSource {
@@ -38,7 +38,7 @@ export class SiteFeed implements SiteSource {
     // A node gets no new keys by claiming that a stopped proxy still runs.
     if (!proxies.some(isDesired)) return proxies.length > 0 ? sent : undefined
     const sites = this.#isStale
-      ? this.#guard(wholeCluster, () => sitesOf(this.#view, this.#guard))
+      ? this.#guard(wholeCluster, () => collectSites(this.#view, this.#guard))
       : undefined
     if (sites !== undefined && !isDeepStrictEqual(sites, this.#sites)) this.#sites = sites
     this.#isStale = false

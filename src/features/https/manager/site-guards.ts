@@ -86,7 +86,7 @@ function admittedAddresses(view: View, service: Service): Admitted<readonly stri
 export const siteUsers = (view: View, service: Service): readonly string[] | string | undefined =>
   admittedUsers(view, service)?.clients
 
-export const allowListOf = (view: View, service: Service): readonly string[] | undefined =>
+export const getAllowList = (view: View, service: Service): readonly string[] | undefined =>
   admittedAddresses(view, service)?.clients
 
 /** Returns a site's allow list and users as they will be once the tasks of earlier releases have stopped. */

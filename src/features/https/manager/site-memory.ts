@@ -45,7 +45,7 @@ const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
 const spellingBytes = ({ path }: UrlPrefix) => 4 * bytesPer.router + path.length * bytesPer.protectedCharacter
 
 /** Returns a function that estimates what `../worker/site-config.ts` makes of a site. */
-export function footprintsIn(view: View): (site: Service) => Footprint {
+export function createFootprintEstimator(view: View): (site: Service) => Footprint {
   const nodes = nodeAddresses(view)
   const nodeCount = view.nodes.unsorted().length
   const trusted = withoutNodes(trustedSubnets(view), nodes).length
@@ -111,10 +111,10 @@ export function checkProxyMemory(
   before: ServiceSpec,
   specsOf: (other: Service) => readonly WithName<ServiceSpec>[],
 ): void {
-  const footprintOf = footprintsIn(view)
+  const footprintOf = createFootprintEstimator(view)
   const own = footprintOf(site)
   if (isWithin(own, footprintOf({ ...site, spec: { ...before, Name: site.spec.Name } }))) return
-  const largestOf = (other: Service) =>
+  const findLargest = (other: Service) =>
     specsOf(other)
       .map((spec) => footprintOf({ ...other, spec }))
       .sort((a, b) => b.bytes - a.bytes)
@@ -124,7 +124,7 @@ export function checkProxyMemory(
     .flatMap(({ spec }) => spec.TaskTemplate?.Resources?.Limits?.MemoryBytes || [])
   const memory = limits.length === 0 ? defaultProxyMemoryBytes : Math.min(...limits)
   const check = (whose: string, others: readonly Service[], fraction: number) => {
-    const bytes = totalBytes([own, ...others.flatMap(largestOf)])
+    const bytes = totalBytes([own, ...others.flatMap(findLargest)])
     if (bytes > fraction * memory)
       throw errorWithRemedies(
         'InvalidArgument',

@@ -154,7 +154,7 @@ async function fail(
 function replace(context: StepContext, issued: HostCertificate['issued']): Promise<void> {
   return save(context, ({ issued: previous, former = [] }) => ({
     issued,
-    former: [...former, ...(previous ? [chainOf(previous)] : [])].filter(
+    former: [...former, ...(previous ? [copyChain(previous)] : [])].filter(
       (one) => one.notAfterMs > context.env.nowMs(),
     ),
     order: undefined,
@@ -162,7 +162,7 @@ function replace(context: StepContext, issued: HostCertificate['issued']): Promi
   }))
 }
 
-function chainOf({ chainPem, keyPem, directory, account, notAfterMs }: IssuedChain): IssuedChain {
+function copyChain({ chainPem, keyPem, directory, account, notAfterMs }: IssuedChain): IssuedChain {
   return { chainPem, keyPem, directory, notAfterMs, ...(account !== undefined && { account }) }
 }
 

@@ -25,7 +25,7 @@ const isError = (code: number) => code >= 500 || [13, 14, 15].includes(code)
 /** Traefik's statuses for a client that has left before the answer, and for one too many that would wait. */
 const [abandoned, overflow] = [499, 429]
 const bounces = [301, 308, 401, 403]
-const codeOf = (series: string) => Number(/\bcode="(\d+)"/.exec(series)?.[1])
+const parseStatusCode = (series: string) => Number(/\bcode="(\d+)"/.exec(series)?.[1])
 
 export const parseCounters = (metrics: string): ProxyCounters =>
   new Map(Array.from(metrics.matchAll(counterLine), ([, series = '', value]) => [series, Number(value)]))
@@ -71,7 +71,7 @@ export function countsByTask(counters: ProxyCounters) {
   for (const [series, requests] of counters) {
     const [, id, serviceId] = /^traefik_service_.*\bservice="task-(\w+)-(\w+)-/.exec(series) ?? []
     if (id === undefined || serviceId === undefined) continue
-    const code = codeOf(series)
+    const code = parseStatusCode(series)
     const errors = isError(code) || code === abandoned ? requests : 0
     const unanswered = [502, 504, abandoned].includes(code) ? requests : 0
     const judged = sumCounts([tasks.get(id)?.judged ?? noCounts, { requests, errors, unanswered }])
@@ -86,7 +86,7 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
   for (const [series, requests] of counters) {
     const [, labels, id] = /^traefik_router_requests_total\{(.*\brouter="site-(\w+)-.*)\}/.exec(series) ?? []
     if (labels === undefined || id === undefined || requests === 0) continue
-    const [code, isHeld] = [codeOf(series), labels.includes('service="hold-')]
+    const [code, isHeld] = [parseStatusCode(series), labels.includes('service="hold-')]
     const isBounced = bounces.includes(code)
     // The duration of a WebSocket or an event stream is not a wait.
     const hasWaited = isHeld && !isBounced && labels.includes('protocol="http"')

@@ -95,7 +95,7 @@ export class TraefikLink implements ProxyLink {
   }
 
   version(containerId: string, signal: AbortSignal): Promise<string | undefined> {
-    return proxyVersionIn({ env: this.#env, api: this.#container.api }, containerId, signal)
+    return fetchProxyVersion({ env: this.#env, api: this.#container.api }, containerId, signal)
   }
 
   /** Closes the sockets, which would keep the container's namespace alive. Afterwards, nothing is written. */
@@ -183,7 +183,7 @@ const versionTimeoutMs = 10_000
  * Asks the Traefik in a running container for its version, because a tag such as `v3` or `latest` does not tell.
  * @returns such as `3.7.1`, or undefined if there is no answer. The proxy then serves anyway.
  */
-async function proxyVersionIn(
+async function fetchProxyVersion(
   { env, api }: { readonly env: Env; readonly api: EngineApi },
   containerId: string,
   stop: AbortSignal,

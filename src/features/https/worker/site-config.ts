@@ -24,7 +24,7 @@ import {
   hostRule,
   matcher,
   prefixRule,
-  priorityOf,
+  computePriority,
   spellingsRule,
   type Rank,
 } from './traefik-rules.js'
@@ -57,7 +57,7 @@ interface WeightedService {
   readonly weight: number
 }
 
-export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24)
+export const hashText = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24)
 /** Lets a middleware answer, so that no request can reach a task. */
 export const answeredBy = (middleware: string): Handler => ({
   service: 'noop@internal',
@@ -102,7 +102,7 @@ export function prefixTargets(
   return targetsOf([...byTask.keys()], peers).flatMap((task) => byTask.get(task) ?? [])
 }
 
-function serviceOf(targets: readonly Target[]): object {
+function buildService(targets: readonly Target[]): object {
   const servers = targets.map(({ task, route }) => ({
     url: `${route.scheme ?? 'http'}://${task.addresses[0]}:${route.port}`,
   }))
@@ -132,7 +132,7 @@ export function* siteEntries(site: ServedSite, input: SiteInput): Generator<Trae
   for (const prefix of site.prefixes) {
     const { host, path, redirectTo } = prefix
     // Without the hash, `a.b` and `a-b` would get the same name.
-    const name = siteRouterName(serviceId, `${host.replace(/\W/g, '-')}-${hashOf(host + path)}`)
+    const name = siteRouterName(serviceId, `${host.replace(/\W/g, '-')}-${hashText(host + path)}`)
     if (redirectTo === undefined) yield* routeEntries(name, site, prefix, input)
     else {
       const replacement = `${tls === 'off' ? 'http' : 'https'}://${redirectTo}/\${1}`
@@ -143,13 +143,13 @@ export function* siteEntries(site: ServedSite, input: SiteInput): Generator<Trae
       ]
       yield* onBothPorts(name, {
         rule: prefixRule(prefix),
-        priority: priorityOf(prefix, 'direct'),
+        priority: computePriority(prefix, 'direct'),
         ...answeredBy(name),
       })
     }
     // A CDN may redirect the authority to port 443.
     if (tls === 'auto')
-      yield* onBothPorts(`challenge-${hashOf(host)}`, {
+      yield* onBothPorts(`challenge-${hashText(host)}`, {
         rule: `${hostRule(host)} && ${matcher('PathPrefix', challengePath)}`,
         priority: firstPriority,
         service: 'skep-challenge',
@@ -173,21 +173,21 @@ function* routeEntries(
   for (const { task, route } of prefixTargets(site, prefix, input)) {
     const service = taskServiceName(task, route, isJudged)
     weightedServices.push({ name: service, weight: weights.get(task.id) ?? 1 })
-    yield ['services', service, serviceOf([{ task, route }])]
+    yield ['services', service, buildService([{ task, route }])]
   }
   const awaited = routedTasks(site, prefix, input.endpoints).filter(({ task }) => task.isAwaited)
   const isHeld = weightedServices.length === 0 && awaited.length > 0
   yield ['services', name, balancer(site, weightedServices)]
   // This service always exists, because Traefik drops the counters of a removed one while its requests still wait.
   const hold = holdServiceName(name)
-  yield ['services', hold, serviceOf(isHeld ? awaited : [])]
+  yield ['services', hold, buildService(isHeld ? awaited : [])]
   const tasks = weightedServices.map((member) => member.name)
   const limit = loginLimit(site.auth)
   const retries = isHeld ? ['skep-hold-limit', 'skep-hold'] : ['skep-retry']
   for (const [at, clientRoute] of [...clientRoutes(isHeld ? hold : name, site, tasks, input)].entries()) {
     const { rank, conditions, service, middlewares } = clientRoute
     const handler = { service, middlewares: [...middlewares, ...retries] }
-    const [rule, priority] = [[prefixRule(prefix), ...conditions].join(' && '), priorityOf(prefix, rank)]
+    const [rule, priority] = [[prefixRule(prefix), ...conditions].join(' && '), computePriority(prefix, rank)]
     if (rank === 'probe') {
       // A probe is no visit, and uses only the site's main port.
       yield* [...onSitePorts(`probe-${name}`, site, { rule, priority, ...handler })].slice(0, 1)
@@ -215,7 +215,7 @@ function* routeEntries(
   if (!isGuarded(site)) return
   // A public route of the same host may lead to the same program, which may read a path otherwise than Traefik.
   yield* refuseSpellings(prefix)
-  yield* onBothPorts(`detours-${hashOf(prefix.host)}`, {
+  yield* onBothPorts(`detours-${hashText(prefix.host)}`, {
     rule: dotSegmentsRule(prefix.host),
     priority: firstPriority,
     ...forbidden,
@@ -231,9 +231,9 @@ function* onSitePorts(name: string, { tls }: ServedSite, router: Router): Genera
 
 /** Refuses other spellings of a URL prefix, such as `/ADMIN`, which could bypass its protection. */
 const refuseSpellings = (prefix: UrlPrefix) =>
-  onBothPorts(`spellings-${hashOf(prefix.host + prefix.path)}`, {
+  onBothPorts(`spellings-${hashText(prefix.host + prefix.path)}`, {
     rule: spellingsRule(prefix),
-    priority: priorityOf(prefix, 'spellings'),
+    priority: computePriority(prefix, 'spellings'),
     ...forbidden,
   })
 
@@ -267,14 +267,14 @@ function* clientRoutes(
   if (isGuarded(site)) yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key'] }
   else yield { rank: 'probe', conditions: [matcher('ClientIP', '127.0.0.1')], service, middlewares: [] }
   if (trusted.length === 0) return
-  const forwardedFor = (pattern: string) => ({
+  const matchForwardedFor = (pattern: string) => ({
     conditions: [fromAny(trusted), matcher('HeaderRegexp', 'X-Forwarded-For', pattern)],
     middlewares: guards('forwarded'),
   })
-  if (isGuarded(site)) yield { rank: 'forwarded', service, ...forwardedFor('.') }
+  if (isGuarded(site)) yield { rank: 'forwarded', service, ...matchForwardedFor('.') }
   if (balancing === 'sourcehash' && tasks.length > 1)
     for (const [task, ends] of distributeAddresses(tasks))
-      yield { rank: 'sticky', service: task, ...forwardedFor(clientEndingIn(ends)) }
+      yield { rank: 'sticky', service: task, ...matchForwardedFor(matchClientAddress(ends)) }
 }
 
 const hexDigits = Array.from('0123456789abcdef')
@@ -282,7 +282,7 @@ const hexDigits = Array.from('0123456789abcdef')
 const addressEnds = ['[.:]', ...hexDigits].flatMap((first) => hexDigits.map((last) => first + last))
 
 /** Matches the first address in `X-Forwarded-For`. Some balancers add the port, as in `192.0.2.7:50000` or `[::1]:50000`. */
-function clientEndingIn(ends: readonly string[]): string {
+function matchClientAddress(ends: readonly string[]): string {
   const end = `(${ends.join('|')})`
   const mayHavePort = String.raw`([\d.]*|\[[^,\]]*)${end}\]?(:\d+)?`
   const bareIpv6 = `[0-9a-f]*:[^,]*${end}`
@@ -307,6 +307,6 @@ function distributeAddresses(tasks: readonly string[]): ReadonlyMap<string, read
 }
 
 function balancer({ balancing }: ServedSite, services: readonly WeightedService[]): object {
-  if (services.length === 0) return serviceOf([])
+  if (services.length === 0) return buildService([])
   return balancing === 'sourcehash' ? { highestRandomWeight: { services } } : { weighted: { services } }
 }

@@ -10,7 +10,7 @@ import {
 import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
 import {
   answeredBy,
-  hashOf,
+  hashText,
   onBothPorts,
   shadowEntries,
   siteEntries,
@@ -118,7 +118,7 @@ export function traefikConfig(
     services: { 'skep-challenge': { loadBalancer: { serversTransport: 'skep', servers } } },
     middlewares: { ...middlewares },
   }
-  const entriesOf = (site: ServedSite, own: typeof endpoints = []) => [
+  const buildEntries = (site: ServedSite, own: typeof endpoints = []) => [
     ...siteEntries(site, { endpoints: own, peers, ownRule, trusted }),
   ]
   const entries = [
@@ -137,8 +137,8 @@ export function traefikConfig(
     ...shadowEntries(sites.services),
     ...sites.services.flatMap(
       (site) =>
-        guard(site.serviceId, () => entriesOf(site, tasksOf.get(site.serviceId))) ??
-        entriesOf(closedSite(site)),
+        guard(site.serviceId, () => buildEntries(site, tasksOf.get(site.serviceId))) ??
+        buildEntries(closedSite(site)),
     ),
   ]
   for (const [section, name, value] of entries) http[section][name] = value
@@ -147,7 +147,7 @@ export function traefikConfig(
     ...(sites.certificates.length > 0 && { certificates: sites.certificates.map(inline) }),
   }
   const config = { http: { ...http, serversTransports }, tls }
-  const markerPath = `/skep-${hashOf(JSON.stringify(config))}`
+  const markerPath = `/skep-${hashText(JSON.stringify(config))}`
   http.routers['skep-marker'] = ownRouter(markerPath, 'noop@internal')
   return { text: JSON.stringify(config, undefined, 1), markerPath, thumbprint, protections, key }
 }

@@ -38,15 +38,15 @@ const nearAscii = String.raw`[\x00-.0-\x{36f}\x{1680}\x{180e}\x{1d00}-\x{24ff}\x
 /** One character, or the letters for which one can stand, as `ß` does. */
 const glyphs = /s[st]|ff?[il]|ff|./gi
 
-function spellingsOf(glyph: string): string {
+function listSpellings(glyph: string): string {
   if (glyph === '/') return `${odd}*${separator}`
-  return `${odd}*(${glyph.length > 1 ? glyph.replace(/./g, spellingsOf) : literal(glyph)}|${odd})`
+  return `${odd}*(${glyph.length > 1 ? glyph.replace(/./g, listSpellings) : literal(glyph)}|${odd})`
 }
 
 /** Matches the paths that a server may read as this URL prefix, such as `/ADMIN`, `/admin;x` or `/admın` for `/admin`. */
 export function spellingsRule({ host, path }: UrlPrefix): string {
   const starts = [
-    `${path.replace(glyphs, spellingsOf)}([.]|${odd})*`,
+    `${path.replace(glyphs, listSpellings)}([.]|${odd})*`,
     // The first pattern alone would also match each long word in another script.
     `(${separator}${nearAscii}+){${path.split('/').length - 1}}`,
   ]
@@ -86,6 +86,6 @@ const namePriority = 10_000
  * Returns a router's priority: exact host names before wildcards, then longer paths first. Leaves a gap for the login
  * router.
  */
-export function priorityOf({ host, path }: UrlPrefix, rank: Rank): number {
+export function computePriority({ host, path }: UrlPrefix, rank: Rank): number {
   return (isWildcardHost(host) ? 1 : namePriority) + 2 * (path.length * ranks.length + ranks.indexOf(rank))
 }

@@ -169,9 +169,9 @@ export class TrafficHour {
 
   /** Returns the counts of each minute. The last one ends now. */
   read(nowMs: number) {
-    const ageOf = (ms: number) => Math.floor((nowMs - ms) / minuteMs)
-    const byAge = groupBy(this.#samples, ({ atMs }) => ageOf(atMs))
-    const length = Math.min(trafficMinutes, ageOf(this.#startMs) + 1)
+    const getAgeMinutes = (ms: number) => Math.floor((nowMs - ms) / minuteMs)
+    const byAge = groupBy(this.#samples, ({ atMs }) => getAgeMinutes(atMs))
+    const length = Math.min(trafficMinutes, getAgeMinutes(this.#startMs) + 1)
     const minutes = Array.from({ length }, (_, age) => sumVisits(byAge.get(age) ?? [])).reverse()
     return { requests: minutes.map(({ requests }) => requests), errors: minutes.map(({ errors }) => errors) }
   }

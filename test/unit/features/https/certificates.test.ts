@@ -3,10 +3,10 @@ import { test, type TestContext } from 'node:test'
 import { thumbprintOf } from '../../../../src/features/https/manager/acme.js'
 import { certificateLoop } from '../../../../src/features/https/manager/certificate-loop.js'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
-import { acmeSettingsOf } from '../../../../src/features/https/manager/plan.js'
+import { getAcmeSettings } from '../../../../src/features/https/manager/plan.js'
 import { siteStates } from '../../../../src/features/https/manager/problems.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
-import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
+import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
 import { existingCluster } from '../../../../src/model/cluster/cluster-of.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -199,12 +199,12 @@ test('a service that is removed during its order finds the certificate when it r
   await run(minute)
   await f.addService(web.spec)
   await run(minute)
-  assert.deepEqual([acme.orders.length, sitesOf(f.store.view).certificates.length], [1, 1])
+  assert.deepEqual([acme.orders.length, collectSites(f.store.view).certificates.length], [1, 1])
 })
 
 test('an order from an old backup, which the authority has forgotten, is replaced', async (t) => {
   const { f, run, state } = await leader(t)
-  const { directory } = acmeSettingsOf(existingCluster(f.store.view))
+  const { directory } = getAcmeSettings(existingCluster(f.store.view))
   const order = { directory, url: 'https://ca.test/order/7', keyPem: newImportedRoot().keyPem }
   await f.write((tx) => tx.create('certificates', { id: host, order }))
   await run(3 * minute)

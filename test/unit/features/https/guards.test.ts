@@ -4,10 +4,10 @@ import { test } from 'node:test'
 import { proxySpec, type ProxyOptions } from '../../../../src/features/https/cli/proxy-service.js'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { missingProtections, trustedNodes } from '../../../../src/features/https/manager/open-sites.js'
-import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
+import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { proxyWarnings } from '../../../../src/features/https/manager/problems.js'
 import { traefikConfig } from '../../../../src/features/https/worker/traefik-config.js'
-import { footprintsIn, totalBytes } from '../../../../src/features/https/manager/site-memory.js'
+import { createFootprintEstimator, totalBytes } from '../../../../src/features/https/manager/site-memory.js'
 import type { Node, TaskStatus } from '../../../../src/model/objects.js'
 import { routesOf } from '../../../../src/model/services/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -64,7 +64,7 @@ test('a proxy that is away is a problem only for a protection that it lacks, and
   const { f, view, addNode, runProxy } = await swarm()
   const both = { ...allow('10.0.0.0/8'), ...auth() }
   const web = await f.addService(site('web', ['a.test'], both))
-  const status = await runProxy({ proxy: { protections: sitesOf(view).protections } })
+  const status = await runProxy({ proxy: { protections: collectSites(view).protections } })
   const goDown = (more: Partial<Node['status']> = {}) =>
     f.write((tx) => tx.update('nodes', 'a', { status: { state: 'down', message: '', addr: '', ...more } }))
   const missing = () =>
@@ -98,7 +98,7 @@ test("an allow list admits a node's address only by itself, and a gateway never"
     const { f, view } = await swarm()
     await f.addService(site('web', ['a.test'], allow(text)))
     const list = new BlockList()
-    for (const subnet of sitesOf(view).services[0]?.allow ?? assert.fail()) {
+    for (const subnet of collectSites(view).services[0]?.allow ?? assert.fail()) {
       const [base = '', length] = subnet.split('/')
       list.addSubnet(base, Number(length), familyOf(base))
     }
@@ -117,7 +117,7 @@ test('a trusted subnet with a node is refused, and a node that joins one is a pr
   assert.deepEqual(trustedNodes(view), [])
   await addNode('b', '10.0.0.2')
   assert.match(trustedNodes(view)[0]?.text ?? '', /includes 10.0.0.2 of b/)
-  assert.deepEqual(sitesOf(view).trusted, ['10.0.0.0/32', '10.0.0.3/32', '10.0.0.1/32'])
+  assert.deepEqual(collectSites(view).trusted, ['10.0.0.0/32', '10.0.0.3/32', '10.0.0.1/32'])
   await setProxy({ image: 'traefik:v3.9' })
 })
 
@@ -167,9 +167,15 @@ for (const [kind, next] of Object.entries(expansions))
     )
     const peers = { nodes: new Map([['a', { id: 'a', index: 1, addr: '' }]]), silent: new Set<string>() }
     const defaultCertificate = { chainPem: '', keyPem: '' }
-    const { text } = traefikConfig({ sites: sitesOf(view), endpoints, peers, key: '', defaultCertificate })
+    const { text } = traefikConfig({
+      sites: collectSites(view),
+      endpoints,
+      peers,
+      key: '',
+      defaultCertificate,
+    })
     assert.ok(services.length > 1 && text.length < 4e6, `${services.length} services, ${text.length} bytes`)
-    assert.ok(30_000 * text.split('"rule"').length < totalBytes(services.map(footprintsIn(view))))
+    assert.ok(30_000 * text.split('"rule"').length < totalBytes(services.map(createFootprintEstimator(view))))
     await f.addService(site('other_web', names('other')))
   })
 

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
 import { guardedControl } from '../../../../src/manager/access/index.js'
 import { siteProblems } from '../../../../src/features/https/manager/problems.js'
-import { sitesOf } from '../../../../src/features/https/manager/proxy-state.js'
+import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { planFailure } from '../../../../src/manager/orchestrator/update/failure.js'
 import { predefinedNetworkLabel, type Service } from '../../../../src/model/objects.js'
 import { proxyNetwork, type Guard } from '../../../../src/model/services/sites.js'
@@ -168,7 +168,7 @@ test('a secret must have a certificate for the host with its key, and stays whil
   await assert.rejects(using('good', 'shop.test:80'), /is for \*.shop.test, not for shop.test/)
   await using('good')
   assert.deepEqual(
-    sitesOf(f.store.view).certificates.map(({ chainPem, keyPem }) => chainPem + keyPem),
+    collectSites(f.store.view).certificates.map(({ chainPem, keyPem }) => chainPem + keyPem),
     [atob(good.Data)],
   )
   await assert.rejects(f.control.removeSecret({ id: 'good' }), /in use by the following service: shop_web/)
@@ -178,7 +178,7 @@ test("each deployment presents the current data of the stack's secret", async ()
   const { f, deploy } = await swarm()
   for (const secret of [certificate('shop_cert', 'a.test'), certificate('shop_cert', 'a.test')]) {
     await deploy([site('shop_web', 'a.test:80', 'secret:shop_cert')], [secret])
-    assert.ok(atob(secret.Data).startsWith(sitesOf(f.store.view).certificates[0]?.chainPem ?? 'none'))
+    assert.ok(atob(secret.Data).startsWith(collectSites(f.store.view).certificates[0]?.chainPem ?? 'none'))
   }
   assert.equal(f.store.view.secrets.size, 2, 'a rollback needs the old one')
 })
@@ -305,7 +305,7 @@ test('a chain needs no newline before its key', async () => {
     [site('shop_web', '*.a.test:80', 'secret:shop_cert')],
     [{ ...secret, Data: btoa(atob(secret.Data).replace('-\n-', '--')) }],
   )
-  assert.equal(sitesOf(f.store.view).certificates.length, 1)
+  assert.equal(collectSites(f.store.view).certificates.length, 1)
 })
 
 test('passwords must be hashes, which no error shows, and their secret stays while it is in use', async () => {
@@ -317,14 +317,14 @@ test('passwords must be hashes, which no error shows, and their secret stays whi
     )
   await assert.rejects(deploy([labelled(auth)], [passwords('# nobody')]), /must have 1 to/)
   await deploy([labelled(auth)], [passwords(`# staff\r\n${ann}\r\n\r\n`)])
-  assert.deepEqual(sitesOf(f.store.view).services[0]?.auth, [ann])
+  assert.deepEqual(collectSites(f.store.view).services[0]?.auth, [ann])
   await assert.rejects(f.control.removeSecret({ id: f.store.view.secrets.list()[0]?.id ?? '' }), /in use/)
 })
 
 test('a guard lasts as long as a task has it, and admits nobody without its secret', async () => {
   const { f } = await swarm()
   const { id: serviceId } = await f.addService(site('shop_web', 'a.test:80'))
-  const guards = () => sitesOf(f.store.view).services.flatMap((one) => [one.auth, one.allow])
+  const guards = () => collectSites(f.store.view).services.flatMap((one) => [one.auth, one.allow])
   const serviceAnnotations = { name: 'shop_web', labels: { ...auth, ...allow } }
   await f.write((tx) => tx.create('tasks', newObject(aTask({ id: 'old', serviceId, serviceAnnotations }))))
   assert.deepEqual(guards(), [[], ['10.0.0.0/8']])
