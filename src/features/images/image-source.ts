@@ -42,7 +42,7 @@ export abstract class ImageSource {
 }
 
 /** @throws {SwarmError} Unavailable if the node is in no swarm. */
-export function imagesOf({
+export function getImageSource({
   workerParts,
 }: {
   readonly workerParts: readonly { readonly shared?: object }[]

@@ -5,7 +5,7 @@ import type { Routes } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
 import { ResponseStream } from '../../routes/http/stream.js'
 import { storeImageOperation, uploadImageOperation } from '../../routes/schema/images.js'
-import { imagesOf } from './image-source.js'
+import { getImageSource } from './image-source.js'
 import { serve } from '../../routes/serve.js'
 
 const progressEveryMs = 2000
@@ -16,7 +16,7 @@ export const imageRoutes: Routes = (app, { env, backend, closing }) => {
     const { image: name } = request.query
     if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
     await request.access.manager()
-    const images = imagesOf(backend.swarm)
+    const images = getImageSource(backend.swarm)
     const stream = new ResponseStream(request, reply, 'application/jsonl', closing)
     let storedBytes = 0
     const report = (end = {}) => stream.write(`${JSON.stringify({ storedBytes, ...end })}\n`)
@@ -37,7 +37,7 @@ export const imageRoutes: Routes = (app, { env, backend, closing }) => {
     access.attempt = { action: `upload image ${stack}`, stack }
     await access.check(() => access.restriction?.mustDeploy(stack))
     // Read what is left before the response, because a client that still sends would get EPIPE.
-    const digest = await imagesOf(backend.swarm)
+    const digest = await getImageSource(backend.swarm)
       .receive(body.iterator({ destroyOnReturn: false }), access.restriction !== undefined)
       .finally(() => body.resume())
     await control.uploadImage({ stack, digest })

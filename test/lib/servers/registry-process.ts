@@ -6,7 +6,7 @@ import { LoopbackRegistry } from '../../../src/features/images/worker/registry.j
 
 const registry = new LoopbackRegistry({ ...systemEnv(silentLog), files: systemFiles }, process.argv[2] ?? '')
 const target = {
-  sizeOf: () => 0,
+  getSize: () => 0,
   put: () => Promise.reject(new Error('no upload')),
   addManifest: () => undefined,
 }

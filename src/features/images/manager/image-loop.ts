@@ -52,7 +52,7 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
   return ({ env, store, newQueue }) => {
     const context: ImageContext = { env, store, calleeOf }
     const sweeper = new Sweeper(context, newQueue())
-    /** The copies, by `keyOf`. A copy waits for a timer after a failure, and also after a success. */
+    /** The copies, by `getQueueKey`. A copy waits for a timer after a failure, and also after a success. */
     const queue = newQueue(copyBackoff)
     const runningCopies = new Set<ImageCopy>()
     const fairQueue = new FairQueue()
@@ -60,28 +60,28 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
 
     function startCopies(use: ImageUse): void {
       const nowMs = env.monotonicMs()
-      const failuresOf = (copy: DesiredCopy) => queue.failures(keyOf(copy))
+      const countFailures = (copy: DesiredCopy) => queue.failures(getQueueKey(copy))
       let room = maxStarting - queue.startedWithin(startMs)
       const toHolders = [...runningCopies].filter(({ desired }) => desired.into !== 'engine')
       const slow = new Set(
         toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
       )
       const copies = [
-        ...desiredCopies(store.view, use, failuresOf, slow, queue.errors.guard),
+        ...desiredCopies(store.view, use, countFailures, slow, queue.errors.guard),
         ...copiesForBackups(store.view, ownNodeId),
       ]
-      const ownerOf = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
-      fairQueue.serve(copies, ownerOf, (desired) => {
+      const getOwner = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
+      fairQueue.serve(copies, getOwner, (desired) => {
         if (room <= 0) return false
         const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
         if (desired.into !== 'engine' && newHolders.length >= maxNewHolders) return false
-        const key = keyOf(desired)
+        const key = getQueueKey(desired)
         if (queue.isWaiting(key) || queue.isRunning(key)) return false
         const begun = newHolders.find((copy) => copy.desired.nodeId === desired.nodeId)
         if (desired.into === 'both' && begun !== undefined && nowMs - begun.startedAtMs < replaceWithinMs)
-          queue.forget(keyOf(begun.desired))
+          queue.forget(getQueueKey(begun.desired))
         const running = copiesTo(desired.nodeId).map((copy) => {
-          return { ...copy.desired, owner: ownerOf(copy.desired), ageMs: nowMs - copy.startedAtMs }
+          return { ...copy.desired, owner: getOwner(copy.desired), ageMs: nowMs - copy.startedAtMs }
         })
         // Do not let copies into the store use up the limit, because a task may need an image.
         const maxConcurrent =
@@ -90,7 +90,7 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
             : copyLimits.maxConcurrent
         if (
           running.some(({ image }) => image === desired.image) ||
-          !mayStartCopy({ ...copyLimits, maxConcurrent }, running, ownerOf(desired))
+          !mayStartCopy({ ...copyLimits, maxConcurrent }, running, getOwner(desired))
         )
           return false
         room--
@@ -105,7 +105,7 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
 
     async function runCopy(desired: DesiredCopy, signal: AbortSignal): Promise<void> {
       const { image, nodeId, into } = desired
-      const key = keyOf(desired)
+      const key = getQueueKey(desired)
       const copy = new ImageCopy(context, desired, signal)
       runningCopies.add(copy)
       try {
@@ -176,7 +176,7 @@ export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string)
           // Aborts transfers to or from an unavailable node, without waiting for their timeouts.
           const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
           if (nodes.some((node) => node === undefined || !acceptsImageCalls(node)))
-            queue.forget(keyOf(copy.desired))
+            queue.forget(getQueueKey(copy.desired))
         }
         const use = (knownUse ??= imageUse(view))
         sweeper.startDue(use)
@@ -204,7 +204,7 @@ function mayChangeUse(change: Change, hasCacheKeys: boolean): boolean {
   )
 }
 
-function keyOf({ image, nodeId, into }: DesiredCopy): string {
+function getQueueKey({ image, nodeId, into }: DesiredCopy): string {
   return `${image} ${nodeId} ${into}`
 }
 

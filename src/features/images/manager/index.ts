@@ -4,7 +4,7 @@ import type { ManagerContext, ManagerPart } from '../../../manager/part.js'
 import { nodeOf } from '../../../node/manager/manager-calls.js'
 import { handleStream } from '../../../wire/rpc/server.js'
 import { fetchBlobCall, requestImageCall } from '../calls.js'
-import { imagesOf } from '../image-source.js'
+import { getImageSource } from '../image-source.js'
 import { imageLoop } from './image-loop.js'
 import { checkImageExists, pinningControl } from './pin-images.js'
 import { imageWarnings, missingImage } from './problems.js'
@@ -12,7 +12,7 @@ import { serveBlob, ImageSupply } from './supply.js'
 
 const supplyOf = memoize(
   (manager: ManagerContext) =>
-    new ImageSupply(manager, { nodeId: manager.nodeId, images: imagesOf(manager) }),
+    new ImageSupply(manager, { nodeId: manager.nodeId, images: getImageSource(manager) }),
 )
 
 export const imagesOnManager: ManagerPart = {
@@ -22,7 +22,7 @@ export const imagesOnManager: ManagerPart = {
       const manager = started()
       // The leader has allowed this call only a moment ago.
       await manager.readBarrier()
-      const server = { view: manager.view, calleeOf: manager.calleeOf, images: imagesOf(manager) }
+      const server = { view: manager.view, calleeOf: manager.calleeOf, images: getImageSource(manager) }
       const nodeIds = { own: manager.nodeId, caller: nodeOf(caller).nodeId }
       return { reply: null, output: await serveBlob(server, nodeIds, request, signal) }
     }),
@@ -35,7 +35,7 @@ export const imagesOnManager: ManagerPart = {
     pinningControl(control, {
       view: manager.view,
       nodeId: manager.nodeId,
-      images: { find: (...args) => imagesOf(manager).find(...args) },
+      images: { find: (...args) => getImageSource(manager).find(...args) },
     }),
   findInService: ({ view }, service) => ({
     problems: missingImage(view, service),

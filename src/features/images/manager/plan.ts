@@ -90,7 +90,7 @@ export function imageUse(view: View): ImageUse {
 }
 
 /** Returns the specs whose images a node may ask for: those of its tasks, and of the services that start there next. */
-export function specsFor(view: View, nodeId: string): readonly ServiceSpec[] {
+export function listRequestableSpecs(view: View, nodeId: string): readonly ServiceSpec[] {
   const own = view.tasks.by('node', nodeId).filter(mayRun)
   const arriving = view.volumeMoves
     .list()
@@ -173,7 +173,7 @@ export function desiredCopies(
       requestedBy.map((nodeId): DesiredCopy => ({ image: id, nodeId, into: 'engine' })),
     )
   const urgent = [...forTasks, ...forUpdates, ...requested].filter(({ nodeId }) => reachable.has(nodeId))
-  const redundantCopiesOf = (digest: string): DesiredCopy[] => {
+  const listRedundantCopies = (digest: string): DesiredCopy[] => {
     if (use.standIns.has(digest)) return []
     const image = view.localImages.get(digest)
     // A node that is reconnecting still counts as a holder.
@@ -190,7 +190,7 @@ export function desiredCopies(
     const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
     return holder === undefined ? [] : [copyTo(holder.id)]
   }
-  const spare = [...use.digests].flatMap((digest) => guard(digest, () => redundantCopiesOf(digest)) ?? [])
+  const spare = [...use.digests].flatMap((digest) => guard(digest, () => listRedundantCopies(digest)) ?? [])
   // A new holder that also runs the image fills its store and its engine in one transfer. Separate copies are the
   // fallback.
   const isNeeded = (copy: DesiredCopy) =>

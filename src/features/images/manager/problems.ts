@@ -19,7 +19,7 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
   const digest = localDigestOf(spec)
   const holders = holdersOf(view, view.localImages.get(digest))
   const { Name: name } = spec
-  const image = imageNameOf(spec)
+  const image = getImageName(spec)
   const stack = stackOf({ spec })
   const down = holders
     .map((node) => nodeArgument(view, node))
@@ -63,8 +63,8 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
   const [digest, previous] = [localDigestOf(spec), localDigestOf(previousSpec)]
   const risks = specsInUse(view, service).flatMap((used) => {
     const image = view.localImages.get(localDigestOf(used))
-    const risk = image && riskOf(view, image)
-    return risk === undefined ? [] : `the image ${imageNameOf(used)} of ${name} ${risk}`
+    const risk = image && describeRisk(view, image)
+    return risk === undefined ? [] : `the image ${getImageName(used)} of ${name} ${risk}`
   })
   const cannotRollBack =
     previous !== undefined &&
@@ -76,7 +76,7 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
   ].map((text) => ({ text, services: [name] }))
 }
 
-function riskOf(view: View, image: LocalImage): string | undefined {
+function describeRisk(view: View, image: LocalImage): string | undefined {
   const live = holdersOf(view, image).filter(isLive)
   const [only] = live
   if (only === undefined) return undefined
@@ -96,4 +96,4 @@ function riskOf(view: View, image: LocalImage): string | undefined {
 }
 
 const isLive = ({ status }: Node) => status.state !== 'down'
-const imageNameOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image?.split('@')[0] ?? ''
+const getImageName = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image?.split('@')[0] ?? ''

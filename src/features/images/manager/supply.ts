@@ -16,7 +16,7 @@ import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { copyPollMs, imageCalls, type ImageOffer, type RequestState, type fetchBlobCall } from '../calls.js'
 import type { ImageSource } from '../image-source.js'
 import { endCopy, type ImageContext } from './copy.js'
-import { possibleSources, specsFor } from './plan.js'
+import { possibleSources, listRequestableSpecs } from './plan.js'
 
 /** The time limit for getting an image from one node. */
 const importMs = 60 * 60_000
@@ -54,7 +54,7 @@ export class ImageSupply {
   async request(nodeId: string, key: string): Promise<RequestState> {
     const { env, store } = this.#context
     const node = store.view.nodes.get(nodeId)
-    const spec = specsFor(store.view, nodeId).find(
+    const spec = listRequestableSpecs(store.view, nodeId).find(
       (one) => (pinnedImageOf(one)?.cacheKey ?? localDigestOf(one)) === key,
     )
     if (node === undefined || spec === undefined)
@@ -70,12 +70,12 @@ export class ImageSupply {
 
   #held({ cacheKey }: PinnedImage, node: Node): LocalImage | undefined {
     const { view } = this.#context.store
-    return this.#recordsOf(cacheKey).find(
+    return this.#findRecords(cacheKey).find(
       (image) => hasPlatform(node, [image.platform]) && holdersOf(view, image).some(acceptsImageCalls),
     )
   }
 
-  #recordsOf(cacheKey: string): readonly LocalImage[] {
+  #findRecords(cacheKey: string): readonly LocalImage[] {
     return this.#context.store.view.localImages
       .unsorted()
       .filter(({ cacheKeys }) => cacheKeys?.includes(cacheKey))
@@ -147,7 +147,7 @@ export class ImageSupply {
   ): Promise<void> {
     const { env, store, calleeOf } = this.#context
     const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
-    const genuine = [...provenConfigs(digest, files), ...this.#recordsOf(cacheKey).map(({ id }) => id)]
+    const genuine = [...provenConfigs(digest, files), ...this.#findRecords(cacheKey).map(({ id }) => id)]
     // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has none.
     if (genuine.length === 0 && node.role !== 'manager')
       throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")

@@ -33,10 +33,10 @@ export class Sweeper {
     const images = store.view.localImages.unsorted()
     this.#queue.take()
     if (!hasImages(store.view)) return
-    const nodesOf = ({ holders, cachedOn }: LocalImage) => [...holders, ...cachedOn]
-    const involved = new Set(images.flatMap(nodesOf))
+    const listNodes = ({ holders, cachedOn }: LocalImage) => [...holders, ...cachedOn]
+    const involved = new Set(images.flatMap(listNodes))
     const urgent = new Set(
-      images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(nodesOf),
+      images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(listNodes),
     )
     const nowMs = env.monotonicMs()
     let room = maxSweeps - this.#queue.startedWithin(soonMs)

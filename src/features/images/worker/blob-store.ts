@@ -8,7 +8,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { requireRoom } from '../../../model/nodes/disk.js'
 import { SwarmError } from '../../../model/errors.js'
 import { hexOf } from '../../../model/images/local-images.js'
-import { blobsOf, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
+import { listBlobs, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
 
 export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 export type ImageEnv = Env & Pick<IoEnv, 'files'>
@@ -48,31 +48,31 @@ export class BlobStore {
   }
 
   /** Returns an image's manifest, even if a blob is missing. */
-  manifestOf(image: string): ManifestFile | undefined {
+  getManifest(image: string): ManifestFile | undefined {
     const { files } = this.#env
     const digest = files.read(join(this.#held, hexOf(image)))
-    const text = digest === undefined ? undefined : files.read(this.#pathOf(digest))
+    const text = digest === undefined ? undefined : files.read(this.#getPath(digest))
     const manifest = text === undefined ? undefined : parseManifest(Buffer.from(text))
     return manifest?.digest === digest ? manifest : undefined
   }
 
   /** Returns an image's manifest if all its blobs are here. */
   find(image: string): ManifestFile | undefined {
-    const manifest = this.manifestOf(image)
-    return manifest && blobsOf(manifest).every((blob) => this.has(blob)) ? manifest : undefined
+    const manifest = this.getManifest(image)
+    return manifest && listBlobs(manifest).every((blob) => this.has(blob)) ? manifest : undefined
   }
 
   has({ digest, size }: BlobId): boolean {
-    return this.sizeOf(digest) === size
+    return this.getSize(digest) === size
   }
 
-  sizeOf(digest: string): number | undefined {
-    return this.#env.files.size(this.#pathOf(digest))
+  getSize(digest: string): number | undefined {
+    return this.#env.files.size(this.#getPath(digest))
   }
 
   /** Returns the size of the images' blobs. A shared blob counts once. */
-  bytesOf(images: readonly string[]): number {
-    return [...this.#blobsOf(images)].reduce((sum, digest) => sum + (this.sizeOf(digest) ?? 0), 0)
+  countBytes(images: readonly string[]): number {
+    return [...this.#listBlobs(images)].reduce((sum, digest) => sum + (this.getSize(digest) ?? 0), 0)
   }
 
   /**
@@ -80,7 +80,7 @@ export class BlobStore {
    * @param reused as of `Files.stream`.
    */
   read(digest: string, reused?: Buffer): AsyncIterable<Buffer> {
-    const chunks = this.#env.files.stream(this.#pathOf(digest), 0, reused)
+    const chunks = this.#env.files.stream(this.#getPath(digest), 0, reused)
     const ageMs = this.#env.monotonicMs() - (this.#hashedAtMs.get(digest) ?? -Infinity)
     return ageMs < trustedForMs ? chunks : this.#hashing(digest, chunks)
   }
@@ -88,7 +88,7 @@ export class BlobStore {
   /** Deletes a blob that turns out to be damaged, so that the leader has the image copied again. */
   async *#hashing(digest: string, chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
-    let leftBytes = this.sizeOf(digest) ?? 0
+    let leftBytes = this.getSize(digest) ?? 0
     // Withhold the last chunk until the hash is verified. A reader with all bytes could disconnect before that.
     let last: Buffer | undefined
     for await (const chunk of chunks) {
@@ -98,15 +98,15 @@ export class BlobStore {
       else last = Buffer.from(chunk)
     }
     if (hash.digest('hex') !== hexOf(digest)) {
-      await this.#env.files.remove(this.#pathOf(digest))
-      throw new SwarmError('FailedPrecondition', `${this.#pathOf(digest)} was damaged, and is now deleted`)
+      await this.#env.files.remove(this.#getPath(digest))
+      throw new SwarmError('FailedPrecondition', `${this.#getPath(digest)} was damaged, and is now deleted`)
     }
     this.#hashedAtMs.set(digest, this.#env.monotonicMs())
     if (last !== undefined) yield last
   }
 
   lastBytes({ digest, size }: BlobId, count: number): Promise<Buffer> {
-    return buffer(this.#env.files.stream(this.#pathOf(digest), Math.max(0, size - count)))
+    return buffer(this.#env.files.stream(this.#getPath(digest), Math.max(0, size - count)))
   }
 
   /** @throws {SwarmError} if writing so many bytes would use the disk's reserve. */
@@ -125,7 +125,7 @@ export class BlobStore {
       await this.#changes.idle()
       for (const folder of [this.#blobs, this.#held]) files.makeFolder(folder)
       const manifest = await fill()
-      const missing = blobsOf(manifest).find((blob) => !this.has(blob))
+      const missing = listBlobs(manifest).find((blob) => !this.has(blob))
       if (missing !== undefined) throw new Error(`the blob ${missing.digest} has not arrived intact`)
       await this.put([manifest.bytes])
       await files.syncFolder(this.#blobs)
@@ -184,7 +184,7 @@ export class BlobStore {
     filesInUse?.add(hexOf(digest))
     // An unused blob of this name may be being deleted.
     await this.#changes.idle()
-    await files.rename(temporary, this.#pathOf(digest))
+    await files.rename(temporary, this.#getPath(digest))
     this.#hashedAtMs.set(digest, this.#env.monotonicMs())
     return { digest, size }
   }
@@ -200,7 +200,7 @@ export class BlobStore {
     return this.#changes.run(async () => {
       if (this.#additions > 0) return
       const { files } = this.#env
-      const used = this.#blobsOf(this.list())
+      const used = this.#listBlobs(this.list())
       for (const digest of this.#hashedAtMs.keys()) if (!used.has(digest)) this.#hashedAtMs.delete(digest)
       const isInUse = (name: string) => [...this.#filesOfAdds].some((filesInUse) => filesInUse.has(name))
       for (const name of files.list(this.#blobs))
@@ -208,12 +208,12 @@ export class BlobStore {
     })
   }
 
-  #blobsOf(images: readonly string[]): ReadonlySet<string> {
-    const manifests = images.flatMap((image) => this.manifestOf(image) ?? [])
-    return new Set(manifests.flatMap((one) => [one, ...blobsOf(one)]).map(({ digest }) => digest))
+  #listBlobs(images: readonly string[]): ReadonlySet<string> {
+    const manifests = images.flatMap((image) => this.getManifest(image) ?? [])
+    return new Set(manifests.flatMap((one) => [one, ...listBlobs(one)]).map(({ digest }) => digest))
   }
 
-  #pathOf(digest: string): string {
+  #getPath(digest: string): string {
     return join(this.#blobs, hexOf(digest))
   }
 }

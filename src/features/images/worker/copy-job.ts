@@ -7,7 +7,7 @@ import { SwarmError } from '../../../model/errors.js'
 import { copyPollMs, type CopyRequest, type CopyState } from '../calls.js'
 import type { BlobStore, Chunks } from './blob-store.js'
 import type { EngineCache } from './engine-cache.js'
-import { blobsOf, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
+import { listBlobs, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
 
 /** Streams a blob of an image from one of its holders. Neither its length nor its content can be trusted. */
 export type FetchBlob = (
@@ -76,7 +76,7 @@ export class CopyJob {
 
   async #store(manifest: ManifestFile, alsoLoads: boolean): Promise<ManifestFile> {
     const { blobs } = this.#context
-    const missing = () => blobsOf(manifest).filter((blob) => !blobs.has(blob))
+    const missing = () => listBlobs(manifest).filter((blob) => !blobs.has(blob))
     const missingBytes = () => missing().reduce((sum, { size }) => sum + size, 0)
     blobs.requireRoom(missingBytes())
     try {

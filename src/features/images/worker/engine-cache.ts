@@ -6,7 +6,7 @@ import { builtImageLabel, hexOf, localImageTag, ownRegistry } from '../../../mod
 import type { ImageEnv } from './blob-store.js'
 import type { EngineImages, ListedImage } from './engine-images.js'
 import type { EngineLink } from './engine-link.js'
-import { engineBytesOf, type Descriptor } from './manifest.js'
+import { estimateEngineBytes, type Descriptor } from './manifest.js'
 import { repository, type PullSource } from './registry.js'
 
 interface LoadSource extends PullSource {
@@ -138,7 +138,7 @@ export class EngineCache {
     const read = async (blob: Descriptor) => {
       const hex = hexOf(blob.digest)
       if (!requested.has(hex)) {
-        const bytes = engineBytesOf(blob) + (source.alsoStores ? blob.size : 0)
+        const bytes = estimateEngineBytes(blob) + (source.alsoStores ? blob.size : 0)
         requested.set(hex, bytes)
         this.#claimedBytes += bytes
       }

@@ -7,7 +7,7 @@ import { hexOf, localImageTag } from '../../../model/images/local-images.js'
 import { engineFolders } from '../../../worker/engine/folders.js'
 import type { ImageEnv } from './blob-store.js'
 import type { EngineImages, ImageDetails } from './engine-images.js'
-import { archiveOf, storeArchive } from './image-archive.js'
+import { streamArchive, storeArchive } from './image-archive.js'
 import {
   LoopbackRegistry,
   repository,
@@ -83,7 +83,7 @@ export class RegistryLink implements EngineLink {
     if (isPulled) return
     const [name, suffix] = [`127.0.0.1:0/${repository}`, `:${hexOf(digest)}`]
     await this.#withReference(name, suffix, async () => {
-      await this.#images.load(archiveOf(source, name + suffix), signal)
+      await this.#images.load(streamArchive(source, name + suffix), signal)
       await useOnce(name + suffix)
     })
   }

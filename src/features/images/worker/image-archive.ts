@@ -15,7 +15,7 @@ import { byteText } from '../../../model/text/units.js'
 import type { BlobStore } from './blob-store.js'
 import { nodePlatform } from './engine-images.js'
 import {
-  blobsOf,
+  listBlobs,
   maxManifestBytes,
   writeManifest,
   type BlobId,
@@ -42,7 +42,7 @@ const platformShape = new Shape(
 )
 const compressions = { '1f8b': '+gzip', '28b52ffd': '+zstd' }
 
-type BlobTarget = Pick<PushTarget, 'sizeOf' | 'put'>
+type BlobTarget = Pick<PushTarget, 'getSize' | 'put'>
 
 /**
  * Hands the blobs of an archive to `target`, and returns its image. If `target` has a blob, the archive's name for it counts,
@@ -65,12 +65,12 @@ export async function storeArchive(
     else if (blobName.test(name)) blobs.set(name, await storeBlob(entry, target))
   }
   const [image] = listingShape.parse(listing.toString()) ?? []
-  const blobOf = (name: string) => {
+  const getBlob = (name: string) => {
     const blob = blobs.get(links.get(name) ?? name)
     if (blob === undefined) throw new Error(`the archive of the image lacks ${name}`)
     return blob
   }
-  return { config: blobOf(image?.Config ?? listingName), layers: (image?.Layers ?? []).map(blobOf) }
+  return { config: getBlob(image?.Config ?? listingName), layers: (image?.Layers ?? []).map(getBlob) }
 }
 
 async function storeBlob({ name, sizeBytes, content }: TarEntry, target: BlobTarget): Promise<Descriptor> {
@@ -82,7 +82,7 @@ async function storeBlob({ name, sizeBytes, content }: TarEntry, target: BlobTar
     }
   }
   const hex = blobName.exec(name)?.groups?.['hex']
-  const isKnown = hex !== undefined && target.sizeOf(`sha256:${hex}`) !== undefined
+  const isKnown = hex !== undefined && target.getSize(`sha256:${hex}`) !== undefined
   if (isKnown) for await (const _ of watched());
   const blob = isKnown ? { digest: `sha256:${hex}`, size: sizeBytes } : await target.put(watched())
   const [, suffix = ''] = Object.entries(compressions).find(([magic]) => head.startsWith(magic)) ?? []
@@ -108,8 +108,8 @@ export async function receiveUpload(
   const { blobs, put, count } = target
   try {
     const counted = observed(archive, ({ length }) => count(length))
-    const image = await storeArchive(counted, { sizeOf: () => undefined, put })
-    const diffIds = await diffIdsOf(image.config, blobs)
+    const image = await storeArchive(counted, { getSize: () => undefined, put })
+    const diffIds = await readDiffIds(image.config, blobs)
     if (diffIds.length !== image.layers.length) throw new Error('its config names other layers')
     const unpackOnce = memoize(unpack)
     const sizes: number[] = []
@@ -128,7 +128,7 @@ export async function receiveUpload(
 }
 
 /** Returns the digests that a config demands of its layers, without their compression. */
-async function diffIdsOf({ digest, size }: BlobId, blobs: BlobStore): Promise<readonly string[]> {
+async function readDiffIds({ digest, size }: BlobId, blobs: BlobStore): Promise<readonly string[]> {
   const config = size > limits.configBytes ? undefined : configShape.parse(await text(blobs.read(digest)))
   if (config === undefined) throw new Error('its config is too large, or names no layers')
   // Engines ignore the case of keys, so they could read another value than the one that was checked.
@@ -140,7 +140,7 @@ async function diffIdsOf({ digest, size }: BlobId, blobs: BlobStore): Promise<re
 }
 
 /** Reads the platform from a config that `receiveUpload` has stored. */
-export async function platformOf({ digest }: BlobId, blobs: BlobStore): Promise<Platform> {
+export async function readPlatform({ digest }: BlobId, blobs: BlobStore): Promise<Platform> {
   const config = platformShape.parse(await text(blobs.read(digest)))
   return nodePlatform(config?.architecture ?? '', config?.os ?? '')
 }
@@ -166,7 +166,7 @@ async function unpack(layer: Descriptor, { blobs, count }: UploadTarget): Promis
  * Streams an archive that gives the image the tag `reference`. Engines do not check an archive against any digest, so
  * this does. An engine loads nothing without the listing, which comes last.
  */
-export function archiveOf(source: PullSource, reference: string): AsyncGenerator<Buffer> {
+export function streamArchive(source: PullSource, reference: string): AsyncGenerator<Buffer> {
   async function* checked(blob: Descriptor): AsyncGenerator<Buffer> {
     const hash = createHash('sha256')
     let size = 0
@@ -178,7 +178,7 @@ export function archiveOf(source: PullSource, reference: string): AsyncGenerator
     if (size !== blob.size || hash.digest('hex') !== hexOf(blob.digest))
       throw new SwarmError('FailedPrecondition', `the blob ${blob.digest} has not arrived intact`)
   }
-  const named = blobsOf(source.manifest).map((blob) => [hexOf(blob.digest), blob] as const)
+  const named = listBlobs(source.manifest).map((blob) => [hexOf(blob.digest), blob] as const)
   const files = Array.from(new Map(named), ([name, blob]) => ({
     name,
     content: { sizeBytes: blob.size, pieces: checked(blob) },

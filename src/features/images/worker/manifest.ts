@@ -41,18 +41,18 @@ export interface ManifestFile extends ImageManifest {
   readonly bytes: Buffer
 }
 
-export function digestOf(bytes: Buffer): string {
+export function computeDigest(bytes: Buffer): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`
 }
 
-export function blobsOf({ config, layers }: ImageManifest): readonly Descriptor[] {
+export function listBlobs({ config, layers }: ImageManifest): readonly Descriptor[] {
   return [config, ...layers]
 }
 
 /** Returns undefined unless `bytes` are an image manifest. */
 export function parseManifest(bytes: Buffer): ManifestFile | undefined {
   const manifest = manifestShape.parse(bytes.toString())
-  return manifest && { config: manifest.config, layers: manifest.layers, digest: digestOf(bytes), bytes }
+  return manifest && { config: manifest.config, layers: manifest.layers, digest: computeDigest(bytes), bytes }
 }
 
 /**
@@ -102,7 +102,7 @@ export function writeManifest(
     })),
   }
   const bytes = Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType: manifestType, ...manifest }))
-  return { ...manifest, digest: digestOf(bytes), bytes }
+  return { ...manifest, digest: computeDigest(bytes), bytes }
 }
 
 /**
@@ -118,6 +118,6 @@ export function measureLayer({ mediaType, size }: Descriptor, lastFourBytes: Buf
 }
 
 /** Returns the room that an engine needs for a blob: it stores the download, and then unpacks it. */
-export function engineBytesOf({ size, annotations }: Descriptor): number {
+export function estimateEngineBytes({ size, annotations }: Descriptor): number {
   return size + (Number(annotations?.[unpackedSize]) || 0)
 }

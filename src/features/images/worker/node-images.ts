@@ -9,16 +9,16 @@ import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
 import { EngineCache } from './engine-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
-import { platformOf, receiveUpload, imageLimit } from './image-archive.js'
+import { readPlatform, receiveUpload, imageLimit } from './image-archive.js'
 import {
-  blobsOf,
+  listBlobs,
   measureLayer,
   pushedImage,
   writeManifest,
   type ImageManifest,
   type ManifestFile,
 } from './manifest.js'
-import { offerOf, requestImage } from './pinned.js'
+import { buildOffer, requestImage } from './pinned.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
 
@@ -35,7 +35,7 @@ export class NodeImages extends ImageSource {
     handleStream(imageCalls.sendBlob, ({ image, blob }) =>
       Promise.resolve({ reply: null, output: this.readBlob(image, blob) }),
     ),
-    handle(imageCalls.offer, (query) => offerOf(this.#env.files, this.#images, query)),
+    handle(imageCalls.offer, (query) => buildOffer(this.#env.files, this.#images, query)),
     handleStream(imageCalls.export, async ({ id }, { signal }) => ({
       reply: null,
       output: await this.#images.save(id, signal),
@@ -137,7 +137,7 @@ export class NodeImages extends ImageSource {
     const describe = async ({ config, digest }: ManifestFile) => ({
       digest: config.digest,
       manifest: digest,
-      platform: await platformOf(config, blobs),
+      platform: await readPlatform(config, blobs),
     })
     const counted = observed(archive, ({ length }) => onProgress?.(length))
     const stored = await blobs.addWhole(async (put) => {
@@ -163,10 +163,10 @@ export class NodeImages extends ImageSource {
 
   readBlob(image: string, blob: string): AsyncIterable<Buffer> {
     const { blobs } = this.#context
-    const manifest = blobs.manifestOf(image)
+    const manifest = blobs.getManifest(image)
     const isPart =
-      manifest !== undefined && [manifest, ...blobsOf(manifest)].some(({ digest }) => digest === blob)
-    if (isPart && blobs.sizeOf(blob) !== undefined)
+      manifest !== undefined && [manifest, ...listBlobs(manifest)].some(({ digest }) => digest === blob)
+    if (isPart && blobs.getSize(blob) !== undefined)
       return blobs.read(blob, Buffer.allocUnsafe(blobChunkBytes))
     throw new SwarmError('NotFound', 'it no longer holds the image')
   }
@@ -176,8 +176,8 @@ export class NodeImages extends ImageSource {
     const { blobs } = this.#context
     const unneeded = await unneededOf(this.#settled())
     const builds = this.#settled().filter((image) => unneeded.includes(image))
-    const storedBytes = blobs.bytesOf(blobs.list())
-    const keptBytes = blobs.bytesOf(blobs.list().filter((image) => !builds.includes(image)))
+    const storedBytes = blobs.countBytes(blobs.list())
+    const keptBytes = blobs.countBytes(blobs.list().filter((image) => !builds.includes(image)))
     if (!dryRun) await blobs.remove(builds)
     return { builds, storedBytes, freedBytes: storedBytes - keptBytes }
   }
@@ -193,7 +193,7 @@ export class NodeImages extends ImageSource {
     const { blobs } = this.#context
     const fill = async () => {
       const pushed = await this.#push(image, {
-        sizeOf: (digest) => blobs.sizeOf(digest),
+        getSize: (digest) => blobs.getSize(digest),
         put: (content) => blobs.put(observed(content, ({ length }) => onProgress?.(length))),
       })
       const sizes = pushed.layers.map(async (layer) => measureLayer(layer, await blobs.lastBytes(layer, 4)))
@@ -207,7 +207,7 @@ export class NodeImages extends ImageSource {
   /** Learns the config's digest from a push to a registry that claims to have every blob. */
   async #probe(image: ImageDetails): Promise<string> {
     const manifest = await this.#push(image, {
-      sizeOf: () => 0,
+      getSize: () => 0,
       put: () => Promise.reject(new Error('the engine sent a blob that the registry has')),
     })
     return manifest.config.digest

@@ -39,7 +39,7 @@ export async function requestImage(
 }
 
 /** Finds a pinned image in the engine, with the registry's manifests that prove its content. */
-export async function offerOf(
+export async function buildOffer(
   files: Pick<Files, 'read' | 'size'>,
   images: Pick<EngineImages, 'list' | 'info'>,
   { nameHash, cacheKey }: { readonly nameHash: string; readonly cacheKey: string },
@@ -47,9 +47,9 @@ export async function offerOf(
   const all = await images.list()
   const isAsked = (name: string) => nameHashOf(name) === nameHash
   // The containerd store may list a name with a digest among the tags.
-  const nameOf = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
+  const findName = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
   const image =
-    all.find((one) => nameOf(one) !== undefined) ??
+    all.find((one) => findName(one) !== undefined) ??
     all.find(({ tags }) => tags.includes(localImageTag(cacheKey, 'pinned')))
   if (image === undefined) return null
   const info = await images.info()
@@ -58,7 +58,7 @@ export async function offerOf(
       .filter((path) => (sizeIfVisible(files, path) ?? Infinity) <= maxManifestBytes)
       .slice(0, 1)
       .map((path) => Buffer.from(files.read(path) ?? ''))
-  const top = read(nameOf(image)?.split('@')[1])
+  const top = read(findName(image)?.split('@')[1])
   const manifests = [...top, ...top.flatMap(manifestsIn).flatMap(read)].slice(0, maxOfferedManifests)
   return { id: image.id, manifests: manifests.map((bytes) => bytes.toString('base64')) }
 }

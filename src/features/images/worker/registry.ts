@@ -10,8 +10,8 @@ import { getSocket } from '../../../env/paced-socket.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { Chunks, ImageEnv } from './blob-store.js'
 import {
-  blobsOf,
-  digestOf,
+  listBlobs,
+  computeDigest,
   manifestType,
   type BlobId,
   type Descriptor,
@@ -30,7 +30,7 @@ export interface PullSource {
 /** The receiver of the image that an engine pushes. */
 export interface PushTarget {
   /** Returns undefined for a blob that the engine must send. */
-  sizeOf(digest: string): number | undefined
+  getSize(digest: string): number | undefined
   put(content: Chunks): Promise<BlobId>
   addManifest(bytes: Buffer): void
 }
@@ -78,13 +78,15 @@ export class LoopbackRegistry {
   /** Serves `peer` while `work` runs. */
   async serve<T>(peer: PullSource | PushTarget, work: (session: RegistrySession) => Promise<T>): Promise<T> {
     const login = { username: 'skep', password: this.#env.randomBytes(24).toString('hex') }
-    const key = keyOf(`Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`)
+    const key = hashAuthorization(
+      `Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`,
+    )
     const grant: Grant = { peer, failure: new AbortController(), wasReached: false }
     this.#grants.set(key, grant)
     try {
       const server = await this.#changes.run(async () => (this.#server ??= await this.#listen()))
       return await work({
-        name: `127.0.0.1:${portOf(server)}/${repository}`,
+        name: `127.0.0.1:${getPort(server)}/${repository}`,
         login,
         failed: grant.failure.signal,
         get wasReached() {
@@ -106,7 +108,9 @@ export class LoopbackRegistry {
   async #listen(): Promise<Server> {
     const { files } = this.#env
     const server = createServer({ requestTimeout: 0 }, (request, response) => this.#admit(request, response))
-    limitRequests(server, { isTrusted: (bytes) => this.#grants.has(keyOf(authorizationIn(bytes))) })
+    limitRequests(server, {
+      isTrusted: (bytes) => this.#grants.has(hashAuthorization(parseAuthorization(bytes))),
+    })
     server.on('connection', (socket: Socket) => {
       this.#unauthenticated.add(socket.once('close', () => this.#unauthenticated.delete(socket)))
       const [oldest] = this.#unauthenticated
@@ -121,12 +125,13 @@ export class LoopbackRegistry {
       this.#env.log.warn({ err: error.message }, 'the registry lost a connection'),
     )
     // A full disk must not stop a pull. Without the file, the next push is only slower.
-    if (portOf(server) !== lastPort) await Promise.allSettled([files.write(path, `${portOf(server)}`, 0o600)])
+    if (getPort(server) !== lastPort)
+      await Promise.allSettled([files.write(path, `${getPort(server)}`, 0o600)])
     return server
   }
 
   #admit(request: IncomingMessage, response: ServerResponse): void {
-    const grant = this.#grants.get(keyOf(request.headers.authorization ?? ''))
+    const grant = this.#grants.get(hashAuthorization(request.headers.authorization ?? ''))
     if (grant === undefined) {
       response.writeHead(401, { 'WWW-Authenticate': 'Basic realm="skep"', Connection: 'close' }).end()
       return
@@ -159,7 +164,7 @@ async function respond(
       response.writeHead(200, { ...describe({ digest, size: bytes.length }), 'Content-Type': manifestType })
       return void response.end(bytes)
     }
-    const blob = blobsOf(peer.manifest).find((one) => one.digest === name)
+    const blob = listBlobs(peer.manifest).find((one) => one.digest === name)
     if (blob === undefined || kind !== 'blobs') return reply(404)
     if (request.method !== 'GET') return reply(200, describe(blob))
     return pipeline(await peer.read(blob), response.writeHead(200, describe(blob)))
@@ -167,10 +172,11 @@ async function respond(
 
   // Engines send a blob in one piece, with either PATCH or PUT. So an upload needs no state.
   const upload = { Location: `/v2/${repository}/blobs/uploads/new`, 'Docker-Upload-UUID': 'new' }
-  const sizeOf = (digest: string) => (/^sha256:[0-9a-f]{64}$/.test(digest) ? peer.sizeOf(digest) : undefined)
+  const getSize = (digest: string) =>
+    /^sha256:[0-9a-f]{64}$/.test(digest) ? peer.getSize(digest) : undefined
   switch (action) {
     case 'HEAD blobs': {
-      const size = sizeOf(name)
+      const size = getSize(name)
       return size === undefined ? reply(404) : reply(200, describe({ digest: name, size }))
     }
     case 'POST blobs/uploads':
@@ -180,12 +186,12 @@ async function respond(
     case 'PUT blobs/uploads': {
       const digest = searchParams.get('digest') ?? ''
       if (request.headers['content-length'] !== '0') await peer.put(request)
-      return sizeOf(digest) === undefined ? reply(400) : reply(201, { 'Docker-Content-Digest': digest })
+      return getSize(digest) === undefined ? reply(400) : reply(201, { 'Docker-Content-Digest': digest })
     }
     case 'PUT manifests': {
       const bytes = await buffer(request)
       peer.addManifest(bytes)
-      return reply(201, { 'Docker-Content-Digest': digestOf(bytes) })
+      return reply(201, { 'Docker-Content-Digest': computeDigest(bytes) })
     }
     default:
       return reply(404)
@@ -197,6 +203,7 @@ function isHangUp(error: unknown): boolean {
   return ['ECONNRESET', 'ERR_STREAM_PREMATURE_CLOSE', 'ERR_STREAM_UNABLE_TO_PIPE'].includes(code)
 }
 
-const authorizationIn = (bytes: Buffer) => /^Authorization: (.*)/m.exec(bytes.toString('latin1'))?.[1] ?? ''
-const keyOf = (authorization: string) => digestOf(Buffer.from(authorization))
-const portOf = (server: Server) => (server.address() as AddressInfo).port
+const parseAuthorization = (bytes: Buffer) =>
+  /^Authorization: (.*)/m.exec(bytes.toString('latin1'))?.[1] ?? ''
+const hashAuthorization = (authorization: string) => computeDigest(Buffer.from(authorization))
+const getPort = (server: Server) => (server.address() as AddressInfo).port

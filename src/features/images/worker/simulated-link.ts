@@ -5,7 +5,7 @@ import { hexOf } from '../../../model/images/local-images.js'
 import type { SimWorld } from '../../../worker/engine/index.js'
 import type { ImageDetails } from './engine-images.js'
 import type { EngineLink } from './engine-link.js'
-import { digestOf } from './manifest.js'
+import { computeDigest } from './manifest.js'
 import { repository, type PullSource, type PushTarget } from './registry.js'
 
 const configPrefix = 'simulated image '
@@ -20,8 +20,8 @@ export class SimulatedLink implements EngineLink {
 
   async push({ id }: ImageDetails, target: PushTarget): Promise<void> {
     const bytes = Buffer.from(`${configPrefix}${id}`)
-    const config = { mediaType: 'text/plain', digest: digestOf(bytes), size: bytes.length }
-    if (target.sizeOf(config.digest) === undefined) await target.put([bytes])
+    const config = { mediaType: 'text/plain', digest: computeDigest(bytes), size: bytes.length }
+    if (target.getSize(config.digest) === undefined) await target.put([bytes])
     target.addManifest(Buffer.from(JSON.stringify({ config, layers: [] })))
   }
 
@@ -31,7 +31,7 @@ export class SimulatedLink implements EngineLink {
     if (layers.length > 0)
       throw new SwarmError('Unimplemented', 'the simulated engine cannot load a real image')
     const content = await text(Readable.from(await source.read(config)))
-    if (digestOf(Buffer.from(content)) !== config.digest)
+    if (computeDigest(Buffer.from(content)) !== config.digest)
       throw new Error('the config does not match its digest')
     const id = content.slice(configPrefix.length)
     const image = images.find(id) ?? { id, createdAtMs: env.nowMs(), tags: [], digests: [] }

@@ -13,20 +13,20 @@ import { writeTar } from '../../../../src/env/tar.js'
 import { hexOf } from '../../../../src/model/images/local-images.js'
 import { BlobStore } from '../../../../src/features/images/worker/blob-store.js'
 import {
-  archiveOf,
+  streamArchive,
   receiveUpload,
   storeArchive,
   imageLimit,
   maxImageBytes,
 } from '../../../../src/features/images/worker/image-archive.js'
-import { digestOf, writeManifest } from '../../../../src/features/images/worker/manifest.js'
+import { computeDigest, writeManifest } from '../../../../src/features/images/worker/manifest.js'
 import { eventually } from '../../../lib/eventually.js'
 
-const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: digestOf(bytes), size: bytes.length })
+const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: computeDigest(bytes), size: bytes.length })
 
 /** Returns an archive as Docker 25 saves it. */
 function saved(config: Buffer, layers: readonly Buffer[]): Readable {
-  const nameOf = (bytes: Buffer) => `blobs/sha256/${hexOf(digestOf(bytes))}`
+  const nameOf = (bytes: Buffer) => `blobs/sha256/${hexOf(computeDigest(bytes))}`
   const listing = [{ Config: nameOf(config), Layers: layers.map(nameOf) }]
   const files = [
     ...[config, ...layers].map((bytes) => [nameOf(bytes), bytes] as const),
@@ -39,7 +39,7 @@ test("an engine's archive gives its layers with their compression, and a known b
   const [config, plain, packed] = [Buffer.from('{}'), Buffer.from('layer'), gzipSync('layer')]
   const stored: Buffer[] = []
   const { layers } = await storeArchive(saved(config, [packed, plain]), {
-    sizeOf: (digest) => (digest === digestOf(packed) ? packed.length : undefined),
+    getSize: (digest) => (digest === computeDigest(packed) ? packed.length : undefined),
     put: async (content) => {
       const bytes = await buffer(Readable.from(content))
       stored.push(bytes)
@@ -61,7 +61,8 @@ function newStore(context: TestContext): BlobStore {
 
 const uploadTo = (blobs: BlobStore, archive: Readable, count: (bytes: number) => void = () => undefined) =>
   blobs.addWhole((put) => receiveUpload(archive, { blobs, put, count }))
-const configOf = (layer: Buffer) => Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(layer)] } }))
+const configOf = (layer: Buffer) =>
+  Buffer.from(JSON.stringify({ rootfs: { diff_ids: [computeDigest(layer)] } }))
 
 test('a slow upload keeps its own blobs, but not those of an upload that has failed', async (context) => {
   const blobs = newStore(context)
@@ -94,14 +95,14 @@ test('several deployments can add the same image at once', async (context) => {
   const fill = async () =>
     writeManifest({ config: { mediaType: '', ...(await blobs.put([Buffer.from('{}')])) }, layers: [] }, [])
   await Promise.all(Array.from({ length: 8 }, () => blobs.add(fill)))
-  assert.deepEqual(blobs.list(), [digestOf(Buffer.from('{}'))])
+  assert.deepEqual(blobs.list(), [computeDigest(Buffer.from('{}'))])
 })
 
 test('an upload must have the layers that its config names', async (context) => {
   const blobs = newStore(context)
   const upload = (config: object, layers = [Buffer.from('own')]) =>
     uploadTo(blobs, saved(Buffer.from(JSON.stringify(config)), layers))
-  const [own, foreign] = [digestOf(Buffer.from('own')), digestOf(Buffer.from('foreign'))]
+  const [own, foreign] = [computeDigest(Buffer.from('own')), computeDigest(Buffer.from('foreign'))]
   const naming = (...diff_ids: string[]) => ({ rootfs: { diff_ids } })
   const { layers } = await upload(naming(foreign, own), [gzipSync('foreign'), Buffer.from('own')])
   assert.deepEqual(
@@ -111,7 +112,7 @@ test('an upload must have the layers that its config names', async (context) => 
   await assert.rejects(upload(naming(foreign)), /lacks the layer/)
   await assert.rejects(upload(naming(own, foreign)), /names other layers/)
   const zstd = Buffer.from('28b52ffd', 'hex')
-  await assert.rejects(upload(naming(digestOf(zstd)), [zstd]), /must be plain/)
+  await assert.rejects(upload(naming(computeDigest(zstd)), [zstd]), /must be plain/)
   // Only Go reads these keys.
   for (const config of [
     { ...naming(own), RootFS: { diff_ids: [foreign] } },
@@ -123,7 +124,7 @@ test('an upload must have the layers that its config names', async (context) => 
 test('an archive for an engine breaks off if a holder sends other content', async () => {
   const manifest = writeManifest({ config: blobOf(Buffer.from('genuine')), layers: [] }, [])
   const archive = (content: string) =>
-    buffer(archiveOf({ manifest, read: () => Promise.resolve([Buffer.from(content)]) }, 'app:1'))
+    buffer(streamArchive({ manifest, read: () => Promise.resolve([Buffer.from(content)]) }, 'app:1'))
   assert.match(String(await archive('genuine')), /"RepoTags":\["app:1"\]/)
   await assert.rejects(archive('malware'), /has not arrived intact/)
 })

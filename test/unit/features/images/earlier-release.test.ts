@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { imageUse, specsFor } from '../../../../src/features/images/manager/plan.js'
+import { imageUse, listRequestableSpecs } from '../../../../src/features/images/manager/plan.js'
 import { missingImage } from '../../../../src/features/images/manager/problems.js'
 import { newMove } from '../../../../src/manager/control/volume-moves.js'
 import { imagesToSave } from '../../../../src/manager/policy/local-images.js'
@@ -28,7 +28,9 @@ test("the running release's built image follows a move, is backed up, and is mis
     const backupTarget = { url: 's3:bucket', credentials: '', key: 'key', image: 'restic' }
     for (const { id } of tx.clusters.list()) tx.update('clusters', id, { backupTarget })
   })
-  assert.ok(specsFor(view, target).some((spec) => spec.TaskTemplate?.ContainerSpec?.Image === image(1)))
+  assert.ok(
+    listRequestableSpecs(view, target).some((spec) => spec.TaskTemplate?.ContainerSpec?.Image === image(1)),
+  )
   assert.deepEqual(
     imagesToSave(view).map(({ id }) => id),
     [digest(2), digest(1)],

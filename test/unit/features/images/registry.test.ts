@@ -5,8 +5,8 @@ import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import {
-  digestOf,
-  engineBytesOf,
+  computeDigest,
+  estimateEngineBytes,
   measureLayer,
   pushedImage,
   writeManifest,
@@ -17,7 +17,7 @@ import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const descriptorOf = (content: string | Buffer, mediaType = 'application/json') => ({
   mediaType,
-  digest: digestOf(Buffer.from(content)),
+  digest: computeDigest(Buffer.from(content)),
   size: content.length,
 })
 const imageOf = (config: string) => writeManifest({ config: descriptorOf(config), layers: [] }, [])
@@ -95,7 +95,7 @@ test('a manifest tells how much room an engine needs for a layer', () => {
   const { layers } = writeManifest({ config: descriptorOf('{}'), layers: [layer] }, [
     measureLayer(layer, zeros.subarray(-4)),
   ])
-  assert.deepEqual(layers.map(engineBytesOf), [1_000_000 + zeros.length])
+  assert.deepEqual(layers.map(estimateEngineBytes), [1_000_000 + zeros.length])
   assert.equal(layers[0]?.mediaType, 'application/vnd.oci.image.layer.v1.tar+gzip')
   assert.equal(measureLayer({ ...layer, size: 3e9 }, zeros.subarray(-4)), 2 ** 32 + 1_000_000)
 })

@@ -14,7 +14,7 @@ import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { imageCalls } from '../../../../src/features/images/calls.js'
 import { handle, handleStream } from '../../../../src/wire/rpc/index.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
-import { digestOf } from '../../../../src/features/images/worker/manifest.js'
+import { computeDigest } from '../../../../src/features/images/worker/manifest.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { calleeServing } from '../../../lib/fakes/calls.js'
 import { eventually } from '../../../lib/eventually.js'
@@ -25,13 +25,15 @@ const json = (value: object) => Buffer.from(JSON.stringify(value))
 
 function anImage(content: string, architecture = 'amd64') {
   const layer = Buffer.from(content)
-  const config = json({ architecture, os: 'linux', rootfs: { diff_ids: [digestOf(layer)] } })
-  return { layer, config, manifest: json({ config: { digest: digestOf(config) } }) }
+  const config = json({ architecture, os: 'linux', rootfs: { diff_ids: [computeDigest(layer)] } })
+  return { layer, config, manifest: json({ config: { digest: computeDigest(config) } }) }
 }
 
 const [genuine, forArm, forged] = [anImage('app'), anImage('app', 'arm64'), anImage('backdoor')]
-const index = json({ manifests: [forArm, genuine].map(({ manifest }) => ({ digest: digestOf(manifest) })) })
-const name = `registry.example.com/app:1@${digestOf(index)}`
+const index = json({
+  manifests: [forArm, genuine].map(({ manifest }) => ({ digest: computeDigest(manifest) })),
+})
+const name = `registry.example.com/app:1@${computeDigest(index)}`
 
 interface Offer {
   readonly config: Buffer
@@ -41,7 +43,7 @@ interface Offer {
 const honest: Offer = { ...genuine, proof: [index, genuine.manifest] }
 
 function archiveOf({ config, layer }: Offer): Readable {
-  const pathOf = (blob: Buffer) => `blobs/sha256/${hexOf(digestOf(blob))}`
+  const pathOf = (blob: Buffer) => `blobs/sha256/${hexOf(computeDigest(blob))}`
   const listing = json([{ Config: pathOf(config), Layers: [pathOf(layer)] }])
   const entry = (name: string, content: Buffer) => ({ name, content })
   const entries = [
@@ -73,7 +75,7 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
         nodeId === 'silent'
           ? new Promise<never>(() => undefined)
           : manifests
-            ? { id: digestOf(index), manifests }
+            ? { id: computeDigest(index), manifests }
             : null,
       ),
       handleStream(imageCalls.export, () =>
@@ -140,7 +142,7 @@ test("a worker's image reaches the target through the leader, although others li
   assert.equal(await request(), 'done')
   assert.ok(env.monotonicMs() - startMs < imageCalls.offer.limits.timeoutMs)
   await env.advanceAsync(5000)
-  assert.deepEqual(target.copies, [`${digestOf(genuine.config)} from leader to target`])
+  assert.deepEqual(target.copies, [`${computeDigest(genuine.config)} from leader to target`])
 })
 
 for (const [what, offer, reason] of [
