@@ -26,7 +26,7 @@ interface Changes {
   readonly ended: NotifyState['announced']
 }
 
-const topicOf = ({ id, topic }: Problem) => topic ?? id
+const getTopic = ({ id, topic }: Problem) => topic ?? id
 
 /**
  * Posts the problems that begin, last and end to the URL of `skep.notify`. The store has the announced ones, so a new leader
@@ -43,15 +43,15 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
     function lastingChanges({ announced, count }: NotifyState): Changes {
       const facts = leaderFacts(manager, store.view, { nowMs: store.clock.nowMs(), unixMs: env.nowMs() })
       const { open, acknowledged } = findProblems(facts)
-      const present = new Set([...open, ...acknowledged].map(topicOf))
+      const present = new Set([...open, ...acknowledged].map(getTopic))
       const known = new Set(announced.map(({ topic }) => topic))
       const begun = open.filter(
         (problem) =>
-          !known.has(topicOf(problem)) && problem.id !== undeliveredId(count) && !isProgress(facts, problem),
+          !known.has(getTopic(problem)) && problem.id !== undeliveredId(count) && !isProgress(facts, problem),
       )
       const ended = announced.filter(({ topic }) => !present.has(topic))
       const nowMs = env.monotonicMs()
-      const topics = [...begun.map(topicOf), ...ended.map(({ topic }) => topic)]
+      const topics = [...begun.map(getTopic), ...ended.map(({ topic }) => topic)]
       changedAtMs = new Map(topics.map((topic) => [topic, changedAtMs.get(topic) ?? nowMs]))
       const hasLasted = (topic: string) => nowMs - (changedAtMs.get(topic) ?? nowMs) >= lastsMs
       const due = new Set(
@@ -59,9 +59,9 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
       )
       return {
         begun: begun
-          .filter((problem) => hasLasted(topicOf(problem)))
+          .filter((problem) => hasLasted(getTopic(problem)))
           .slice(0, maxAnnounced - announced.length),
-        lasting: open.filter((problem) => due.has(topicOf(problem))),
+        lasting: open.filter((problem) => due.has(getTopic(problem))),
         ended: ended.filter(({ topic }) => hasLasted(topic)),
       }
     }
@@ -75,7 +75,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
 
     async function deliver(cluster: Cluster, state: NotifyState, changes: Changes): Promise<void> {
       const posted = [...changes.begun, ...changes.lasting]
-      const topics = [...posted.map(topicOf), ...changes.ended.map(({ topic }) => topic)]
+      const topics = [...posted.map(getTopic), ...changes.ended.map(({ topic }) => topic)]
       const id = problemId(state.url, state.count, topics.join())
       try {
         await postNotification(env, web, cluster, { id, ...changes })
@@ -88,7 +88,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
       const announced = [
         ...state.announced.filter(({ topic }) => !topics.includes(topic)),
         ...posted.map((problem) => ({
-          topic: topicOf(problem),
+          topic: getTopic(problem),
           text: cutText(problem.text, maxTextLength),
           atMs: env.nowMs(),
         })),

@@ -52,7 +52,10 @@ export async function postNotification(
   const { id, begun, lasting = [], ended } = notification
   const body = JSON.stringify({
     // Mark a restored swarm, because it has the same ID and webhook as the original.
-    text: textOf(`${awaitsTakeOver ? 'Restored swarm' : 'Swarm'} ${swarmId.slice(0, 12)}`, notification),
+    text: formatNotification(
+      `${awaitsTakeOver ? 'Restored swarm' : 'Swarm'} ${swarmId.slice(0, 12)}`,
+      notification,
+    ),
     id,
     swarmId,
     begun: begun.map(printableProblem),
@@ -95,17 +98,17 @@ function printableProblem(problem: Problem): unknown {
   )
 }
 
-function lineOf(heading: string, { text, remedies }: Problem): string {
+function formatLine(heading: string, { text, remedies }: Problem): string {
   const [first] = remedies.map(withIntactCommand)
   return [`${heading}: ${text}.`, first?.text, first?.command && commandLine(first.command)]
     .filter(Boolean)
     .join(' ')
 }
 
-function textOf(sender: string, { remark, begun, lasting = [], ended }: Notification): string {
+function formatNotification(sender: string, { remark, begun, lasting = [], ended }: Notification): string {
   const lines = [
-    ...begun.map((problem) => lineOf('Problem', problem)),
-    ...lasting.map((problem) => lineOf('Still', problem)),
+    ...begun.map((problem) => formatLine('Problem', problem)),
+    ...lasting.map((problem) => formatLine('Still', problem)),
     ...ended.map(({ text }) => `Ended: ${text}`),
   ]
   return [
