@@ -7,7 +7,7 @@ export function addSeries(parts: readonly (readonly number[])[]): readonly numbe
 }
 
 /** Cuts a series into runs of `size` values. Only the first, oldest run may be shorter. */
-export function runsOf<T>(series: readonly T[], size: number): readonly (readonly T[])[] {
+export function splitIntoRuns<T>(series: readonly T[], size: number): readonly (readonly T[])[] {
   const runs = []
   for (let end = series.length; end > 0; end -= size) runs.unshift(series.slice(Math.max(0, end - size), end))
   return runs

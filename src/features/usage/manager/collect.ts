@@ -2,7 +2,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { reservedOn } from '../../../manager/scheduler/index.js'
 import { errorText } from '../../../model/errors.js'
 import { hostnameOf, type Node } from '../../../model/objects.js'
-import { runsOf, totalOfSeries } from '../../series.js'
+import { splitIntoRuns, totalOfSeries } from '../../series.js'
 import { isDead, isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import { stepsPerMinute, sumOfSeries, usageCall, usageStepMs, type UsageReport } from '../calls.js'
@@ -81,7 +81,7 @@ async function ask(
 
 function byMinute({ history, diskHistory = [] }: UsageReport) {
   const averages = (series: readonly number[]) =>
-    runsOf(series, stepsPerMinute).map((minute) => Math.round(totalOfSeries(minute) / minute.length))
+    splitIntoRuns(series, stepsPerMinute).map((minute) => Math.round(totalOfSeries(minute) / minute.length))
   return {
     nanoCpus: averages(history.nanoCpus),
     memoryBytes: averages(history.memoryBytes),
