@@ -134,13 +134,13 @@ function serviceRow(view: View, serviceId: string, tasks: readonly TaskRow[]): U
     serviceId,
     serviceName: view.services.get(serviceId)?.spec.Name ?? serviceId,
     tasks: tasks.length,
-    nanoCpus: totalOf(tasks.map(({ nanoCpus }) => nanoCpus)),
-    memoryBytes: totalOf(tasks.map(({ memoryBytes }) => memoryBytes)),
+    nanoCpus: sumUsage(tasks.map(({ nanoCpus }) => nanoCpus)),
+    memoryBytes: sumUsage(tasks.map(({ memoryBytes }) => memoryBytes)),
   }
 }
 
 /** Adds up usage, reservations and limits. If any of the inputs has no limit, the total has none either. */
-function totalOf(parts: readonly ResourceUsage[]): ResourceUsage {
+function sumUsage(parts: readonly ResourceUsage[]): ResourceUsage {
   const sum = (key: keyof ResourceUsage) => parts.reduce((total, part) => total + (part[key] ?? 0), 0)
   return resource(
     parts.some(({ used }) => used !== undefined) ? sum('used') : undefined,

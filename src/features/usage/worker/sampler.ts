@@ -161,13 +161,15 @@ function useBetween(
   now: Reading,
 ): { node: Use; tasks: ReadonlyMap<string, Use> } {
   const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000
-  const useOf = (first: Counters | undefined, { cpuSeconds, memoryBytes }: Counters): Use => {
+  const computeUse = (first: Counters | undefined, { cpuSeconds, memoryBytes }: Counters): Use => {
     // The CPU counter resets to zero when the container is restarted, so it can go backwards.
     if (first === undefined || cpuSeconds < first.cpuSeconds || seconds <= 0) return { memoryBytes }
     return { nanoCpus: Math.round(((cpuSeconds - first.cpuSeconds) / seconds) * 1e9), memoryBytes }
   }
   return {
-    node: useOf(before?.node, now.node),
-    tasks: new Map(Array.from(now.tasks, ([id, counters]) => [id, useOf(before?.tasks.get(id), counters)])),
+    node: computeUse(before?.node, now.node),
+    tasks: new Map(
+      Array.from(now.tasks, ([id, counters]) => [id, computeUse(before?.tasks.get(id), counters)]),
+    ),
   }
 }
