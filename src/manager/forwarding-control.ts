@@ -76,7 +76,7 @@ export function forwardingControl(
   leads: () => boolean,
   forward: (name: keyof Control, args: unknown) => Promise<unknown>,
 ): Control {
-  return controlOf((name, args) => (leads() ? writeOf(local, name)(args) : forward(name, args)))
+  return buildControl((name, args) => (leads() ? getWrite(local, name)(args) : forward(name, args)))
 }
 
 /**
@@ -88,16 +88,16 @@ export function gatedControl(
   view: VersionView,
   mustAllow?: (name: keyof Control) => void,
 ): Control {
-  return controlOf(async (name, args) => {
+  return buildControl(async (name, args) => {
     mustAllow?.(name)
     const needed = [
       ...features.filter(({ writes }) => writes?.includes(name)),
-      ...labelledSpecsIn(name, args).flatMap(({ Labels, TaskTemplate }) =>
+      ...extractLabelledSpecs(name, args).flatMap(({ Labels, TaskTemplate }) =>
         featuresOfLabels({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
       ),
     ]
     for (const feature of needed) requireFeature(view, feature)
-    return writeOf(control, name)(args)
+    return getWrite(control, name)(args)
   })
 }
 
@@ -119,25 +119,25 @@ export function applyForwarded(
   }
   const known = new Map(Object.entries(localNetworks))
   const control = controlFor((nameOrId) => Promise.resolve(known.get(nameOrId)))
-  return writeOf(control, name as keyof Control)(args)
+  return getWrite(control, name as keyof Control)(args)
 }
 
-export function serviceSpecIn(name: keyof Control, args: unknown): ServiceSpec {
+export function extractServiceSpec(name: keyof Control, args: unknown): ServiceSpec {
   if (name !== 'createService' && name !== 'updateService') return {}
   return (args as WriteArgs<typeof name>).spec
 }
 
-function labelledSpecsIn(
+function extractLabelledSpecs(
   name: keyof Control,
   args: unknown,
 ): readonly Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>[] {
   if (name === 'deployStack') return (args as WriteArgs<typeof name>).stack.services
   if (name === 'updateSwarm') return [(args as WriteArgs<typeof name>).spec]
-  return [serviceSpecIn(name, args)]
+  return [extractServiceSpec(name, args)]
 }
 
 /** Builds a `Control` from one function for all writes. */
-export function controlOf(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
+export function buildControl(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
   // Each request builds one. V8 copies an object much faster than it adds this many members to an empty one.
   const control: Record<keyof Control, unknown> = { ...names }
   for (const name of Object.keys(names) as (keyof Control)[])
@@ -145,6 +145,6 @@ export function controlOf(write: (name: keyof Control, args: unknown) => Promise
   return control as Control
 }
 
-export function writeOf(control: Control, name: keyof Control): Write {
+export function getWrite(control: Control, name: keyof Control): Write {
   return control[name] as Write
 }

@@ -46,7 +46,7 @@ export async function* readLogs(
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch, void, undefined> {
   const { view, stopped } = host
-  const starts = tail === undefined ? new Map() : startsOf(view, selector, tail, options.follow)
+  const starts = tail === undefined ? new Map() : computeStarts(view, selector, tail, options.follow)
   const cursors = new LogCursors({ options, starts }, (taskId) => view.tasks.get(taskId) !== undefined)
   /** The unreachable nodes that the reader knows of. Each new leader reports them again. */
   const away = new Set<string>()
@@ -83,7 +83,7 @@ export async function* readLogs(
  * Returns where each task's log starts: `tail` lines from its end. With `follow`, tasks that have not started yet are
  * omitted, so their logs are read in full.
  */
-function startsOf(view: View, selector: LogSelector, tail: number, follow: boolean): LogStarts {
+function computeStarts(view: View, selector: LogSelector, tail: number, follow: boolean): LogStarts {
   const tasks = selectedTasks(view, selector).filter(
     ({ status }) => !follow || status.state >= TaskState.Starting,
   )

@@ -7,7 +7,7 @@ import { createControl } from './control/index.js'
 import { Attachments } from './control/attachments.js'
 import type { ControlContext } from './control/context.js'
 import type { Control } from './control/interface.js'
-import { localNetworksIn } from './control/services/resolve-networks.js'
+import { findLocalNetworks } from './control/services/resolve-networks.js'
 import { dataLocateLoop } from './data/locate-loop.js'
 import { idleDataLoop } from './data/idle-loop.js'
 import { keptVolumeLoop } from './data/kept-volume-loop.js'
@@ -31,7 +31,7 @@ import { NoLeaderError, type RaftDriver } from '../raft/index.js'
 import { firstFailureLoop } from './orchestrator/first-failure-loop.js'
 import { overlapLoop } from './orchestrator/overlap/overlap-loop.js'
 import type { ManagerContext, ManagerPart } from './part.js'
-import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
+import { listNodeObstacles, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from './loop/loop.js'
 import { noteRemoval } from './data/choices.js'
 import type { Store, View } from '../store/store.js'
@@ -40,7 +40,7 @@ import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca/ca-server.js'
 import { bootstrap, completeRecovery, type LeaderNode, type NewCluster, type Recovery } from './bootstrap.js'
 import { encryptionLoop } from './encryption-loop.js'
-import { forwardingControl, gatedControl, serviceSpecIn, type Forward } from './forwarding-control.js'
+import { forwardingControl, gatedControl, extractServiceSpec, type Forward } from './forwarding-control.js'
 import { hasNotReachedLeader, LeaderAccess, noLeaderError } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
@@ -92,7 +92,7 @@ export class Manager implements ManagerContext {
   readonly parts: readonly ManagerPart[]
   readonly workerParts: ManagerContext['workerParts']
   readonly calleeOf: CalleeOf
-  readonly probeOf: ManagerContext['probeOf']
+  readonly getProbe: ManagerContext['getProbe']
   readonly changes: ChangeFeed
   readonly env: Env
   readonly web: Web
@@ -141,8 +141,8 @@ export class Manager implements ManagerContext {
       /** See `DispatcherOptions.isOwnAgentAlive`. */
       readonly isOwnAgentAlive: () => boolean
       readonly whyUnreachable: WhyUnreachable
-      /** See `DispatcherOptions.probeOf`. */
-      readonly probeOf: (nodeId: string) => HostProbe | undefined
+      /** See `DispatcherOptions.getProbe`. */
+      readonly getProbe: (nodeId: string) => HostProbe | undefined
     },
   ) {
     this.env = env
@@ -155,7 +155,7 @@ export class Manager implements ManagerContext {
     this.events = options.events
     this.nodeId = options.node.id
     this.parts = options.parts
-    this.probeOf = options.probeOf
+    this.getProbe = options.getProbe
     this.workerParts = options.workerParts
     this.calleeOf = options.calleeOf
     this.changes = new ChangeFeed(store)
@@ -181,7 +181,10 @@ export class Manager implements ManagerContext {
         this.controlFor(findLocalNetwork, caller),
         () => this.members.leads,
         async (name, args) => {
-          const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
+          const localNetworks = await findLocalNetworks(
+            { store, findLocalNetwork },
+            extractServiceSpec(name, args),
+          )
           const write = { name, args, localNetworks, ...(caller && { caller }) }
           return this.#leader.persist(() => options.forward(write), hasNotReachedLeader)
         },
@@ -199,7 +202,7 @@ export class Manager implements ManagerContext {
       dialLeader: () => options.leader.dialSessions(),
       hasRelays: () => this.members.hasOtherManagers(options.node.id),
       isOwnAgentAlive: options.isOwnAgentAlive,
-      probeOf: options.probeOf,
+      getProbe: options.getProbe,
       siteSource: this.parts.find((part) => part.siteSource)?.siteSource,
     })
   }
@@ -218,7 +221,7 @@ export class Manager implements ManagerContext {
   }
 
   /** Returns a node's current role. After a demotion or removal, its certificate still names the old one. */
-  roleOf(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
+  getRole(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
     // A follower may not have heard of a recent join or promotion yet, so it trusts a certificate that is newer than
     // the one in its store. The leader's store is always up to date.
     const mayBeNewer = certificate !== undefined && !this.isLeading
@@ -285,7 +288,7 @@ export class Manager implements ManagerContext {
   }
 
   managerStatus(node: Node) {
-    return this.members.statusOf(node.id)
+    return this.members.getManagerStatus(node.id)
   }
 
   /** Records that a user has removed a volume of a node. Works only on the leader. */
@@ -425,7 +428,7 @@ export class Manager implements ManagerContext {
       schedulerLoop,
       rebalancerLoop,
       dataSearchLoop(inspectThrough(env, calleeOf)),
-      volumeMoverLoop(obstaclesOn, calleeOf, parts.find((part) => part.fetchFiles)?.fetchFiles),
+      volumeMoverLoop(listNodeObstacles, calleeOf, parts.find((part) => part.fetchFiles)?.fetchFiles),
       dataLocateLoop(inspectThrough(env, calleeOf)),
       dataReleaseLoop(inspectThrough(env, calleeOf)),
       idleDataLoop(inspectThrough(env, calleeOf)),

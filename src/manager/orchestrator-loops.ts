@@ -5,14 +5,14 @@ import { volumeEnforcer } from './orchestrator/enforcer/volume-enforcer.js'
 import { jobLoop } from './orchestrator/jobs/job-loop.js'
 import { taskReaper } from './orchestrator/reaper/task-reaper.js'
 import { serviceLoop } from './orchestrator/service-loop.js'
-import { fitsInsteadOf } from './scheduler/index.js'
+import { fitsAsReplacement } from './scheduler/index.js'
 
 /**
- * The orchestrator's control loops. They need the scheduler's `fitsInsteadOf`, which is passed in here because the
+ * The orchestrator's control loops. They need the scheduler's `fitsAsReplacement`, which is passed in here because the
  * orchestrator and the scheduler must not import each other.
  */
 export const orchestratorLoops = [
-  serviceLoop(fitsInsteadOf),
+  serviceLoop(fitsAsReplacement),
   jobLoop,
   dependencyLoop,
   constraintEnforcer,

@@ -55,11 +55,11 @@ export interface ManagerContext {
   readonly nodeId: string
   readonly calleeOf: CalleeOf
   /** Undefined if the node's host cannot be probed. */
-  readonly probeOf: (nodeId: string) => HostProbe | undefined
+  readonly getProbe: (nodeId: string) => HostProbe | undefined
   readonly parts: readonly ManagerPart[]
   /** The features' parts on the worker of this node. */
   readonly workerParts: readonly { readonly shared?: object }[]
-  managerStatus(node: Node): ReturnType<ManagerMembers['statusOf']>
+  managerStatus(node: Node): ReturnType<ManagerMembers['getManagerStatus']>
   readBarrier(): Promise<void>
 }
 

@@ -72,7 +72,7 @@ export function migrationServer(
       handle(migrationCalls.inventory, (args, context) => callsFor(context).inventory(args)),
       handle(migrationCalls.step, (args, context) => callsFor(context).step(args)),
     ],
-    roleOf: ({ role }) => role,
+    getRole: ({ role }) => role,
   })
 }
 

@@ -136,7 +136,7 @@ export interface ManagerBackend extends ManagerReader {
   /** Routes use it through `request.access`. */
   readonly access: Pick<
     AccessControl,
-    'isAdministrator' | 'restrictionOf' | 'controlAs' | 'note' | 'tryToNote' | 'noteFailure'
+    'isAdministrator' | 'getRestriction' | 'controlAs' | 'note' | 'tryToNote' | 'noteFailure'
   >
   /**
    * Streams the log messages of all matching tasks from all nodes. Works on any manager. Ends at the end of the logs

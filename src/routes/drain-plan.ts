@@ -4,7 +4,7 @@ import { checkMove, newMove } from '../manager/control/volume-moves.js'
 import { anonymousTargets } from '../manager/data/anonymous.js'
 import { declaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
-import { explainTask, obstaclesOn } from '../manager/scheduler/index.js'
+import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
 import { MoveStep } from '../manager/transfer/volumes/move-step.js'
 import { fullVisibility } from '../model/access/visibility.js'
 import { SwarmError, wrongState } from '../model/errors.js'
@@ -28,9 +28,9 @@ import {
   runsOnlyOnce,
 } from '../model/tasks/task-predicates.js'
 import { TaskState } from '../model/tasks/task-state.js'
-import { copyOn, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
+import { findCopy, hostnameOfCopy, tasksUsing } from '../manager/data/copies.js'
 import { slotKey } from '../store/index-keys.js'
-import { activeMoveOf } from '../manager/data/moves.js'
+import { findActiveMove } from '../manager/data/moves.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import type { TimedView, View } from '../store/store.js'
 import type { DrainPlan } from './schema/placement.js'
@@ -89,7 +89,7 @@ export class DrainPlanner {
     if (isTemplate(copy)) {
       return `Skep moves only volumes with a fixed name. Scale the service to 0, copy the files to another node, run ${inline(argv('skep volume use', copy.source, 'NODE', { '--from': nodeArgument(view, this.#node) }))}, and scale it up again`
     }
-    const running = activeMoveOf(view, copy.source)
+    const running = findActiveMove(view, copy.source)
     if (running?.from.nodeId === this.#node.id)
       return this.#assume(running.volumes, [{ ...running.to, replace: running.replace }])
     const targets: Target[] = []
@@ -127,7 +127,7 @@ export class DrainPlanner {
     const move = { ...newMove, ...meta, volumes, from, to, replace }
     // The move has no record to update.
     const store = { ...this.#store, update: () => Promise.resolve() }
-    const step = new MoveStep({ env, store, obstaclesOn, calleeOf }, move, this.#signal)
+    const step = new MoveStep({ env, store, obstaclesOn: listNodeObstacles, calleeOf }, move, this.#signal)
     try {
       this.#reserved.set(to.nodeId, await step.check({ reservedBytes: this.#reserved.get(to.nodeId) ?? 0 }))
       return undefined
@@ -146,7 +146,7 @@ export class DrainPlanner {
       .filter(takesTasks)
       .map((node) => ({
         node,
-        copies: Number(copyOn(view, copy, node.id) !== undefined),
+        copies: Number(findCopy(view, copy, node.id) !== undefined),
         tasks: [...view.tasks.by('node', node.id), ...this.#assumed].filter(
           (task) => task.nodeId === node.id && isActiveTask(task),
         ).length,
@@ -163,7 +163,7 @@ export class DrainPlanner {
     const [view, hostname] = [this.#view, hostnameOf(node)]
     let replace = false
     for (const volume of volumes.map(parseVolumeName)) {
-      const there = copyOn(view, volume, node.id)
+      const there = findCopy(view, volume, node.id)
       const [replica] = [...(there?.users ?? []), ...tasksUsing(view, volume, node.id).map(replicaName)]
       if (replica !== undefined)
         throw wrongState(`${replica} uses its own ${volumeKey(volume)} on ${hostname}`)
@@ -180,7 +180,7 @@ export class DrainPlanner {
     const tasks = this.#tasksOf(volumes, node.id)
     for (const task of tasks) {
       const assumed = [...this.#assumed, ...tasks]
-      const obstacles = await obstaclesOn(this.#env, this.#store, task, node.id, this.#signal, assumed)
+      const obstacles = await listNodeObstacles(this.#env, this.#store, task, node.id, this.#signal, assumed)
       if (obstacles.length > 0)
         throw wrongState(`${replicaName(task)} cannot run on ${hostname}: ${obstacles.join(', ')}`)
     }
@@ -194,7 +194,7 @@ export class DrainPlanner {
 
   #replicasOf(volumes: readonly string[]): readonly string[] {
     const replicas = volumes.flatMap(
-      (name) => copyOn(this.#view, parseVolumeName(name), this.#node.id)?.users ?? [],
+      (name) => findCopy(this.#view, parseVolumeName(name), this.#node.id)?.users ?? [],
     )
     return [...new Set(replicas)].sort()
   }

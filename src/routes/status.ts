@@ -3,7 +3,7 @@ import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { findService } from '../manager/control/lookup.js'
 import { judgeService } from '../manager/deployments/service-verdict.js'
-import { firstFailureOf } from '../manager/orchestrator/restart-policy.js'
+import { findFirstFailure } from '../manager/orchestrator/restart-policy.js'
 import type { Problems, ProblemScope } from '../manager/problems/index.js'
 import type { Problem, ProblemFacts } from '../manager/problems/problem.js'
 import { clusterVersion, type VersionView } from '../model/cluster/cluster-version.js'
@@ -228,7 +228,7 @@ function describe(view: View, service: Service, state: ServiceState) {
 }
 
 function describeFirstFailure(view: View, service: Service) {
-  const task = firstFailureOf(view.tasks.by('service', service.id))
+  const task = findFirstFailure(view.tasks.by('service', service.id))
   if (task === undefined) return {}
   const { id: taskId, status, lastLines = [] } = task
   return {

@@ -1,4 +1,4 @@
-import { addressUseOf } from '../../manager/allocator/address-use.js'
+import { countAddressUse } from '../../manager/allocator/address-use.js'
 import { inSlices } from '../../env/turns.js'
 import { findProblems } from '../../manager/problems/index.js'
 import type { Problem } from '../../manager/problems/problem.js'
@@ -6,7 +6,7 @@ import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { clusterOf } from '../../model/cluster/cluster-of.js'
 import { nextRunMs } from '../../model/services/cron.js'
 import type { Node } from '../../model/objects.js'
-import { reservedOn } from '../../manager/scheduler/index.js'
+import { sumReservations } from '../../manager/scheduler/index.js'
 import { stackOf } from '../../model/stacks/stack.js'
 import { countManagers, managersIn } from '../../routes/manager-count.js'
 import { problemFacts } from '../../routes/status.js'
@@ -66,7 +66,7 @@ export const nodeMetrics: Collector = (gauge) => {
     await inSlices(env, view.nodes.list(), (node) => {
       const labels = getNodeLabels(node)
       const { NanoCPUs = 0, MemoryBytes = 0 } = node.description?.Resources ?? {}
-      const reserved = reservedOn(view, node.id)
+      const reserved = sumReservations(view, node.id)
       cpus.set(labels, NanoCPUs / nanosPerCpu)
       reservedCpus.set(labels, reserved.nanoCpus / nanosPerCpu)
       memory.set(labels, MemoryBytes)
@@ -89,7 +89,7 @@ export const subnetMetrics: Collector = (gauge) => {
     const view = swarm.localManager()?.view
     if (view === undefined) return
     await inSlices(env, view.networks.list(), (network) => {
-      for (const { subnet, inUse, available } of addressUseOf(view, network)) {
+      for (const { subnet, inUse, available } of countAddressUse(view, network)) {
         const labels = { network: network.spec.Name, subnet }
         used.set(labels, inUse)
         free.set(labels, available)

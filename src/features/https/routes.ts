@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
+import { currentRevision, listRevisions } from '../../manager/policy/revisions.js'
 import { badRequest, notFound } from '../../model/errors.js'
 import { isSite, routesOf, urlOf } from '../../model/services/sites.js'
 import { formatTime, parseTime } from '../../model/text/time.js'
@@ -22,7 +22,7 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
     const ids = services.map(({ id }) => id)
     const { hours, warnings } = await readTrafficHour(wholeView, (id) => access.calleeOf(id), ids)
     const sites = services.map((service) => {
-      const revisions = [...revisionsOf(view, service.id), currentRevision(view, service)]
+      const revisions = [...listRevisions(view, service.id), currentRevision(view, service)]
       const { requests = [], errors = [] } = hours.get(service.id) ?? {}
       return {
         serviceId: service.id,

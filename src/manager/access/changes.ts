@@ -8,7 +8,7 @@ import { proxyNetwork } from '../../model/services/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
-import { originOf } from '../control/services/create.js'
+import { findOriginService } from '../control/services/create.js'
 import { checkNoOverlap, stacksOfUsers } from '../control/users.js'
 import { mustAllowSpec, mustDeploy, mustOwnService, type SpecKind } from '../deployer-rules/admission.js'
 import { tooManyTasks } from '../deployer-rules/task-quota.js'
@@ -50,10 +50,10 @@ function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Ch
   // A transaction may change one service several times.
   const ofServices = changes.filter((change) => change.table === 'services')
   const byId = [...groupBy(ofServices, ({ id }) => id).values()]
-  const specsOf = (services: readonly (Service | undefined)[]) =>
+  const listSpecs = (services: readonly (Service | undefined)[]) =>
     services.flatMap((service) => (service !== undefined && stackOf(service) === stack ? service.spec : []))
-  const before = specsOf(byId.map((ofService) => ofService[0]?.before))
-  const after = specsOf(byId.map((ofService) => ofService.at(-1)?.after))
+  const before = listSpecs(byId.map((ofService) => ofService[0]?.before))
+  const after = listSpecs(byId.map((ofService) => ofService.at(-1)?.after))
   const objection = tooManyTasks({ view: tx, stack }, before, after)
   if (objection === undefined) return
   const text = `${objection.reason}. ${objection.remedy}`
@@ -137,7 +137,7 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
   for (const spec of before === undefined ? [] : storedSpecs(after)) mustOwnService(user, tx, spec)
   checkObject(write, 'service', before, after)
   // A one-off task gets the registry login and the grants of its service.
-  const origin = originOf(tx, after.spec)
+  const origin = findOriginService(tx, after.spec)
   if (origin !== undefined) mustOwnService(user, tx, origin.spec)
 }
 
@@ -147,9 +147,12 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
  */
 function hasLoginOfOthers(before: Service, after: Service, sentLogins: readonly unknown[]): boolean {
   if (after.registryAuth === undefined || sentLogins.includes(after.registryAuth)) return false
-  const isFor = (login: string | undefined, spec?: ServiceSpec) =>
+  const matchesLogin = (login: string | undefined, spec?: ServiceSpec) =>
     login === after.registryAuth && repositoryOfImage(spec) === repositoryOfImage(after.spec)
-  return !isFor(before.registryAuth, before.spec) && !isFor(before.previousRegistryAuth, before.previousSpec)
+  return (
+    !matchesLogin(before.registryAuth, before.spec) &&
+    !matchesLogin(before.previousRegistryAuth, before.previousSpec)
+  )
 }
 
 /** @throws {SwarmError} FailedPrecondition if an administrator starts a stack whose volumes another stack's user could reach. */

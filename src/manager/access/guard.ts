@@ -4,8 +4,8 @@ import { addAuditRecord, type AuditEntry } from '../../store/audit.js'
 import type { Store, Tx } from '../../store/store.js'
 import { createControl, type ControlOptions } from '../control/control.js'
 import type { Control } from '../control/interface.js'
-import { controlOf, writeOf } from '../forwarding-control.js'
-import { userOf } from '../deployer-rules/admission.js'
+import { buildControl, getWrite } from '../forwarding-control.js'
+import { findUser } from '../deployer-rules/admission.js'
 import { checkChanges, checkNewStacks } from './changes.js'
 import { describeWrite } from './describe.js'
 import { SwarmError } from '../../model/errors.js'
@@ -31,7 +31,7 @@ export function guardedControl(
   options: ControlOptions,
   caller: ApiCaller,
 ): Control {
-  return controlOf(async (name, args) => {
+  return buildControl(async (name, args) => {
     const { dryRun, request: key, registryAuth, registryAuths = {} } = args as CommonArgs
     const request = dryRun === true ? undefined : key
     let entry: AuditEntry | undefined
@@ -47,7 +47,7 @@ export function guardedControl(
     let checkResult: () => void = () => undefined
     const update: Store['update'] = (write) =>
       store.update((tx) => {
-        const user = userOf(tx, caller, tx.nowMs)
+        const user = findUser(tx, caller, tx.nowMs)
         if (user !== undefined && user.role !== 'admin') {
           tx.visibility = getUserVisibility(user)
           tx.byDeployer = true
@@ -73,7 +73,7 @@ export function guardedControl(
     const { view } = store
     const control = createControl(env, { view, update }, { ...options, checkDryRun: () => checkResult() })
     if (name === 'noteRequest') entry = args as AuditEntry
-    const result = await writeOf(control, name)(args)
+    const result = await getWrite(control, name)(args)
     if (dryRun === true) return result
     entry ??= { ...describeWrite(view, name, args), result: 'ok' }
     // A write that changed nothing still needs its audit record.

@@ -10,8 +10,8 @@ import { furtherRefusals, type AuditAttempt, type AuditEntry, type AuditOutcome 
 import type { View } from '../../store/store.js'
 import type { Control } from '../control/interface.js'
 import type { SwarmEvent } from '../events/event.js'
-import { controlOf, writeOf } from '../forwarding-control.js'
-import { mustAllowExec, mustDeploy, userOf } from '../deployer-rules/admission.js'
+import { buildControl, getWrite } from '../forwarding-control.js'
+import { mustAllowExec, mustDeploy, findUser } from '../deployer-rules/admission.js'
 import { describeWrite } from './describe.js'
 import { confineRequest } from './requests.js'
 import { getUserVisibility, restrictedView, seesName, seesEvent } from './restricted-view.js'
@@ -63,16 +63,16 @@ export class AccessControl {
    * Returns the limits of a caller, or undefined for an administrator.
    * @throws {SwarmError} Unauthenticated if the user was removed, or has expired.
    */
-  restrictionOf(caller: ApiCaller): Restriction | undefined {
-    const user = userOf(this.#view, caller, this.#env.nowMs())
-    return user === undefined || user.role === 'admin' ? undefined : restrictionOf(user, this.#view)
+  getRestriction(caller: ApiCaller): Restriction | undefined {
+    const user = findUser(this.#view, caller, this.#env.nowMs())
+    return user === undefined || user.role === 'admin' ? undefined : getRestriction(user, this.#view)
   }
 
   /** Returns the write API of a caller. It records the writes that fail, too. */
   readonly controlAs = memoize((caller: ApiCaller): Control =>
-    controlOf(async (name, args) => {
-      const write = writeOf(this.#controlOf(caller), name)
-      const restriction = this.restrictionOf(caller)
+    buildControl(async (name, args) => {
+      const write = getWrite(this.#controlOf(caller), name)
+      const restriction = this.getRestriction(caller)
       const view = restriction?.view ?? this.#view
       try {
         return await write(restriction ? confineRequest(restriction.user, this.#view, name, args) : args)
@@ -124,13 +124,13 @@ export class AccessControl {
       // A revoked credential shares the audit log of its replacement. One fixed action keeps it from flooding that log.
       action: hasCode(error, 'Unauthenticated') ? 'any request' : auditText(attempt.action),
       ...(stack !== undefined && { stack: auditText(stack) }),
-      ...outcomeOf(error),
+      ...toAuditOutcome(error),
     })
   }
 }
 
 /** The text of an error may quote the request, so a record has only its code, or the field that was refused. */
-function outcomeOf(error: unknown): AuditOutcome {
+function toAuditOutcome(error: unknown): AuditOutcome {
   if (!(error instanceof SwarmError)) return { result: 'failed', reason: 'Unknown' }
   const { code, details } = error
   if (code === 'Unauthenticated') return { result: 'refused', reason: 'invalid credential' }
@@ -138,7 +138,7 @@ function outcomeOf(error: unknown): AuditOutcome {
   return { result: 'refused', reason: auditText(details.field ?? 'not allowed') }
 }
 
-const restrictionOf = memoize((user: User, whole: View): Restriction => {
+const getRestriction = memoize((user: User, whole: View): Restriction => {
   const view = restrictedView(user, whole)
   return {
     user,

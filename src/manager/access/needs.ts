@@ -1,7 +1,7 @@
 import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
-import { grantsFor, objectionsTo, objectionsToStored } from '../deployer-rules/admission.js'
+import { listGrants, objectionsTo, objectionsToStored } from '../deployer-rules/admission.js'
 
 /** Only an administrator can know what any other path holds on each node, so it must grant that by name. */
 const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/
@@ -27,7 +27,7 @@ export function stackNeeds(view: View, stack: string) {
   // Repeat until no grant is added, because assuming one grant can expose further objections.
   for (let grants: readonly string[] = []; ;) {
     const objections = judge(grants)
-    const more = grantsFor(objections).filter((grant) => isOffered(grant) && !grants.includes(grant))
+    const more = listGrants(objections).filter((grant) => isOffered(grant) && !grants.includes(grant))
     if (more.length === 0) {
       const obstacles = objections.map(
         ({ kind, name, field, reason, grant, remedy }) =>

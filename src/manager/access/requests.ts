@@ -29,26 +29,26 @@ type Confiners = { readonly [Name in keyof Control]?: (args: WriteArgs<Name>) =>
  * @throws {SwarmError} PermissionDenied, also for a write that is not listed here; NotFound.
  */
 export function confineRequest(user: User, whole: View, name: keyof Control, args: unknown): unknown {
-  const confine = confinersOf(user, whole)[name] as ((args: unknown) => unknown) | undefined
+  const confine = createConfiners(user, whole)[name] as ((args: unknown) => unknown) | undefined
   if (confine === undefined)
     throw new SwarmError('PermissionDenied', `${user.id} needs the role admin for this`)
   return confine(args)
 }
 
-function confinersOf(user: User, whole: View): Confiners {
+function createConfiners(user: User, whole: View): Confiners {
   const view = restrictedView(user, whole)
-  const scopeOf = (kind: SpecKind, spec: SecretSpec | ServiceSpec, declared = new Set<string>()) => ({
+  const buildScope = (kind: SpecKind, spec: SecretSpec | ServiceSpec, declared = new Set<string>()) => ({
     view,
     stack: mustDeploy(user, kind, spec.Name ?? '', stackOf({ spec })),
     declared,
   })
   const isNew = (kind: SpecKind, { Name = '' }) => view[`${kind}s`].countBy('name', Name.toLowerCase()) === 0
   const checked = <S extends NetworkSpec | SecretSpec | ServiceSpec>(kind: SpecKind, spec: S) => {
-    mustAllowSpec(user, scopeOf(kind, spec), kind, spec, isNew(kind, spec))
+    mustAllowSpec(user, buildScope(kind, spec), kind, spec, isNew(kind, spec))
     return spec
   }
   const prepared = (sent: ServiceSpec, declared?: Set<string>) =>
-    withoutAutomaticNames(confined(sent), scopeOf('service', sent, declared))
+    withoutAutomaticNames(confined(sent), buildScope('service', sent, declared))
   const service = (sent: ServiceSpec) => checked('service', prepared(sent))
   const ownServiceId = (ref: string) => {
     const { id, spec } = findService(view, ref)
@@ -110,13 +110,13 @@ function confinersOf(user: User, whole: View): Confiners {
       const objections: SpecObjection[] = []
       const judge = (kind: SpecKind, spec: SecretSpec | ServiceSpec, tolerated: readonly string[] = []) => {
         if (objections.length >= maxObjections) return
-        const found = objectionsTo(scopeOf(kind, spec, declared), kind, spec, isNew(kind, spec))
+        const found = objectionsTo(buildScope(kind, spec, declared), kind, spec, isNew(kind, spec))
         objections.push(...found.filter(({ reason }) => !tolerated.includes(reason)))
       }
       for (const kind of kinds) for (const spec of stack[`${kind}s`]) judge(kind, spec)
       // An administrator's service keeps its automatic names, which `objectionsToStored` ignores too.
       for (const { spec, tolerated } of services)
-        judge('service', withoutAutomaticNames(spec, scopeOf('service', spec, declared)), tolerated)
+        judge('service', withoutAutomaticNames(spec, buildScope('service', spec, declared)), tolerated)
       mustHaveNoObjection(user, name, objections)
       return { ...args, stack: { ...stack, services: services.map(({ spec }) => spec) } }
     },

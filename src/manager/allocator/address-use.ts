@@ -25,12 +25,14 @@ export interface SubnetUse {
 }
 
 /** Counts the addresses of each subnet of a network. It reads only the store, so it works on any manager. */
-export function addressUseOf(view: AddressView, network: Network): readonly SubnetUse[] {
+export function countAddressUse(view: AddressView, network: Network): readonly SubnetUse[] {
   const configs = network.ipam?.configs ?? []
   const gateways = configs.map(({ gateway }) => gateway)
-  const taken = [...heldIn(view, network), ...gateways, ...auxiliaryIn(network)].flatMap(
-    (address) => parseIp(address.replace(/\/.*/, '')) ?? [],
-  )
+  const taken = [
+    ...listUsedAddresses(view, network),
+    ...gateways,
+    ...listAuxiliaryAddresses(network),
+  ].flatMap((address) => parseIp(address.replace(/\/.*/, '')) ?? [])
   return configs.flatMap(({ subnet, range }) => {
     const whole = parseIpSubnet(subnet)
     if (whole === undefined) return []
@@ -58,19 +60,19 @@ export function networksShortOfAddresses(view: AddressView): readonly Network[] 
       const parsed = parseIpSubnet(range ?? subnet)
       return parsed === undefined ? [] : Number(sizeOf(parsed))
     })
-    const members = view.tasks.countBy('network', network.id) + servicesIn(view, network).length
+    const members = view.tasks.countBy('network', network.id) + listNetworkServices(view, network).length
     // An upper bound on the addresses in use per subnet. The 3 is the gateway plus the first and last addresses.
-    const most = members + auxiliaryIn(network).length + 3
+    const most = members + listAuxiliaryAddresses(network).length + 3
     const mayBeShort = most > (1 - lowFraction) * Math.min(...sizes, Infinity)
     return (
       mayBeShort &&
-      addressUseOf(view, network).some(({ availableFraction }) => availableFraction < lowFraction)
+      countAddressUse(view, network).some(({ availableFraction }) => availableFraction < lowFraction)
     )
   })
 }
 
-function heldIn(view: AddressView, network: Network): readonly string[] {
-  const virtualIps = servicesIn(view, network).flatMap(({ endpoint }) =>
+function listUsedAddresses(view: AddressView, network: Network): readonly string[] {
+  const virtualIps = listNetworkServices(view, network).flatMap(({ endpoint }) =>
     (endpoint?.virtualIPs ?? []).filter(({ networkId }) => networkId === network.id).map(({ addr }) => addr),
   )
   const ofTasks = view.tasks
@@ -82,10 +84,10 @@ function heldIn(view: AddressView, network: Network): readonly string[] {
 }
 
 /** Returns the services that may use a network. Specs never list the ingress network, so it gets all services. */
-function servicesIn(view: AddressView, { id, spec }: Network) {
+function listNetworkServices(view: AddressView, { id, spec }: Network) {
   return spec.Ingress === true ? view.services.list() : view.services.by('network', id)
 }
 
-export function auxiliaryIn({ spec }: Network): readonly string[] {
+export function listAuxiliaryAddresses({ spec }: Network): readonly string[] {
   return (spec.IPAM?.Config ?? []).flatMap((config) => Object.values(config.AuxiliaryAddresses ?? {}))
 }

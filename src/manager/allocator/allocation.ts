@@ -19,7 +19,7 @@ import { stackOf } from '../../model/stacks/stack.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
-import { defaultPoolsOf } from './default-pools.js'
+import { getDefaultPools } from './default-pools.js'
 import { AllocationError, NetworkSpaces, type NetworkPatch } from './network-space.js'
 import { NumberSpace } from './number-space.js'
 import { isIngress, PortSpace } from './port-space.js'
@@ -96,7 +96,7 @@ export class Allocation {
   /** @throws {AllocationError} if a subnet, gateway or VXLAN ID is unavailable. */
   allocateNetwork(network: Network, cluster: Cluster | undefined, nodes?: readonly Node[]): NetworkPatch {
     if (network.spec.Ingress === true) this.#ingressId = network.id
-    return this.#networks.allocate(network, defaultPoolsOf(cluster, nodes))
+    return this.#networks.allocate(network, getDefaultPools(cluster, nodes))
   }
 
   removeNetwork(networkId: string): void {
@@ -142,7 +142,7 @@ export class Allocation {
 
   /** Returns the IDs of the services that hold the ports that this service requests. */
   portOwners({ spec }: Service): readonly string[] {
-    return (spec.EndpointSpec?.Ports ?? []).flatMap((port) => this.#ports.ownerOf(port) ?? [])
+    return (spec.EndpointSpec?.Ports ?? []).flatMap((port) => this.#ports.getOwner(port) ?? [])
   }
 
   keepPorts(serviceId: string, ports: Endpoint['ports']): void {
@@ -272,7 +272,7 @@ function taskNetworks(
   ingressId: string | undefined,
 ): readonly { readonly networkId: string; readonly aliases: readonly string[] }[] {
   const configs = joinedNetworks({ ...(service && releaseOf(service, task).spec), TaskTemplate: task.spec })
-  const usesIngress = (endpointFor(task, service)?.ports ?? []).some(isIngress)
+  const usesIngress = (getEndpoint(task, service)?.ports ?? []).some(isIngress)
   const desired = new Map<string, readonly string[]>()
   if (usesIngress && ingressId !== undefined) desired.set(ingressId, [])
   const implied: typeof configs = joinsProxyNetwork(task.serviceAnnotations.labels)
@@ -294,7 +294,7 @@ export function endpointWith(
 }
 
 /** Returns the endpoint of a new task's own release. */
-export function endpointFor(task: NewObject<Task>, service: Service | undefined): Endpoint | undefined {
+export function getEndpoint(task: NewObject<Task>, service: Service | undefined): Endpoint | undefined {
   return service && (endpointWith(service, task.endpoint?.spec) ?? service.endpoint)
 }
 

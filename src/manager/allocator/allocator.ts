@@ -18,7 +18,7 @@ import type { ReadTable } from '../../store/table.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
 import type { Store, Tx, View } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
-import { Allocation, AllocationError, endpointFor, endpointWith } from './allocation.js'
+import { Allocation, AllocationError, getEndpoint, endpointWith } from './allocation.js'
 import { isIngress } from './port-space.js'
 import { WaitingList } from './waiting-list.js'
 
@@ -207,7 +207,7 @@ class Allocator implements Loop {
     this.#allocation.removeNetwork(id)
     this.#forget('networks', id)
     // The network was deleted, so nothing should keep waiting for it. Retry the objects that were.
-    this.#retryFor(id)
+    this.#retryWaiting(id)
     this.#retry('networks')
   }
 
@@ -228,7 +228,7 @@ class Allocator implements Loop {
   #onTask(id: string, task: Task | undefined): void {
     if (task === undefined || isDead(task)) this.#allocation.freeTask(id)
     if (task === undefined || !needsGrant(task)) this.#forget('tasks', id)
-    else if (this.#waiting.tasks.reasonOf(id) === undefined) this.#dirty.tasks.add(id)
+    else if (this.#waiting.tasks.getReason(id) === undefined) this.#dirty.tasks.add(id)
   }
 
   #forget(kind: Kind, id: string): void {
@@ -238,11 +238,11 @@ class Allocator implements Loop {
 
   /** For each freed address, retries a few of the tasks and services that are waiting for an address in its network. */
   #retryFreed(): void {
-    for (const networkId of this.#allocation.takeFreed()) this.#retryFor(networkId, retriesPerAddress)
+    for (const networkId of this.#allocation.takeFreed()) this.#retryWaiting(networkId, retriesPerAddress)
   }
 
   /** Retries the objects that wait for this network or service. */
-  #retryFor(cause: string, limit = Infinity): void {
+  #retryWaiting(cause: string, limit = Infinity): void {
     for (const kind of kinds)
       for (const id of this.#waiting[kind].take(cause, limit)) this.#dirty[kind].add(id)
   }
@@ -250,7 +250,7 @@ class Allocator implements Loop {
   #retryTasks(view: View, serviceId: string): void {
     if (this.#waiting.tasks.size === 0) return
     for (const { id } of view.tasks.by('service', serviceId)) {
-      if (this.#waiting.tasks.reasonOf(id) === undefined) continue
+      if (this.#waiting.tasks.getReason(id) === undefined) continue
       this.#waiting.tasks.delete(id)
       this.#dirty.tasks.add(id)
     }
@@ -302,7 +302,7 @@ class Allocator implements Loop {
     const ids: string[] = []
     let ports = 0
     for (const id of this.#dirty[kind]) {
-      ports += this.#dirty[kind].errors.guard(id, () => portsOf(this.#store.view, id)) ?? 0
+      ports += this.#dirty[kind].errors.guard(id, () => countPublishedPorts(this.#store.view, id)) ?? 0
       if (ids.length === chunkSize || (ids.length > 0 && ports > portsPerChunk)) break
       ids.push(id)
     }
@@ -336,7 +336,7 @@ class Allocator implements Loop {
       // Also check the owners of the requested ports. One may be blocked itself, and hold a port that it no longer
       // needs.
       const waiting = [id, ...this.#allocation.portOwners(service)].filter(
-        (one) => this.#waiting.services.reasonOf(one) !== undefined,
+        (one) => this.#waiting.services.getReason(one) !== undefined,
       )
       for (const one of new Set(waiting)) this.#freeFormerPorts(tx, tx.services.get(one))
     }
@@ -371,7 +371,7 @@ class Allocator implements Loop {
       network.id,
       this.#allocation.allocateNetwork(network, clusterOf(tx), tx.nodes.unsorted()),
     )
-    this.#retryFor(network.id)
+    this.#retryWaiting(network.id)
     if (network.id === this.#allocation.ingressId) this.#markServices(tx)
   }
 
@@ -394,7 +394,7 @@ class Allocator implements Loop {
         this.#retryTasks(tx, service.id)
       }
     }
-    this.#retryFor(service.id)
+    this.#retryWaiting(service.id)
   }
 
   #allocateTask(tx: Tx, task: Task | undefined): void {
@@ -402,7 +402,7 @@ class Allocator implements Loop {
     const service = tx.services.get(task.serviceId)
     // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
-    const reason = service && this.#obstacleOf(service.id)
+    const reason = service && this.#findAllocationError(service.id)
     // A task of an earlier release is not blocked when the newest spec cannot be allocated.
     if (service !== undefined && reason !== undefined && releaseOf(service, task) === service)
       throw new AllocationError(reason, service.id)
@@ -417,7 +417,7 @@ class Allocator implements Loop {
     const networks = this.#allocation.allocateTask(tx, task, service)
     const lastAddress = networks.find(({ networkId }) => networkId === proxyNetwork.id)?.addresses[0]
     if (lastAddress !== undefined) tx.update('networks', proxyNetwork.id, { lastAddress })
-    const endpoint = endpointFor(task, service)
+    const endpoint = getEndpoint(task, service)
     return {
       networks,
       ...(endpoint && { endpoint }),
@@ -436,14 +436,14 @@ class Allocator implements Loop {
   /** Whether the service has all the VIPs and ports that its current spec requires. */
   #isAllocated({ id, spec }: Service): boolean {
     const isKnown = this.#store.view.services.get(id)?.spec === spec
-    return isKnown && !this.#dirty.services.has(id) && this.#obstacleOf(id) === undefined
+    return isKnown && !this.#dirty.services.has(id) && this.#findAllocationError(id) === undefined
   }
 
   /** Says why a service could not be allocated, if so. */
-  #obstacleOf(serviceId: string): string | undefined {
+  #findAllocationError(serviceId: string): string | undefined {
     if (this.#dirty.services.errors.isBackingOff(serviceId))
       return "its service causes an internal error: see 'skep status'"
-    return this.#waiting.services.reasonOf(serviceId)
+    return this.#waiting.services.getReason(serviceId)
   }
 
   #allocateNode(tx: Tx, node: Node | undefined): void {
@@ -455,11 +455,11 @@ class Allocator implements Loop {
   /** Adds an object to the waiting list. For a task, also writes the reason to its status, where users see it. */
   #wait(tx: Tx, kind: Kind, id: string, error: AllocationError): void {
     // If the cause is a network that could not be allocated, report that network's own reason.
-    const reason = (error.causeId && this.#waiting.networks.reasonOf(error.causeId)) ?? error.message
+    const reason = (error.causeId && this.#waiting.networks.getReason(error.causeId)) ?? error.message
     const isFirst = this.#waiting[kind].size === 0
     this.#waiting[kind].add(id, reason, error.causeId)
     // Retry the tasks that wait for this service, so that their status shows why it could not be allocated.
-    if (kind === 'services') this.#retryFor(id)
+    if (kind === 'services') this.#retryWaiting(id)
     if (isFirst) this.#env.log.warn({ kind, id, reason }, 'cannot allocate; retrying when something is freed')
     const task = kind === 'tasks' ? tx.tasks.get(id) : undefined
     if (task !== undefined && task.status.err !== reason)
@@ -481,7 +481,7 @@ function tryComplete<T>(object: T, complete: () => T): T {
 }
 
 /** How many ports the service, or the task's service, publishes; 0 for other objects. */
-function portsOf({ services, tasks }: View, id: string): number {
+function countPublishedPorts({ services, tasks }: View, id: string): number {
   return services.get(tasks.get(id)?.serviceId ?? id)?.spec.EndpointSpec?.Ports?.length ?? 0
 }
 

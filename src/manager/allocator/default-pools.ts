@@ -19,7 +19,7 @@ export type DefaultPools = Readonly<
 const sparePool = '172.16.0.0/16'
 
 /** @param nodes new subnets avoid their routes, because containers could not reach the addresses there. */
-export function defaultPoolsOf(
+export function getDefaultPools(
   cluster: Pick<Cluster, 'id' | 'defaultAddressPools' | 'subnetSize'> | undefined,
   nodes: readonly Pick<Node, 'dataPath'>[] = [],
 ): DefaultPools {
@@ -28,11 +28,11 @@ export function defaultPoolsOf(
   const routed = new Set(nodes.flatMap(({ dataPath }) => dataPath?.routedSubnets ?? []))
   return {
     4: {
-      pools: (isDefault ? [...defaultAddressPools, sparePool] : given).flatMap(subnetOf),
+      pools: (isDefault ? [...defaultAddressPools, sparePool] : given).flatMap(parseSubnets),
       prefixLength: cluster?.subnetSize || defaultSubnetSize,
-      routed: [...routed].flatMap(subnetOf),
+      routed: [...routed].flatMap(parseSubnets),
     },
-    6: { pools: subnetOf(uniqueLocalPrefix(cluster?.id ?? '')), prefixLength: 64 },
+    6: { pools: parseSubnets(uniqueLocalPrefix(cluster?.id ?? '')), prefixLength: 64 },
   }
 }
 
@@ -45,4 +45,4 @@ function uniqueLocalPrefix(clusterId: string): string {
   return `fd${id.slice(0, 2)}:${id.slice(2, 6)}:${id.slice(6, 10)}::/48`
 }
 
-const subnetOf = (text: string): readonly IpSubnet[] => [parseIpSubnet(text) ?? []].flat()
+const parseSubnets = (text: string): readonly IpSubnet[] => [parseIpSubnet(text) ?? []].flat()

@@ -17,7 +17,7 @@ import {
 import { firstVxlanId, lastVxlanId } from '../../model/networks/reserved-ranges.js'
 import type { IPAMConfig } from '../../model/spec/index.js'
 import { AddressPool } from './address-pool.js'
-import { auxiliaryIn } from './address-use.js'
+import { listAuxiliaryAddresses } from './address-use.js'
 import type { DefaultPools } from './default-pools.js'
 import { NumberSpace } from './number-space.js'
 import { SubnetSpace } from './subnet-space.js'
@@ -49,7 +49,7 @@ const families: readonly IpFamily[] = [4, 6]
 
 /** Whether the network exists separately on each node. The node's engine then allocates its addresses. */
 export function isNodeLocal({ spec }: Pick<Network, 'spec'>): boolean {
-  return spec.Labels?.[predefinedNetworkLabel] === 'true' || driverOf(spec) !== 'overlay'
+  return spec.Labels?.[predefinedNetworkLabel] === 'true' || getDriver(spec) !== 'overlay'
 }
 
 /** Tracks the subnets, VXLAN IDs and addresses of all networks. */
@@ -70,7 +70,7 @@ export class NetworkSpaces {
     })
     const reserved = configs.flatMap(({ subnet, range }) => parseIpSubnet(range ?? subnet) ?? [])
     for (const subnet of reserved) this.#subnets.take(subnet)
-    const vxlanIds = vxlanIdsIn(network.driverState?.options)
+    const vxlanIds = parseVxlanIds(network.driverState?.options)
     for (const id of vxlanIds) this.#vxlanIds.take(id)
     this.#spaces.set(network.id, { name: network.spec.Name, reserved, vxlanIds, pools })
   }
@@ -83,7 +83,7 @@ export class NetworkSpaces {
    */
   allocate(network: Network, defaults: DefaultPools): NetworkPatch {
     const { spec } = network
-    const name = driverOf(spec)
+    const name = getDriver(spec)
     const spare = { name: spec.Name, reserved: [], vxlanIds: [], pools: [] }
     if (isNodeLocal(network)) {
       this.#spaces.set(network.id, spare)
@@ -133,7 +133,9 @@ export class NetworkSpaces {
     for (const family of families) {
       const pools = space.pools.filter(({ subnet }) => subnet.family === family)
       if (pools.length === 0) continue
-      const chosen = requested.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
+      const chosen = requested
+        .flatMap((text) => parseHostAddress(text) ?? [])
+        .find((one) => one.family === family)
       const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
       if (address === undefined) {
         for (const other of taken) this.freeAddress(networkId, other)
@@ -150,7 +152,7 @@ export class NetworkSpaces {
   }
 
   isFree(networkId: string, address: string): boolean {
-    const parsed = addressIn(address)
+    const parsed = parseHostAddress(address)
     return (
       parsed !== undefined && (this.#spaces.get(networkId)?.pools ?? []).some((pool) => pool.isFree(parsed))
     )
@@ -158,19 +160,19 @@ export class NetworkSpaces {
 
   /** Reserves an address that was allocated before a restart. */
   restoreAddress(networkId: string, address: string): void {
-    const parsed = addressIn(address)
+    const parsed = parseHostAddress(address)
     if (parsed === undefined) return
     for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.restore(parsed)
   }
 
   continueAfter(networkId: string, address: string): void {
-    const parsed = addressIn(address)
+    const parsed = parseHostAddress(address)
     if (parsed === undefined) return
     for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.continueAfter(parsed)
   }
 
   freeAddress(networkId: string, address: string): void {
-    const parsed = addressIn(address)
+    const parsed = parseHostAddress(address)
     if (parsed === undefined) return
     for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.free(parsed)
   }
@@ -213,7 +215,7 @@ export class NetworkSpaces {
 
   /** Takes all the IDs that the user has chosen, or one from Skep's own range. @throws {AllocationError} and takes none. */
   #takeVxlanIds(network: Network): readonly number[] {
-    const chosen = vxlanIdsIn(network.spec.Options)
+    const chosen = parseVxlanIds(network.spec.Options)
     for (const [at, id] of chosen.entries()) {
       if (this.#vxlanIds.take(id)) continue
       for (const taken of chosen.slice(0, at)) this.#vxlanIds.free(taken)
@@ -229,13 +231,13 @@ export class NetworkSpaces {
 const networkError = ({ id, spec }: Network, reason: string) =>
   new AllocationError(`network ${spec.Name}: ${reason}`, id)
 
-function vxlanIdsIn(options: Readonly<Record<string, string>> | undefined): readonly number[] {
+function parseVxlanIds(options: Readonly<Record<string, string>> | undefined): readonly number[] {
   const given = options?.[vxlanIdsOption]
   return given ? given.split(',').map(Number).filter(Number.isInteger) : []
 }
 
 /** Returns the network's driver. The default is `overlay`. */
-function driverOf({ Driver }: Network['spec']): string {
+function getDriver({ Driver }: Network['spec']): string {
   return Driver || 'overlay'
 }
 
@@ -252,7 +254,8 @@ function requestedConfigs({ spec }: Network) {
   })
 }
 
-const auxiliaryAddresses = (network: Network) => auxiliaryIn(network).flatMap((text) => parseIp(text) ?? [])
+const auxiliaryAddresses = (network: Network) =>
+  listAuxiliaryAddresses(network).flatMap((text) => parseIp(text) ?? [])
 
 function firstFree(pools: readonly AddressPool[]): string | undefined {
   for (const pool of pools) {
@@ -280,6 +283,6 @@ function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPoo
 }
 
 /** Parses an address with or without a prefix length: `10.0.1.2/24` or `10.0.1.2`. */
-function addressIn(text: string): IpAddress | undefined {
+function parseHostAddress(text: string): IpAddress | undefined {
   return parseIp(withoutPrefix(text))
 }

@@ -36,7 +36,7 @@ export class PortSpace {
    */
   assign(serviceId: string, requested: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
     for (const port of requested) {
-      const owner = this.ownerOf(port)
+      const owner = this.getOwner(port)
       if (port.PublishedPort && owner !== undefined && owner !== serviceId)
         return { takenBy: owner, port: port.PublishedPort }
     }
@@ -59,7 +59,7 @@ export class PortSpace {
   }
 
   /** Returns the ID of the service that holds this ingress port, if any. */
-  ownerOf(port: PortConfig): string | undefined {
+  getOwner(port: PortConfig): string | undefined {
     return isIngress(port) ? this.#owners.get(publishedText(port)) : undefined
   }
 
@@ -92,7 +92,7 @@ export class PortSpace {
   #space(port: PortConfig): NumberSpace {
     return getOrInsert(
       this.#spaces,
-      protocolOf(port),
+      getProtocol(port),
       () => new NumberSpace(firstDynamicPort, lastDynamicPort),
     )
   }
@@ -105,7 +105,7 @@ export function isIngress({ PublishMode }: PortConfig): boolean {
 
 const lacksNumber = (port: PortConfig) => isIngress(port) && !port.PublishedPort
 
-function protocolOf({ Protocol }: PortConfig): string {
+function getProtocol({ Protocol }: PortConfig): string {
   return Protocol || 'tcp'
 }
 
@@ -113,7 +113,7 @@ function isSamePort(a: PortConfig, b: PortConfig): boolean {
   return (
     isIngress(a) &&
     (a.Name ?? '') === (b.Name ?? '') &&
-    protocolOf(a) === protocolOf(b) &&
+    getProtocol(a) === getProtocol(b) &&
     a.TargetPort === b.TargetPort
   )
 }

@@ -21,7 +21,7 @@ export class WaitingList {
     if (causeId !== undefined) getOrInsert(this.#byCause, causeId, () => new Set()).add(id)
   }
 
-  reasonOf(id: string): string | undefined {
+  getReason(id: string): string | undefined {
     return this.#entries.get(id)?.reason
   }
 

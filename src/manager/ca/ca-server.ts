@@ -63,7 +63,7 @@ export class CaServer {
 
   /** Returns the root certificate. Joining nodes verify it against the digest in their token. */
   rootPem(): string {
-    return clusterIn(this.#store.view).rootCa.certPem
+    return requireCluster(this.#store.view).rootCa.certPem
   }
 
   /**
@@ -77,16 +77,16 @@ export class CaServer {
   async issue(args: CertificateRequest, peer: NodeIdentity | undefined): Promise<IssuedCertificate> {
     const publicKeyDer = parseCsr(args.csrPem)
     const newNodeId = newId(this.#env)
-    const seen = clusterIn(this.#store.view)
+    const seen = requireCluster(this.#store.view)
     const external = this.#externalCa(seen)
-    const planned = requesterIn(this.#store.view, args, peer, newNodeId)
+    const planned = identifyRequester(this.#store.view, args, peer, newNodeId)
     if (planned.isNew && planned.role === 'manager' && args.advertiseAddr !== undefined)
       await requireReachable(this.#whyUnreachable, 'this node', args.advertiseAddr)
     const signedPem =
       external && (await this.#signExternally(external, seen, planned, args.csrPem, publicKeyDer))
     const { role: issuedRole, ...issued } = await this.#store.update((tx) => {
-      const cluster = clusterIn(tx)
-      const requester = requesterIn(tx, args, peer, newNodeId)
+      const cluster = requireCluster(tx)
+      const requester = identifyRequester(tx, args, peer, newNodeId)
       const { id, role, isWitness, isNew } = requester
       const known = tx.nodes.get(id)?.certificate?.certificatePem
       if (signedPem !== undefined && (id !== planned.id || role !== planned.role)) {
@@ -94,7 +94,7 @@ export class CaServer {
       }
       const certificatePem =
         signedPem ??
-        issueNodeCertificate(this.#env, this.#signerOf(cluster), {
+        issueNodeCertificate(this.#env, this.#getSigner(cluster), {
           nodeId: id,
           role: certificateRole(requester),
           clusterId: cluster.id,
@@ -119,7 +119,7 @@ export class CaServer {
       } else tx.update('nodes', id, { certificate })
       return { nodeId: id, role: certificateRole(requester), certificatePem }
     })
-    const cluster = clusterIn(this.#store.view)
+    const cluster = requireCluster(this.#store.view)
     return {
       ...issued,
       rootPem: cluster.rootCa.certPem,
@@ -169,7 +169,7 @@ export class CaServer {
     }
   }
 
-  #signerOf({ rootCa }: Cluster): Signer {
+  #getSigner({ rootCa }: Cluster): Signer {
     if (this.#signer?.rootCa === rootCa) return this.#signer.signer
     const { certPem, keyPem } = rootCa.rotation ?? rootCa
     if (keyPem === undefined) {
@@ -189,13 +189,13 @@ export class CaServer {
  * @throws {SwarmError} InvalidArgument for an invalid token; NotFound; FailedPrecondition for a second witness, an
  * outdated manager or the wrong kind of engine; Unknown for a manager whose port is in use.
  */
-function requesterIn(
+function identifyRequester(
   view: Pick<View, 'clusters' | 'nodes'>,
   request: CertificateRequest,
   peer: NodeIdentity | undefined,
   newNodeId: string,
 ): Requester {
-  const cluster = clusterIn(view)
+  const cluster = requireCluster(view)
   // A removed node counts as a new node, so it can join again with a token.
   if (peer !== undefined && !Object.hasOwn(cluster.blacklistedCertificates, peer.nodeId)) {
     const node = view.nodes.get(peer.nodeId)
@@ -256,7 +256,7 @@ function certificateRole({ role, isWitness }: Requester): NodeIdentity['role'] {
   return isWitness ? 'witness' : role
 }
 
-function clusterIn(view: Pick<View, 'clusters'>): Cluster {
+function requireCluster(view: Pick<View, 'clusters'>): Cluster {
   const cluster = clusterOf(view)
   if (cluster === undefined) throw new SwarmError('Unavailable', 'the swarm is not set up yet')
   return cluster

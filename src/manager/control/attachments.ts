@@ -91,7 +91,7 @@ export class Attachments {
    */
   async rename(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
     await this.#store.update((tx) => {
-      const task = attachmentOf(tx, nodeId, id)
+      const task = findAttachment(tx, nodeId, id)
       if (task === undefined) throw clusterError('NotFound', `attachment ${id} not found`)
       const aliases = checkedNames(tx, nodeId, id, names)
       tx.update('tasks', id, {
@@ -104,7 +104,7 @@ export class Attachments {
   /** Removes an attachment, which frees its addresses. Does nothing if the attachment does not exist. */
   async detach(nodeId: string, id: string): Promise<void> {
     await this.#store.update((tx) => {
-      if (attachmentOf(tx, nodeId, id) !== undefined) tx.remove('tasks', id)
+      if (findAttachment(tx, nodeId, id) !== undefined) tx.remove('tasks', id)
     })
   }
 
@@ -131,7 +131,7 @@ export class Attachments {
  * allows about 3,000 attachments.
  */
 const maxBytesPerNode = 1024 * 1024
-const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
+const estimateBytes = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
 
 /**
  * Drops names with whitespace or control characters, which would otherwise appear in DNS responses on other nodes.
@@ -142,7 +142,7 @@ function checkedNames(view: View, nodeId: string, id: string, names: readonly st
   const bytes = view.tasks
     .by('node', nodeId)
     .filter((task) => isAttachment(task) && task.id !== id)
-    .reduce((sum, { networks }) => sum + bytesOf(networks[0]?.aliases ?? []), bytesOf(usable))
+    .reduce((sum, { networks }) => sum + estimateBytes(networks[0]?.aliases ?? []), estimateBytes(usable))
   if (bytes <= maxBytesPerNode) return usable
   throw clusterError(
     'FailedPrecondition',
@@ -150,7 +150,7 @@ function checkedNames(view: View, nodeId: string, id: string, names: readonly st
   )
 }
 
-function attachmentOf(view: View, nodeId: string, id: string): Task | undefined {
+function findAttachment(view: View, nodeId: string, id: string): Task | undefined {
   const task = view.tasks.get(id)
   return task !== undefined && task.nodeId === nodeId && isAttachment(task) ? task : undefined
 }

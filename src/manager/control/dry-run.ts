@@ -1,6 +1,6 @@
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
-import { effectsOf } from './effects.js'
+import { computeEffects } from './effects.js'
 import type { Preview } from './interface.js'
 
 /** Runs a transaction, and returns its result. A dry run makes all the same checks, adds the effects, and rolls it back. */
@@ -15,7 +15,7 @@ export async function writeOrPreview<T extends object>(
       const result = write(tx)
       if (!isDryRun) return { result }
       checkDryRun?.()
-      preview = { ...result, effects: effectsOf(env, tx) }
+      preview = { ...result, effects: computeEffects(env, tx) }
       throw new Error('dry run')
     })
     return written.result

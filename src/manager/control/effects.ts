@@ -16,11 +16,11 @@ import { type Tx, timedViewOf } from '../../store/store.js'
 import { anonymousTargets, isSameContainer } from '../data/anonymous.js'
 import { isKnownData } from '../data/kept-volumes.js'
 import { forecastRollout, forecastStop, type Forecast } from '../orchestrator/deployment.js'
-import { slotIdOf } from '../orchestrator/slot.js'
-import { replicasOf } from '../orchestrator/spec.js'
+import { getSlotId } from '../orchestrator/slot.js'
+import { getReplicaCount } from '../orchestrator/spec.js'
 import { newTask } from '../orchestrator/task.js'
 import { mustComplete } from '../policy/completion.js'
-import { fitsOnlyInsteadOf } from '../scheduler/index.js'
+import { fitsOnlyAsReplacement } from '../scheduler/index.js'
 
 /** A service at the start of the write, and once the write has had its full effect. Either may not exist. */
 interface Transition {
@@ -31,45 +31,45 @@ interface Transition {
 const idle: Forecast = { started: 0, restarted: 0, stopped: 0, downtime: 'none' }
 
 /** Returns the effects of all that `tx` has written. A new service has none, because nothing relies on it yet. */
-export function effectsOf(env: Env, tx: Tx): readonly ServiceEffect[] {
-  const transitions = transitionsIn(tx)
-  const finalOf = (service: Service) => (transitions.get(service.id) ?? { after: service }).after
+export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
+  const transitions = findTransitions(tx)
+  const getFinalTransition = (service: Service) => (transitions.get(service.id) ?? { after: service }).after
   // A site or a port may move to another service.
   const served = new Set(
-    [...transitions.values()].flatMap(({ after }) => (runs(after) ? addressesOf(after) : [])),
+    [...transitions.values()].flatMap(({ after }) => (runs(after) ? listAddresses(after) : [])),
   )
 
-  function dependentsOf(service: Service): readonly string[] {
+  function listDependents(service: Service): readonly string[] {
     return tx.services
       .by('stack', stackOf(service))
       .filter(({ dependsOn = [] }) => dependsOn.some((one) => one.dependsOn === service.spec.Name))
-      .filter((one) => runs(finalOf(one)) && tx.tasks.by('service', one.id).some(runsAsDesired))
+      .filter((one) => runs(getFinalTransition(one)) && tx.tasks.by('service', one.id).some(runsAsDesired))
       .map(({ spec }) => spec.Name)
       .sort()
   }
 
-  function effectOn(before: Service, after: Service | undefined): ServiceEffect {
-    const forecast = forecastOf(env, tx, before, after)
-    const addresses = runs(before) ? addressesOf(before) : []
+  function compareServices(before: Service, after: Service | undefined): ServiceEffect {
+    const forecast = forecastChange(env, tx, before, after)
+    const addresses = runs(before) ? listAddresses(before) : []
     const goesDown = isDown(forecast.downtime)
     return {
       serviceName: before.spec.Name,
       ...forecast,
       interruptedAddresses: addresses.filter((one) => goesDown && served.has(one)),
       closedAddresses: addresses.filter((one) => !served.has(one)),
-      dependents: goesDown ? dependentsOf(before) : [],
+      dependents: goesDown ? listDependents(before) : [],
       ...dataEffect(tx, before, after, forecast),
     }
   }
 
   return [...transitions.values()]
-    .flatMap(({ before, after }) => (before ? effectOn(before, after) : []))
+    .flatMap(({ before, after }) => (before ? compareServices(before, after) : []))
     .filter((one) => one.started + one.restarted + one.stopped > 0 || one.runsAgain || isDisruptive(one))
     .sort(byText(({ serviceName }) => serviceName))
 }
 
 /** Finds the services that a transaction has changed, or whose tasks it has, by their IDs. */
-function transitionsIn(tx: Tx): ReadonlyMap<string, Transition> {
+function findTransitions(tx: Tx): ReadonlyMap<string, Transition> {
   const former = new Map<string, Service | undefined>()
   for (const { table, id, before } of tx.changes)
     if (table === 'services' && !former.has(id)) former.set(id, before)
@@ -91,9 +91,9 @@ function transitionsIn(tx: Tx): ReadonlyMap<string, Transition> {
 }
 
 const runs = (service: Service | undefined): service is Service =>
-  service !== undefined && !service.isStopped && replicasOf(service.spec) > 0
+  service !== undefined && !service.isStopped && getReplicaCount(service.spec) > 0
 
-function forecastOf(
+function forecastChange(
   env: Env,
   tx: Tx,
   before: Service,
@@ -112,17 +112,17 @@ function forecastOf(
     }
   }
   const forecast = forecastRollout(tx, after, (old) =>
-    fitsOnlyInsteadOf(timedViewOf(tx), successorOf(env, after, old), old),
+    fitsOnlyAsReplacement(timedViewOf(tx), buildSuccessor(env, after, old), old),
   )
   const runsAgain = mustComplete(tx, after) && forecast.started + forecast.restarted > 0
   return { ...(runsAgain ? idle : forecast), runsAgain }
 }
 
 /** Returns the task that would replace `old`, as the scheduler would get it from the allocator. */
-function successorOf(env: Env, service: Service, old: Task): Task {
+function buildSuccessor(env: Env, service: Service, old: Task): Task {
   const { EndpointSpec: spec = {} } = service.spec
   return {
-    ...newTask(env, undefined, service, slotIdOf(old), { desiredState: TaskState.Running }),
+    ...newTask(env, undefined, service, getSlotId(old), { desiredState: TaskState.Running }),
     version: 0,
     createdAtMs: 0,
     updatedAtMs: 0,
@@ -130,7 +130,7 @@ function successorOf(env: Env, service: Service, old: Task): Task {
   }
 }
 
-function addressesOf({ spec: { Labels, EndpointSpec } }: Service): readonly string[] {
+function listAddresses({ spec: { Labels, EndpointSpec } }: Service): readonly string[] {
   return [
     ...routesOf(Labels).map((route) => urlOf(route, Labels)),
     ...(EndpointSpec?.Ports ?? []).flatMap((port) =>
@@ -140,18 +140,19 @@ function addressesOf({ spec: { Labels, EndpointSpec } }: Service): readonly stri
 }
 
 function dataEffect(tx: Tx, before: Service, after: Service | undefined, { restarted, stopped }: Forecast) {
-  const mountsOf = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
-  const targetsOf = (isWanted: (mount: Mount) => boolean) =>
-    mountsOf(before)
+  const getMounts = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  const listTargets = (isWanted: (mount: Mount) => boolean) =>
+    getMounts(before)
       .filter(isWanted)
       .map(({ Target = '' }) => Target)
   const data = dataTargets(before.spec)
   const isData = ({ Target = '', ReadOnly }: Mount) => !ReadOnly && data.includes(Target)
   const idOf = (mount: Mount) => dataIdOf(mount, replicaOf(before, 1))
   const staysMounted = (mount: Mount) =>
-    mountsOf(after ?? before).some((other) => isSameData(idOf(mount), idOf(other)))
+    getMounts(after ?? before).some((other) => isSameData(idOf(mount), idOf(other)))
   const isCommon = (mount: Mount) => isSameData(idOf(mount), dataIdOf(mount, replicaOf(before, 2)))
-  const multiplies = after !== undefined && replicasOf(before.spec) <= 1 && replicasOf(after.spec) > 1
+  const multiplies =
+    after !== undefined && getReplicaCount(before.spec) <= 1 && getReplicaCount(after.spec) > 1
   const endsTasks = restarted + stopped > 0
   const tasks = tx.tasks.by('service', before.id)
   // A stopped service has no task to end, but its next ones may still lose the files.
@@ -160,15 +161,15 @@ function dataEffect(tx: Tx, before: Service, after: Service | undefined, { resta
   const outlasts = (target: string) => {
     if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate))
       return false
-    const [from, to] = [replicasOf(before.spec), replicasOf(after.spec)]
+    const [from, to] = [getReplicaCount(before.spec), getReplicaCount(after.spec)]
     return to >= from || (from === 1 && isKnownData(after, target))
   }
   return {
     keptData: endsTasks
-      ? [...targetsOf((mount) => isData(mount) && staysMounted(mount)), ...anonymous.filter(outlasts)]
+      ? [...listTargets((mount) => isData(mount) && staysMounted(mount)), ...anonymous.filter(outlasts)]
       : [],
-    leftData: targetsOf((mount) => isData(mount) && !staysMounted(mount)),
+    leftData: listTargets((mount) => isData(mount) && !staysMounted(mount)),
     lostData: anonymous.filter((target) => !outlasts(target)),
-    sharedData: targetsOf((mount) => multiplies && isData(mount) && staysMounted(mount) && isCommon(mount)),
+    sharedData: listTargets((mount) => multiplies && isData(mount) && staysMounted(mount) && isCommon(mount)),
   }
 }

@@ -18,7 +18,7 @@ import { rootObstacle, stateHolders } from '../keys/own-keys.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
-import { accessCaOf } from './users.js'
+import { ensureAccessCa } from './users.js'
 import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
 /** Implements `Control.rotateKeys`. */
@@ -88,7 +88,7 @@ function replaceSwarmKeys(env: Env, tx: Tx): void {
     ...(cluster.unlockKey !== undefined && { unlockKey: createUnlockKey(env).toString('base64') }),
     accessCa: undefined,
   })
-  if (cluster.accessCa !== undefined) accessCaOf(env, tx)
+  if (cluster.accessCa !== undefined) ensureAccessCa(env, tx)
   // The new CA refuses their certificates. The expiry also ends their open streams, and shows in the list.
   for (const { id, expiresAtMs } of tx.users.list())
     if (expiresAtMs > tx.nowMs || expiresAtMs === cluster.keyRotation?.usersEndedAtMs)

@@ -121,13 +121,13 @@ function validateOverlay({ IPAM, Options }: NetworkSpec): void {
  * Behaviour: dockerd 28.5, ValidateIPAM.
  */
 function checkIpamConfigs(configs: readonly IPAMConfig[]): void {
-  const faults = configs.flatMap(faultsOf)
+  const faults = configs.flatMap(findIpamFaults)
   if (faults.length === 0) return
   const lines = faults.length === 1 ? faults : faults.map((fault) => `* ${fault}`)
   throw badRequest(['invalid network config:', ...lines].join('\n'))
 }
 
-function faultsOf({
+function findIpamFaults({
   Subnet = '',
   IPRange = '',
   Gateway = '',

@@ -86,17 +86,17 @@ export function obstacleToRemoval(
   { id, spec }: Network,
   visibility = tx.visibility,
 ): string | undefined {
-  const nameOf = (service: Service) =>
+  const describeService = (service: Service) =>
     visibility.includes(stackOf(service)) ? `service ${service.id}` : foreignService
   if (spec.Ingress === true) {
     const service = tx.services.list().find((one) => specsInUse(tx, one).some(needsIngress))
-    return service && `ingress network cannot be removed because ${nameOf(service)} depends on it`
+    return service && `ingress network cannot be removed because ${describeService(service)} depends on it`
   }
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
     return `network ${id} (${spec.Name}) is a swarm predefined network and cannot be removed`
   }
   const [service] = servicesNeeding(tx, 'network', id)
-  if (service !== undefined) return `network ${id} is in use by ${nameOf(service)}`
+  if (service !== undefined) return `network ${id} is in use by ${describeService(service)}`
   // Ignores tasks of removed services. They are about to stop, even if their desired state does not show it yet.
   const task = tx.tasks
     .by('network', id)

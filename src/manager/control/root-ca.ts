@@ -58,7 +58,7 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
   const rotationTo = async (next: NextRoot): Promise<RootCa> => ({
     ...rootCa,
     lastForcedRotation,
-    rotation: { ...rootOf(next), crossSignedPem: await crossSigned(context, rootCa, next, sent) },
+    rotation: { ...toRootCa(next), crossSignedPem: await crossSigned(context, rootCa, next, sent) },
   })
 
   if (rootCa.keyPem === undefined && !(certPem === current && keyPem !== undefined)) {
@@ -92,7 +92,7 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
   const { rotation } = rootCa
   if (rotation !== undefined && normalizePem(rotation.certPem) === certPem) {
     const { crossSignedPem } = rotation
-    return { ...rootCa, lastForcedRotation, rotation: { ...rootOf({ certPem, keyPem }), crossSignedPem } }
+    return { ...rootCa, lastForcedRotation, rotation: { ...toRootCa({ certPem, keyPem }), crossSignedPem } }
   }
   return rotationTo({ certPem, keyPem })
 }
@@ -115,7 +115,7 @@ export function firstRoot(env: Env, sent: CAConfig): { readonly certPem: string;
   return { certPem, keyPem }
 }
 
-function rootOf({ certPem, keyPem }: NextRoot): { readonly certPem: string; readonly keyPem?: string } {
+function toRootCa({ certPem, keyPem }: NextRoot): { readonly certPem: string; readonly keyPem?: string } {
   return { certPem, ...(keyPem !== undefined && { keyPem }) }
 }
 

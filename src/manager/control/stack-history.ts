@@ -9,9 +9,9 @@ import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import {
-  attemptsOf,
+  listAttempts,
   deployedServices,
-  deploymentsOf,
+  listDeployments,
   isAttempted,
   openDeployment,
   runningDeployment,
@@ -42,7 +42,7 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
   const changed = unrecordedState(view, stack)
-  return [...deploymentsOf(view, stack), ...(changed === undefined ? [] : [changed])]
+  return [...listDeployments(view, stack), ...(changed === undefined ? [] : [changed])]
 }
 
 /**
@@ -50,7 +50,7 @@ export function stackHistory(view: View, stack: string): readonly StackState[] {
  * rollback itself: a repeated command must not bring back the release that the first one has undone.
  */
 export function lastWorkingDeployment(view: View, stack: string): number | undefined {
-  const last = deploymentsOf(view, stack).at(-1)
+  const last = listDeployments(view, stack).at(-1)
   const current = last && !hasUsersChange(view, last) ? last : stackHistory(view, stack).at(-1)
   const { number: now = 0, attempt } = current ?? {}
   if (attempt?.isRollback) return now
@@ -73,12 +73,12 @@ function hasUsersChange(view: View, last: Deployment): boolean {
  * @returns the number of the last deployment that has worked.
  */
 export function closeDeployment(tx: Tx, stack: string): number | undefined {
-  const [last, open] = [deploymentsOf(tx, stack).at(-1), openDeployment(tx, stack)]
+  const [last, open] = [listDeployments(tx, stack).at(-1), openDeployment(tx, stack)]
   const changed = unrecordedState(tx, stack)
   if (changed !== undefined) keep(tx, changed)
   if (open !== undefined) return servesSoFar(tx, open) ? open.number : open.attempt.lastGood
   const works = () =>
-    servicesOf(tx, stack).every(
+    listStackServices(tx, stack).every(
       (one) => one.cron !== undefined || isSettled(serviceState(tx, one, tx.clusterMs)),
     )
   if (changed === undefined || works()) return (changed ?? last)?.number
@@ -132,7 +132,7 @@ export function beginDeployment(
   )
   const changed = changedState(tx, stack, tx.nowMs, pruned)
   if (changed !== undefined) keep(tx, { ...changed, ...(author && { author }) })
-  const kept = deploymentsOf(tx, stack)
+  const kept = listDeployments(tx, stack)
   const own = kept.at(-1)
   if (own === undefined) return
   if (tx.removedStacks.get(stack) !== undefined) tx.remove('removedStacks', stack)
@@ -168,7 +168,7 @@ export function beginDeployment(
     ...(allResumed.length > 0 && { resumed: allResumed }),
     ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
   }
-  const earlier = attemptsOf(own).filter(({ id }) => id !== attempt.id)
+  const earlier = listAttempts(own).filter(({ id }) => id !== attempt.id)
   tx.update('deployments', own.id, {
     attempt,
     earlier: earlier.slice(-deploymentLimit),
@@ -207,8 +207,8 @@ function keep(tx: Tx, state: StackState): void {
 
 /** Deletes a stack's history once its last service is removed. Only its sources stay. */
 export function forgetRemovedStack(tx: Tx, stack: string): void {
-  const kept = deploymentsOf(tx, stack)
-  if (kept.length === 0 || servicesOf(tx, stack).length > 0) return
+  const kept = listDeployments(tx, stack)
+  if (kept.length === 0 || listStackServices(tx, stack).length > 0) return
   rememberSources(tx, kept)
   for (const { id } of kept) tx.remove('deployments', id)
 }
@@ -227,7 +227,7 @@ function rememberSources(tx: Tx, history: readonly Deployment[]): void {
 }
 
 /** Leaves one-off tasks out, because a rollback must not run their commands again. */
-function servicesOf(view: Pick<View, 'services'>, stack: string) {
+function listStackServices(view: Pick<View, 'services'>, stack: string) {
   return view.services
     .list()
     .filter((service) => stackOf(service) === stack && !isOneOff(service.spec))
@@ -251,8 +251,8 @@ function changedState(
   setAtMs: number,
   pruned: readonly Pruned[] = [],
 ): StackState | undefined {
-  const last = deploymentsOf(view, stack).at(-1)
-  const content = contentOf(view, stack, pruned)
+  const last = listDeployments(view, stack).at(-1)
+  const content = snapshotStack(view, stack, pruned)
   if (last !== undefined && hasSameServices(last, content)) return undefined
   const number = (last?.number ?? 0) + 1
   return { stack, number, setAtMs, ...content, ...(last?.sources && { sources: last.sources }) }
@@ -265,12 +265,15 @@ function hasSameServices(a: Content, b: Content): boolean {
 }
 
 function latestChangeMs(view: View, stack: string): number {
-  return Math.max(0, ...servicesOf(view, stack).map((service) => currentRevision(view, service).setAtMs))
+  return Math.max(
+    0,
+    ...listStackServices(view, stack).map((service) => currentRevision(view, service).setAtMs),
+  )
 }
 
-function contentOf(view: View, stack: string, pruned: readonly Pruned[]): Content {
+function snapshotStack(view: View, stack: string, pruned: readonly Pruned[]): Content {
   const leaving = new Set(pruned.map(({ id }) => id))
-  const services = servicesOf(view, stack).filter(({ id }) => !leaving.has(id))
+  const services = listStackServices(view, stack).filter(({ id }) => !leaving.has(id))
   return {
     networks: view.networks
       .list()

@@ -15,7 +15,7 @@ import { checkVersion, type ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
 import { unexpired } from './nodes.js'
 import { nextRootCa } from './root-ca.js'
-import { accessCaOf } from './users.js'
+import { ensureAccessCa } from './users.js'
 
 const hourNanos = 3600e9
 /** Shortest certificate lifetime. A node needs time to renew its certificate before it expires. */
@@ -53,7 +53,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
       blacklistedCertificates: unexpired(tx.nowMs, cluster),
       ...unlockKeyPatch(context, cluster, spec, args.rotateManagerUnlockKey),
     })
-    if (spec.Labels?.['skep.access.listen'] !== undefined) accessCaOf(context.env, tx)
+    if (spec.Labels?.['skep.access.listen'] !== undefined) ensureAccessCa(context.env, tx)
     return true
   }
 }

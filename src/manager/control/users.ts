@@ -63,7 +63,7 @@ export async function addUser(
     tx.create('users', { id: name, role, stacks, expiresAtMs, fingerprint: computeFingerprint(publicKeyDer) })
     for (const stack of stacks) checkStackName(tx, stack)
     forgetFormerUsers(tx)
-    const { certPem, keyPem } = accessCaOf(env, tx)
+    const { certPem, keyPem } = ensureAccessCa(env, tx)
     const request = { commonName: name, publicKeyDer, expiryMs: lifetimeMs }
     const certificatePem = issueApiCertificate(env, createSigner(certPem, keyPem), request)
     return { certificatePem, caPem: certPem, expiresAtMs }
@@ -82,7 +82,7 @@ export function changeGrants(
 ): { grants: readonly string[] } {
   checkStackName(tx, stack)
   for (const grant of add) checkGrant(stack, grant)
-  const { grants: before, images } = stackAccessOf(tx, stack)
+  const { grants: before, images } = getStackAccess(tx, stack)
   const missing = remove.find((grant) => !before.includes(grant))
   if (missing !== undefined) throw notFound('grant', missing, `stack ${stack} has no grant ${missing}`)
   const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
@@ -94,12 +94,12 @@ export function changeGrants(
 }
 
 export function uploadImage(tx: Tx, { stack, digest }: WriteArgs<'uploadImage'>): void {
-  const others = stackAccessOf(tx, stack).images.filter((image) => image !== digest)
+  const others = getStackAccess(tx, stack).images.filter((image) => image !== digest)
   tx.update('stacks', stack, { images: [...others, digest].slice(-maxUploads) })
 }
 
 /** Returns the CA of the port for users, and creates it if the swarm has none. */
-export function accessCaOf(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
+export function ensureAccessCa(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
   const { id, accessCa: known } = existingCluster(tx)
   const accessCa = known ?? createRootCa(env, { commonName: 'skep-access-ca' })
   if (known === undefined) tx.update('clusters', id, { accessCa })
@@ -148,7 +148,7 @@ function checkGrant(stack: string, grant: string): void {
     throw badRequest(`${grant} names no service of stack ${stack}: write mount=${stack}_SERVICE:/PATH:ro`)
 }
 
-function stackAccessOf(tx: Tx, id: string): StackAccess {
+function getStackAccess(tx: Tx, id: string): StackAccess {
   return tx.stacks.get(id) ?? tx.create('stacks', { id, grants: [], images: [] })
 }
 

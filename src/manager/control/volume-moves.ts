@@ -22,15 +22,15 @@ import {
   type Service,
   type VolumeMove,
 } from '../../model/objects.js'
-import { placementOf } from '../policy/placement.js'
+import { getPlacement } from '../policy/placement.js'
 import { argv } from '../../model/text/shell.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { copiesOf, copyOn, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
+import { listCopies, findCopy, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
 import { holdsRestoredDump } from '../data/leases.js'
-import { dataMountsOf, mayMount } from '../data/mounts.js'
-import { abandonMove, activeMoveOf, mustNotBeMoving } from '../data/moves.js'
+import { listTaskDataMounts, mayMount } from '../data/mounts.js'
+import { abandonMove, findActiveMove, mustNotBeMoving } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -50,7 +50,7 @@ export function moveVolume(
   if (!restoredNamePattern.test(name))
     throw badRequest(`"${name}" is neither a volume's name nor a plain absolute path`)
   const target = findNode(tx, to)
-  const running = activeMoveOf(tx, name)
+  const running = findActiveMove(tx, name)
   const chosen = from === undefined ? undefined : findNode(tx, from)
   if (running?.to.nodeId === target.id && (chosen === undefined || chosen.id === running.from.nodeId)) {
     return { id: running.id }
@@ -92,7 +92,7 @@ export function createMove(
 export function checkMove(view: View, name: string, source: Node, target: Node): readonly string[] {
   checkReady(source)
   checkTarget(view, target)
-  if (name.startsWith('/') && copyOn(view, parseVolumeName(name), source.id) === undefined)
+  if (name.startsWith('/') && findCopy(view, parseVolumeName(name), source.id) === undefined)
     throw wrongState(`no service has had its data in ${name} on ${hostnameOf(source)}: see 'skep volume ls'`)
   const volumes = withColocatedVolumes(view, name, source, target)
   for (const volume of volumes) {
@@ -112,8 +112,8 @@ function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node)
       (one) => one.type === 'bind' && !one.isReadOnly && paths.some((path) => isWithin(one.source, path)),
     )
     const follows = (name: string) =>
-      copyOn(view, parseVolumeName(name), source.id)?.users.includes(replicaName(task)) === true ||
-      dataMountsOf(view, task).some((one) => one.source === name)
+      findCopy(view, parseVolumeName(name), source.id)?.users.includes(replicaName(task)) === true ||
+      listTaskDataMounts(view, task).some((one) => one.source === name)
     if (mount !== undefined && !volumes.some(follows))
       throw wrongState(
         `${replicaName(task)} writes to ${mount.source} as scratch, and would not follow it: give its service the label skep.data=${mount.target}`,
@@ -123,7 +123,7 @@ function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node)
 
 /** @throws {SwarmError} NotFound unless `ref` is the ID of a move, or the name of a moving volume. */
 export function findMove(view: View, ref: string): VolumeMove {
-  const move = view.volumeMoves.get(ref) ?? activeMoveOf(view, ref)
+  const move = view.volumeMoves.get(ref) ?? findActiveMove(view, ref)
   if (move === undefined) throw notFound('move', ref, `no move of ${ref} is in progress`)
   return move
 }
@@ -153,13 +153,13 @@ export function onlyCopy<Copy extends { readonly hostname: string }>(
 }
 
 /** Returns the copies that replicas use, or else those that are not known to be old. */
-function newestCopiesOf(view: View, volume: VolumeName): readonly LocalVolume[] {
-  const current = copiesOf(view, volume).filter(isCurrent)
+function findNewestCopies(view: View, volume: VolumeName): readonly LocalVolume[] {
+  const current = listCopies(view, volume).filter(isCurrent)
   return current.every(({ isFound }) => isFound) ? current : current.filter(({ isFound }) => !isFound)
 }
 
 function nodeOfOnlyCopy(view: View, name: string): Node {
-  const { nodeId, hostname } = onlyCopy(name, newestCopiesOf(view, parseVolumeName(name)))
+  const { nodeId, hostname } = onlyCopy(name, findNewestCopies(view, parseVolumeName(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
   throw errorWithRemedies(
@@ -190,7 +190,7 @@ function withColocatedVolumes(view: View, name: string, source: Node, target: No
   const names = new Set([name])
   for (const known of names) {
     for (const nested of nestedPaths(view, known, source)) names.add(nested)
-    for (const replica of copyOn(view, parseVolumeName(known), source.id)?.users ?? []) {
+    for (const replica of findCopy(view, parseVolumeName(known), source.id)?.users ?? []) {
       if (!mayMount(view, replica, parseVolumeName(known))) continue
       for (const copy of view.localVolumes.by('replica', replica)) {
         if (copy.nodeId !== source.id || !mayMount(view, replica, copy)) continue
@@ -223,13 +223,13 @@ function nestedPaths(view: View, path: string, node: Node): readonly string[] {
  */
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
-  const arriving = copyOn(view, volume, source.id)?.users ?? []
+  const arriving = findCopy(view, volume, source.id)?.users ?? []
   const residents = [
-    ...(copyOn(view, volume, target.id)?.users ?? []),
+    ...(findCopy(view, volume, target.id)?.users ?? []),
     ...tasksUsing(view, volume, target.id).map(replicaName),
   ]
   const isMerged = (replica: string) =>
-    placementOf(serviceOfReplica(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
+    getPlacement(serviceOfReplica(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
     arriving.some((other) => serviceNameIn(other) === serviceNameIn(replica))
   // A copy that no replica has used replaces the target's files only because the user has named both.
   const resident = residents.find(
@@ -249,17 +249,17 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
 function checkServices(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
   const running = tasksUsing(view, volume, source.id).map(replicaName)
-  const recorded = copyOn(view, volume, source.id)?.users ?? []
+  const recorded = findCopy(view, volume, source.id)?.users ?? []
   for (const replica of new Set([...running, ...recorded])) {
     const spec = specOfReplica(view, replica)
-    const obstacle = spec && obstacleOf(spec, volume, target)
+    const obstacle = spec && findMoveObstacle(spec, volume, target)
     if (obstacle !== undefined) {
       throw wrongState(`service ${serviceNameIn(replica)} cannot follow volume ${name}: ${obstacle}`)
     }
   }
 }
 
-function obstacleOf(spec: Service['spec'], volume: VolumeName, target: Node): string | undefined {
+function findMoveObstacle(spec: Service['spec'], volume: VolumeName, target: Node): string | undefined {
   if (spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined) {
     return 'it is global, so each node has its own volume'
   }

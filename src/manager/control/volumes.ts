@@ -81,9 +81,11 @@ function checkWord(name: string, value: string | undefined, words: readonly stri
 
 /** Resolves each `Secret`, which may be a name or an ID, to the secret's ID. @throws {SwarmError} NotFound. */
 function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']>): typeof secrets {
-  const idOf = (ref = '') => (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
-  const missing = secrets.flatMap(({ Secret = '' }) => (idOf(Secret) === undefined ? Secret : []))
-  if (missing.length === 0) return secrets.map((one) => ({ ...one, Secret: idOf(one.Secret) ?? '' }))
+  const resolveSecretId = (ref = '') =>
+    (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
+  const missing = secrets.flatMap(({ Secret = '' }) => (resolveSecretId(Secret) === undefined ? Secret : []))
+  if (missing.length === 0)
+    return secrets.map((one) => ({ ...one, Secret: resolveSecretId(one.Secret) ?? '' }))
   const what = missing.length === 1 ? 'secret' : 'secrets'
   throw clusterError('NotFound', `${what} not found: [${missing.join(' ')}]`)
 }

@@ -16,7 +16,7 @@ export function listAnonymousVolumes(task: Task): readonly AnonymousVolume[] {
   return task.status.container?.volumes?.filter(({ target }) => !isNamed(target)) ?? []
 }
 
-function anonymousDataOf(spec: ServiceSpec, task: Task): readonly AnonymousVolume[] {
+function listAnonymousData(spec: ServiceSpec, task: Task): readonly AnonymousVolume[] {
   return listAnonymousVolumes(task).filter(({ target }) => !isDeclaredScratch(spec, target))
 }
 
@@ -30,13 +30,14 @@ export function anonymousTargets(spec: ServiceSpec, tasks: readonly Task[]): rea
     .map(targetOf)
     .filter((target) => !isDeclaredScratch(spec, target))
   const isSingle = (spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1
-  const owner = isSingle ? lastOwnerIn(tasks) : undefined
-  const reported = owner && isSameContainer(owner.spec, spec.TaskTemplate) ? anonymousDataOf(spec, owner) : []
+  const owner = isSingle ? findLastOwner(tasks) : undefined
+  const reported =
+    owner && isSameContainer(owner.spec, spec.TaskTemplate) ? listAnonymousData(spec, owner) : []
   return [...new Set([...declared, ...reported.map(({ target }) => target)])]
 }
 
 /** Returns the last of a slot's tasks that has run with anonymous volumes. A candidate owns nothing. */
-export function lastOwnerIn(tasks: readonly Task[]): Task | undefined {
+export function findLastOwner(tasks: readonly Task[]): Task | undefined {
   return newestTask(
     tasks.filter((task) => task.status.container?.volumes !== undefined && !isCandidate(task)),
   )
@@ -48,16 +49,16 @@ export function isSameContainer(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
 }
 
 /** Returns the anonymous volumes that a new task gets if it runs on their node. */
-export function inheritanceOf(view: View, task: Task) {
-  const owner = lastOwnerIn(view.tasks.by('slot', slotKey(task)))
+export function findInheritedVolumes(view: View, task: Task) {
+  const owner = findLastOwner(view.tasks.by('slot', slotKey(task)))
   if (owner?.nodeId === undefined || !isSameContainer(owner.spec, task.spec)) return undefined
   const service = view.services.get(task.serviceId)
-  const volumes = service && !mustComplete(view, service) ? anonymousDataOf(service.spec, owner) : []
+  const volumes = service && !mustComplete(view, service) ? listAnonymousData(service.spec, owner) : []
   return volumes.length === 0 ? undefined : { nodeId: owner.nodeId, volumes }
 }
 
 /** Lists the other tasks of a task's slot that may still write on a node. */
-export function writersOn(view: View, task: Task, nodeId: string): readonly Task[] {
+export function listOtherWriters(view: View, task: Task, nodeId: string): readonly Task[] {
   return view.tasks
     .by('slot', slotKey(task))
     .filter((other) => other.id !== task.id && other.nodeId === nodeId && mayRun(other))
@@ -65,14 +66,14 @@ export function writersOn(view: View, task: Task, nodeId: string): readonly Task
 }
 
 /** Returns what a task's assignment to a node needs, so that it gets its volumes there as their only writer. */
-export function inheritOn(
+export function planInheritance(
   view: View,
   task: Task,
   nodeId: string,
 ): Pick<TaskAssignment, 'inherited' | 'insteadOf'> {
-  const inheritance = inheritanceOf(view, task)
+  const inheritance = findInheritedVolumes(view, task)
   if (inheritance?.nodeId !== nodeId) return {}
-  const writers = writersOn(view, task, nodeId)
+  const writers = listOtherWriters(view, task, nodeId)
   const old = writers.find(({ status }) => status.container !== undefined) ?? writers[0]
   return { inherited: inheritance.volumes, ...(old && { insteadOf: old.id }) }
 }

@@ -17,7 +17,7 @@ import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 import { openDeployment } from '../policy/deployments.js'
 import { mayHaveStarted } from '../policy/holder.js'
-import { copyOn, tasksUsing } from './copies.js'
+import { findCopy, tasksUsing } from './copies.js'
 import { mountsCopy, nonLocalMounts } from './mounts.js'
 
 type Spec = Service['spec']
@@ -39,7 +39,7 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
   const atMs = createdClusterMs(task)
   for (const mount of localMountsOf(task)) {
     const state = files.find(({ index }) => index === mount.index)?.state ?? 'unchanged'
-    const copy = copyOn(tx, mount, task.nodeId)
+    const copy = findCopy(tx, mount, task.nodeId)
     if (state === 'unchanged' || copy === undefined || atMs <= (copy.lastChange?.atMs ?? -1)) continue
     const lastChange = {
       image: identifyImage(task.spec),
@@ -66,7 +66,7 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
   for (const copy of view.localVolumes.by('service', previous.Name)) {
     const { lastChange } = copy
     if (lastChange === undefined || lastChange.atMs < sinceMs || lastChange.image === oldImage) continue
-    if (!wouldStartOn(view, { ...service, spec: previous }, copy)) continue
+    if (!wouldStartWithData(view, { ...service, spec: previous }, copy)) continue
     const verb = lastChange.isAssumed ? 'may have changed' : 'has changed'
     return `the new image ${verb} ${volumeKey(copy)}: ${risk}`
   }
@@ -92,7 +92,7 @@ function hasRun(task: Task): boolean {
 }
 
 /** Whether a rollback to this spec brings its image back to the copy. One that has never left adds no risk. */
-function wouldStartOn(view: View, old: Service, copy: LocalVolume): boolean {
+function wouldStartWithData(view: View, old: Service, copy: LocalVolume): boolean {
   const isOld = (task: Task) =>
     task.serviceId === old.id && identifyImage(task.spec) === identifyImage(old.spec.TaskTemplate)
   if (tasksUsing(view, copy, copy.nodeId).filter(isOld).some(runsAsDesired)) return false

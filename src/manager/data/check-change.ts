@@ -77,7 +77,7 @@ export function droppedData(change: DataChange): readonly { readonly name: strin
   return dataThatMatters(change).flatMap((service) =>
     service.data.flatMap((data) => {
       const name = mountName(service.spec, data.target)
-      const fate = change.leaveData.includes(name) ? undefined : fateOf(service, data, change)
+      const fate = change.leaveData.includes(name) ? undefined : describeSeparation(service, data, change)
       return fate === undefined
         ? []
         : { name, text: `${service.spec.Name} has data in ${describe(data)}, but ${fate}` }
@@ -102,7 +102,11 @@ function matters({ spec }: ServiceData, data: StoredData, { after }: DataChange)
 }
 
 /** Says how a change separates a service from the data of one mount. Returns undefined if it does not. */
-function fateOf({ spec, isRemoved }: ServiceData, data: StoredData, change: DataChange): string | undefined {
+function describeSeparation(
+  { spec, isRemoved }: ServiceData,
+  data: StoredData,
+  change: DataChange,
+): string | undefined {
   const keepsIt = (other: ServiceSpec) => hasSameData(spec, data, other, mountAt(other, data.target))
   const instead = (other: ServiceSpec) => {
     const mount = mountAt(other, data.target)

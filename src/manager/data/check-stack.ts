@@ -1,8 +1,8 @@
 import { groupBy } from '../../env/group-by.js'
 import { dataMountsIn, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataHome } from '../../model/volumes/service-data.js'
-import { copiesNeededBy, isNewTo, twinsOf, wantsOneCopy } from './homes.js'
-import { askNodes, findingOf, type Answer } from './search.js'
+import { copiesNeededBy, isNewTo, findTwins, wantsOneCopy } from './homes.js'
+import { askNodes, summarizeSearch, type Answer } from './search.js'
 import { waitText } from './waits.js'
 import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
@@ -19,8 +19,8 @@ import { hostnameOf, type Node } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import {
-  copiesOf,
-  copyOn,
+  listCopies,
+  findCopy,
   isAbandoned,
   isUnknown,
   serviceOfReplica,
@@ -63,7 +63,7 @@ export async function checkStackData(
       .map((mount): Use => ({
         spec,
         mount,
-        isFirstStart: isNewTo(serviceOfReplica(view, spec.Name ?? '')?.id, copiesOf(view, mount)),
+        isFirstStart: isNewTo(serviceOfReplica(view, spec.Name ?? '')?.id, listCopies(view, mount)),
         homeId: homes.find(({ serviceName, target }) => serviceName === spec.Name && target === mount.target)
           ?.nodeId,
       })),
@@ -87,7 +87,7 @@ export async function checkStackData(
 
 function nodesToAsk(view: View, volume: VolumeName): readonly Node[] {
   if (isUnknown(view, volume)) return view.nodes.list().filter(({ witness }) => witness !== true)
-  return copiesOf(view, volume).flatMap((copy) => (isChosen(copy) && view.nodes.get(copy.nodeId)) || [])
+  return listCopies(view, volume).flatMap((copy) => (isChosen(copy) && view.nodes.get(copy.nodeId)) || [])
 }
 
 /** Judges a volume that tasks have used before. */
@@ -98,7 +98,7 @@ function judgeKnown(
   answers: readonly Answer[],
 ): Verdict {
   const mismatches = answers.flatMap(({ node, facts }) => {
-    const copy = copyOn(view, volume, node.id)
+    const copy = findCopy(view, volume, node.id)
     if (copy && facts && isAbandoned(view, copy) && wasPruned(copy, facts)) return []
     const { marker, hold } = copy ?? {}
     // The record of a running task may be newer than the answer.
@@ -109,7 +109,7 @@ function judgeKnown(
   const twins = uses
     .filter(({ isFirstStart }) => isFirstStart)
     .flatMap((use) =>
-      twinsOf(view, use.spec, volume)
+      findTwins(view, use.spec, volume)
         .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
         .map((twin) => orScratch(waitText(view, { kind: 'twin', volume, serviceName: twin.spec.Name }), use)),
     )
@@ -125,7 +125,7 @@ function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all:
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )
   const holdersAmong = (some: readonly Answer[]) =>
-    findingOf(view, volume, some).holders.flatMap(({ node, facts }) =>
+    summarizeSearch(view, volume, some).holders.flatMap(({ node, facts }) =>
       mayHaveData(facts) ? hostnameOf(node) : [],
     )
   const [hostnames, excluded] = [

@@ -24,8 +24,8 @@ import type { View } from '../../store/schema.js'
 import type { Tx } from '../../store/transaction.js'
 import type { VolumeRemoval } from '../../wire/calls/volume-calls.js'
 import {
-  copiesOf,
-  copyOn,
+  listCopies,
+  findCopy,
   ensureCopy,
   handOver,
   hostnameOfCopy,
@@ -46,7 +46,7 @@ import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 /** A deployment records the data's node for at most this many replicas. The scheduler chooses for the others. */
 const maxPlacedSlots = 100
 
-const endOf = ({ nodeId, hostname }: LocalVolume): NodeRef => ({ nodeId, hostname })
+const toNodeRef = ({ nodeId, hostname }: LocalVolume): NodeRef => ({ nodeId, hostname })
 const isHeldBack = ({ status }: Task) => status.data?.localMounts === undefined && status.err !== undefined
 
 export interface CopyChoice {
@@ -65,7 +65,7 @@ export function useCopy(
 ): { readonly former: readonly NodeRef[]; readonly oldSinceMs?: number } {
   mustNotBeMoving(tx, name)
   const volume = parseVolumeName(name)
-  const known = copyOn(tx, volume, nodeId)
+  const known = findCopy(tx, volume, nodeId)
   const sources = from === undefined ? defaultSources(tx, volume, known) : namedCopies(tx, volume, from)
   const target = ensureCopy(tx, volume, nodeId)
   const wasEmpty = known?.isFound !== true && known?.marker?.hasFiles === false
@@ -87,7 +87,7 @@ export function useCopy(
     ...(oldSinceMs !== undefined && { retiredAtMs: Math.floor(oldSinceMs) }),
     ...marker,
   })
-  return { former: sources.map(endOf), ...(oldSinceMs !== undefined && { oldSinceMs }) }
+  return { former: sources.map(toNodeRef), ...(oldSinceMs !== undefined && { oldSinceMs }) }
 }
 
 /** Returns the copies whose replicas should switch to `target`, which is undefined if the store has no record of it. */
@@ -97,7 +97,7 @@ function defaultSources(
   target: LocalVolume | undefined,
 ): readonly LocalVolume[] {
   if (target !== undefined && target.users.length > 0) return []
-  const used = copiesOf(view, volume).filter((copy) => copy !== target && isChosen(copy))
+  const used = listCopies(view, volume).filter((copy) => copy !== target && isChosen(copy))
   const lost = used.filter((copy) => !keepsTasks(view, copy))
   const sources = used.length > 1 && lost.length === 1 ? lost : used
   if (sources.length <= 1) return sources
@@ -146,7 +146,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
     retireCopy(tx, copy)
     startEmpty(tx, copy, `${volumeKey(volume)} was forgotten`)
   }
-  return copies.map(endOf)
+  return copies.map(toNodeRef)
 }
 
 /**
@@ -162,7 +162,7 @@ export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemova
     one.type === 'volume' &&
     volumeOnNode(one, node).source === name
   const copy =
-    copyOn(tx, { type: 'volume', source: name }, nodeId) ?? tx.localVolumes.unsorted().find(isNamed)
+    findCopy(tx, { type: 'volume', source: name }, nodeId) ?? tx.localVolumes.unsorted().find(isNamed)
   if (copy === undefined || copy.hold !== undefined || (copy.marker?.atMs ?? 0) > atMs) return
   const { formerUsers = copy.users } = copy
   tx.remove('localVolumes', copy.id)
@@ -185,7 +185,7 @@ export function releaseCopy(tx: Tx, copy: LocalVolume): void {
  */
 function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task: Task) => boolean): void {
   replaceTasks(tx, copy, reason, concerns)
-  for (const other of copy.users.length > 0 ? copiesOf(tx, copy) : [])
+  for (const other of copy.users.length > 0 ? listCopies(tx, copy) : [])
     if (other.isFound && other.marker?.hasFiles !== false) retireCopy(tx, other)
 }
 
@@ -213,12 +213,12 @@ export function recordHomes(tx: Tx, services: readonly Service[], homes: readonl
   )) {
     const isThere = (copy: LocalVolume) => copy.nodeId === nodeId
     const isPlaced =
-      copiesOf(tx, mount).some((copy) =>
+      listCopies(tx, mount).some((copy) =>
         isChosen(copy) ? isThere(copy) || isWritten(copy) : isThere(copy) && !isCurrent(copy),
       ) ||
       (readsPath(mount) && copiesToRead(tx, replica, mount).some(isThere))
     if (isPlaced || isNonLocal(tx, volumeKey(mount))) continue
-    for (const { id } of copiesOf(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
+    for (const { id } of listCopies(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
     tx.update('localVolumes', ensureCopy(tx, mount, nodeId).id, { ...inUse, marker: undefined })
   }
 }
@@ -232,7 +232,7 @@ function isWritten({ type, users, mountedBy, marker, hold }: LocalVolume): boole
 
 /** Chooses the copies that hold tasks up or were dropped, or else all. */
 function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[] {
-  const copies = copiesOf(view, volume).filter(isCurrent)
+  const copies = listCopies(view, volume).filter(isCurrent)
   if (copies.length === 0)
     throw notFound('volume', volume.source, `the swarm has no record of ${volumeKey(volume)}`)
   const unavailable = copies.filter((copy) => copy.isUnconfirmed === true || !takesTasks(view, copy))
@@ -242,7 +242,7 @@ function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[
 
 /** Finds the copy on the node with this hostname, or with this ID or a prefix of it. The node may have been removed. */
 function namedCopies(view: View, volume: VolumeName, node: string): readonly LocalVolume[] {
-  const copies = copiesOf(view, volume)
+  const copies = listCopies(view, volume)
   const exact = copies.filter((copy) =>
     [copy.nodeId, copy.hostname, hostnameOfCopy(view, copy)].includes(node),
   )

@@ -29,11 +29,11 @@ import {
   runsAsDesired,
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { inheritanceOf, writersOn } from './anonymous.js'
+import { findInheritedVolumes, listOtherWriters } from './anonymous.js'
 import {
   copiesInReach,
-  copiesOf,
-  copyOn,
+  listCopies,
+  findCopy,
   holdOn,
   hostnameOfCopy,
   readyNodeWithHostname,
@@ -41,23 +41,23 @@ import {
   firstHold,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
-import { dataMountsOf, declaringSpec, hasStarted, isUnrecorded, wasOnShare } from './mounts.js'
-import { roommateOf } from '../policy/successors.js'
+import { listTaskDataMounts, declaringSpec, hasStarted, isUnrecorded, wasOnShare } from './mounts.js'
+import { findTaskSharingResources } from '../policy/successors.js'
 import {
   copiesNeededBy,
   homesOf,
   isNewTo,
-  missingOn,
+  listMissingVolumes,
   orphanedCopies,
   requiredCopies,
-  twinsOf,
-  volumeGroupOf,
+  findTwins,
+  getVolumeGroup,
   type Home,
 } from './homes.js'
 import { leasesLeftBy } from './leases.js'
 import { mayAnswer } from './search.js'
 
-// `chooseByData` picks a task's node, and `expectedDataOn` says what that node must find. See DESIGN.md.
+// `chooseByData` picks a task's node, and `listExpectedData` says what that node must find. See DESIGN.md.
 
 /** Where a task must go because of its local data. */
 export type Choice =
@@ -140,10 +140,10 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
 }
 
 /** Returns what the node must find in each of the task's data mounts. */
-export function expectedDataOn(view: View, task: Task, nodeId: string): NonNullable<TaskData['expected']> {
-  const mounts = dataMountsOf(view, task).filter((mount) => !readsPath(mount))
+export function listExpectedData(view: View, task: Task, nodeId: string): NonNullable<TaskData['expected']> {
+  const mounts = listTaskDataMounts(view, task).filter((mount) => !readsPath(mount))
   return mounts.map((mount) => {
-    const copy = copyOn(view, mount, nodeId)
+    const copy = findCopy(view, mount, nodeId)
     const isFirstStart = !mount.isReadOnly && isNewTo(task.serviceId, copy === undefined ? [] : [copy])
     const expected = {
       index: mount.index,
@@ -152,7 +152,7 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): NonNulla
     }
     if (copy === undefined) {
       const isElsewhere =
-        !isGlobal(declaringSpec(view, task)) && copiesOf(view, mount).some(({ isFound }) => !isFound)
+        !isGlobal(declaringSpec(view, task)) && listCopies(view, mount).some(({ isFound }) => !isFound)
       return { ...expected, ...(isElsewhere && { mustBeNew: true }) }
     }
     const { marker, oldSinceMs, isFound } = copy
@@ -166,12 +166,12 @@ export function expectedDataOn(view: View, task: Task, nodeId: string): NonNulla
  * nothing of value, so the task never waits for a node that cannot.
  */
 function nearAnonymousData(task: Task, { view, objections, fitsWithout }: ChoiceContext): Choice | undefined {
-  const node = view.nodes.get(inheritanceOf(view, task)?.nodeId)
+  const node = view.nodes.get(findInheritedVolumes(view, task)?.nodeId)
   if (node === undefined || node.status.state === 'down') return undefined
   if ((task.restart?.quickFailures ?? 0) >= maxFailuresNearData) return undefined
   if (node.status.state !== 'ready') return { kind: 'wait' }
   if (objections(node.id).length === 0) return { kind: 'node', nodeId: node.id }
-  const writers = writersOn(view, task, node.id)
+  const writers = listOtherWriters(view, task, node.id)
   if (writers.length === 0 || !fitsWithout(node.id, writers)) return undefined
   return writers.some(runsAsDesired) ? { kind: 'node', nodeId: node.id, isTaken: true } : { kind: 'wait' }
 }
@@ -182,7 +182,7 @@ function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice
   const last = newestTask(placed(replicaName(task)).filter(hasStarted))
   const nodeId = last?.status.data?.localMounts?.length === 0 ? undefined : last?.nodeId
   if (choice.kind !== 'anywhere' || nodeId === undefined) return choice
-  const running = roommateOf(view, task)
+  const running = findTaskSharingResources(view, task)
   const replacesIt =
     running?.nodeId === nodeId && task.desiredState === TaskState.Ready && choice.avoided.size === 0
   // The node may have room, or a host port, only once the old task has stopped.
@@ -207,10 +207,10 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
     : wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
 }
 
-/** Holds a first start while a twin of the service (see `twinsOf`) writes to the data that the task would get. */
+/** Holds a first start while a twin of the service (see `findTwins`) writes to the data that the task would get. */
 function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: ChoiceContext): Choice | undefined {
   const spec = view.services.get(task.serviceId)?.spec ?? {}
-  for (const home of homes.filter(({ volume }) => isNewTo(task.serviceId, copiesOf(view, volume)))) {
+  for (const home of homes.filter(({ volume }) => isNewTo(task.serviceId, listCopies(view, volume)))) {
     const { volume, key } = home
     const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
     // A task without a copy conflicts with a twin only if its constraints allow the twin's node.
@@ -227,7 +227,7 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
       requiredCopies(home).some(
         (copy) => copy.users.includes(replicaName(other)) && !isNewTo(other.serviceId, [copy]),
       )
-    const twin = twinsOf(view, spec, volume).find(
+    const twin = findTwins(view, spec, volume).find(
       ({ id }) =>
         view.tasks.by('service', id).some(returns) ||
         placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
@@ -242,12 +242,12 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
 function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
   const { view } = context
   const copies = homes.flatMap(requiredCopies)
-  const complete = copies.filter(({ nodeId }) => missingOn(homes, nodeId).length === 0)
+  const complete = copies.filter(({ nodeId }) => listMissingVolumes(homes, nodeId).length === 0)
   const [first] = [...complete, ...copies]
   if (first === undefined) return undefined
   const doubted = copies.find(({ isUnconfirmed }) => isUnconfirmed)
   if (doubted !== undefined) return wait(whyUnconfirmed(view, doubted))
-  const [apart] = missingOn(homes, first.nodeId)
+  const [apart] = listMissingVolumes(homes, first.nodeId)
   if (apart !== undefined) return wait(whyApart(first, apart, context))
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
@@ -269,7 +269,7 @@ function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataW
   // keep the one whose record changed last, because the user has just chosen it.
   const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
   const [stays, moves] = keepsB ? [b, a] : [a, b]
-  const oldSinceMs = copyOn(view, moves, stays.nodeId)?.oldSinceMs
+  const oldSinceMs = findCopy(view, moves, stays.nodeId)?.oldSinceMs
   return {
     kind: 'apart',
     stays: copyName(view, stays),
@@ -304,7 +304,7 @@ const copyName = (view: View, copy: LocalVolume): Copy => ({
  */
 function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContext): Choice {
   const { view, placed } = context
-  const { keys, constraints } = volumeGroupOf(view, task)
+  const { keys, constraints } = getVolumeGroup(view, task)
   const sharedKeys = homes.filter(({ isShared }) => isShared).map(({ key }) => key)
   const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
   return (
@@ -349,7 +349,7 @@ function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): Re
  */
 function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext): readonly string[] {
   const { view } = context
-  const copies = copiesOf(view, volume)
+  const copies = listCopies(view, volume)
   const isSibling = (replica: string) => serviceNameIn(replica) === task.serviceAnnotations.name
   const busy = nodesOfSiblings(task, key, context)
   const untaken = copies.filter(
@@ -404,7 +404,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
     ({ serviceId }) => view.services.get(serviceId) === undefined,
   )
   const predecessors = [...present(replicaName(task)), ...removed]
-  const waitFor = (other: Task) =>
+  const waitForOccupant = (other: Task) =>
     wait({
       kind: 'occupied',
       copy: copyName(view, copy),
@@ -412,15 +412,15 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
     })
   // Only a start-first update lets a task of the service overlap with its successor.
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
-  const running = roommateOf(view, task)
+  const running = findTaskSharingResources(view, task)
   const isThere = running?.nodeId === nodeId
   if (objections(nodeId).length === 0) {
     const isTaken = isThere && task.desiredState === TaskState.Ready
-    return writer === undefined ? { kind: 'node', nodeId, isTaken } : waitFor(writer)
+    return writer === undefined ? { kind: 'node', nodeId, isTaken } : waitForOccupant(writer)
   }
   if (isThere && writer === undefined && fitsWithout(nodeId, [running]))
     return { kind: 'node', nodeId, isTaken: true }
   const leaving = [...predecessors, ...view.tasks.by('node', nodeId).filter(isStopping)]
   const [old] = leaving
-  return old !== undefined && fitsWithout(nodeId, leaving) ? waitFor(old) : undefined
+  return old !== undefined && fitsWithout(nodeId, leaving) ? waitForOccupant(old) : undefined
 }

@@ -47,12 +47,12 @@ export const inUse = {
 export const confirmed = { isUnconfirmed: undefined, newerOn: undefined, seenOn: undefined }
 
 /** Returns a local volume's records, one for each node that has a copy of the volume. */
-export function copiesOf(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
+export function listCopies(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
   return view.localVolumes.by('volume', volumeKey(volume))
 }
 
 /** The record of a volume on one node. */
-export function copyOn(
+export function findCopy(
   view: Pick<View, 'localVolumes'>,
   volume: VolumeName,
   nodeId: string,
@@ -81,12 +81,12 @@ export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string)
 
 /** Whether no task uses the volume, and no user has said where it is. The leader must then ask the nodes. */
 export function isUnknown(view: Pick<View, 'localVolumes'>, volume: VolumeName): boolean {
-  return !copiesOf(view, volume).some(isChosen)
+  return !listCopies(view, volume).some(isChosen)
 }
 
 /** Whether a user has removed this replica's copy of the volume, and the replica has not started since. */
 export function wasRemoved(view: View, volume: VolumeName, replica: string): boolean {
-  return copiesOf(view, volume).some(({ formerUsers }) => formerUsers?.includes(replica))
+  return listCopies(view, volume).some(({ formerUsers }) => formerUsers?.includes(replica))
 }
 
 /** Takes a copy away from its replicas. The record stays, so that no task starts on these old files by accident. */
@@ -114,7 +114,7 @@ export function handOver(
   const mounts = all.flatMap(({ mountedBy }) => mountedBy)
   for (const source of sources) {
     // If the same host has rejoined as a new node, both records describe one folder. So the source is not an old copy.
-    if (source.id !== target.id && isOn(tx, source, tx.nodes.get(target.nodeId)))
+    if (source.id !== target.id && isOnHost(tx, source, tx.nodes.get(target.nodeId)))
       tx.remove('localVolumes', source.id)
     else retireCopy(tx, source)
   }
@@ -134,7 +134,7 @@ export function handOver(
 }
 
 /** Whether a copy is on this node, or on an earlier node that may be the same host. */
-export function isOn(view: View, { nodeId, hostname }: LocalVolume, node: Node | undefined): boolean {
+export function isOnHost(view: View, { nodeId, hostname }: LocalVolume, node: Node | undefined): boolean {
   if (node === undefined) return false
   const own = view.nodes.get(nodeId)
   return own === undefined ? hostname === hostnameOf(node) : own.id === node.id || hasRejoinedAs(own, node)
@@ -190,7 +190,7 @@ export function serviceOfReplica(view: View, replica: string): Service | undefin
 export function recordMarkers(tx: Tx, task: Task): void {
   if (task.nodeId === undefined) return
   for (const mount of localMountsOf(task)) {
-    const copy = copyOn(tx, mount, task.nodeId)
+    const copy = findCopy(tx, mount, task.nodeId)
     const marker = task.status.data?.markers?.find(({ index }) => index === mount.index)?.marker
     if (
       copy?.users.includes(replicaName(task)) &&
@@ -240,16 +240,16 @@ export function firstHold(copies: readonly LocalVolume[]): HeldVolume | undefine
   return copies.flatMap(({ type, source, hold }) => (hold ? { volume: { type, source }, hold } : []))[0]
 }
 
-/** Like `copiesOf`, without the unused copy on the dead target of an aborted move. Its hold concerns no other node. */
+/** Like `listCopies`, without the unused copy on the dead target of an aborted move. Its hold concerns no other node. */
 export function copiesInReach(view: View, volume: VolumeName): readonly LocalVolume[] {
-  return copiesOf(view, volume).filter(
+  return listCopies(view, volume).filter(
     (copy) => copy.hold?.kind !== 'undo' || isChosen(copy) || !isMissing(view, copy),
   )
 }
 
 /** Returns a hold that keeps the task away from one of its volumes on this node. */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): HeldVolume | undefined {
-  return firstHold(localMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId) ?? []))
+  return firstHold(localMountsOf(task).flatMap((mount) => findCopy(view, mount, nodeId) ?? []))
 }
 
 function copyId(volume: VolumeName, nodeId: string): string {
@@ -266,7 +266,7 @@ export function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
 }
 
 /** Lists the jobs that have saved a volume or path, the latest first. */
-export function backupsOf(view: View, name: string): readonly BackupJob[] {
+export function listBackups(view: View, name: string): readonly BackupJob[] {
   const jobs = view.backups.list().filter(({ volumes }) => volumes.includes(name))
   return jobs.toSorted((a, b) => (b.last?.atMs ?? 0) - (a.last?.atMs ?? 0))
 }
@@ -284,9 +284,9 @@ export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
 
 /** Returns the remedy that restores a copy, such as `restore its last backup`. Undefined if it has no backup. */
 export function restoreGoal(view: View, copy: Copy): string | undefined {
-  if (backupsOf(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
+  if (listBackups(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
     return 'restore its last backup'
-  const record = copyOn(view, copy, copy.nodeId)
+  const record = findCopy(view, copy, copy.nodeId)
   return record && awaitsCatalogue(view, record)
     ? 'restore its last backup, if the target has one'
     : undefined

@@ -3,7 +3,7 @@ import { localMountsOf, replicaName } from '../../model/volumes/local-volumes.js
 import type { MountMarker, Task } from '../../model/objects.js'
 import { isDead, isOpeningPorts, isPortless, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
-import { copyOn } from './copies.js'
+import { findCopy } from './copies.js'
 
 /**
  * Sets or clears `LocalVolume.failedInit` after a report of the task's node.
@@ -14,7 +14,7 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
   const replica = replicaName(task)
   for (const { index, init } of task.status.data?.markers ?? []) {
     const mount = init && localMountsOf(task).find((one) => one.index === index)
-    const copy = mount && copyOn(tx, mount, task.nodeId ?? '')
+    const copy = mount && findCopy(tx, mount, task.nodeId ?? '')
     if (!copy?.users.includes(replica)) continue
     if (init === 'failed') tx.update('localVolumes', copy.id, { failedInit: { taskId: task.id, replica } })
     else if (copy.failedInit?.replica === replica)

@@ -19,12 +19,12 @@ import {
 import { commonVolumeKeys, dataMountsIn } from '../../model/volumes/mount-kinds.js'
 import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
-import { placementOf } from '../policy/placement.js'
+import { getPlacement } from '../policy/placement.js'
 import { isJob } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import {
-  copiesOf,
+  listCopies,
   copyUsedBy,
   hostnameOfCopy,
   isUnknown,
@@ -33,7 +33,7 @@ import {
   wasRemoved,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
-import { dataMountsOf, declaringSpec, inheritsData, isNonLocal } from './mounts.js'
+import { listTaskDataMounts, declaringSpec, inheritsData, isNonLocal } from './mounts.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
 export interface Home {
@@ -53,9 +53,9 @@ export interface Home {
 /** Returns which nodes hold a task's data, with one entry for each data mount. */
 export function homesOf(view: View, task: Task): readonly Home[] {
   const hasOneCopy = wantsOneCopy(declaringSpec(view, task))
-  return dataMountsOf(view, task).map((mount) => {
+  return listTaskDataMounts(view, task).map((mount) => {
     const key = volumeKey(mount)
-    const own = copyUsedBy(view, replicaName(task), key) ?? formerPathOf(view, task, mount)
+    const own = copyUsedBy(view, replicaName(task), key) ?? findFormerPath(view, task, mount)
     const base = { volume: mount, key, own }
     if (readsPath(mount))
       return { ...base, isShared: true, shared: copiesToRead(view, task, mount), isUnknown: false }
@@ -63,7 +63,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const isRemoved = wasRemoved(view, mount, replicaName(task))
     const isShared =
       !isTemplate(mount) && (hasOneCopy || isRemoved || sharesByDefault(view, task, mount)) && isLocal
-    const usable = (isShared ? sameSlotFirst(task, copiesOf(view, mount)) : []).filter((copy) => {
+    const usable = (isShared ? sameSlotFirst(task, listCopies(view, mount)) : []).filter((copy) => {
       if (copy === own || !isCurrent(copy)) return false
       if (copy.isFound) return copy.marker?.hasFiles !== false && suitsSpreadTask(view, copy, task)
       // A task that only reads would find nothing in a new volume.
@@ -102,8 +102,8 @@ export function isNewTo(serviceId: string | undefined, copies: readonly LocalVol
  * likely one database under an old and a new name. Within a stack, the environment must be equal too, and
  * `skep.volume-copies=one` declares that the sharing is intended.
  */
-export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
-  const programOf = (one: ServiceSpec, hasEnv: boolean) => {
+export function findTwins(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
+  const summarizeCommand = (one: ServiceSpec, hasEnv: boolean) => {
     const { Image = '', Command = [], Args = [], Env = [] } = one.TaskTemplate?.ContainerSpec ?? {}
     return [parseImageReference(Image)?.path ?? Image, Command, Args, hasEnv && Env]
   }
@@ -114,7 +114,7 @@ export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): read
   return view.services.by('localVolume', volumeKey(volume)).filter(({ spec: other }) => {
     const isSameStack = stackOf({ spec: other }) === stackOf({ spec })
     if (other.Name === spec.Name || !writes(other) || (isSameStack && wantsOneCopy(spec))) return false
-    return isDeepStrictEqual(programOf(other, isSameStack), programOf(spec, isSameStack))
+    return isDeepStrictEqual(summarizeCommand(other, isSameStack), summarizeCommand(spec, isSameStack))
   })
 }
 
@@ -124,7 +124,7 @@ export function twinsOf(view: View, spec: ServiceSpec, volume: VolumeName): read
  */
 export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
   const isRemoved = (replica: string) => serviceOfReplica(view, replica) === undefined
-  return sameSlotFirst(task, copiesOf(view, volume)).filter(
+  return sameSlotFirst(task, listCopies(view, volume)).filter(
     (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false,
   )
 }
@@ -142,7 +142,7 @@ function hasReplicas({ users }: LocalVolume): boolean {
  * For a bind mount whose path has changed, finds a parent or child directory that the task's slot mounted earlier. For
  * example, after a change from `/srv/db` to `/srv/db/16`, the data is still on the same node.
  */
-function formerPathOf(view: View, task: Task, mount: LocalMount): LocalVolume | undefined {
+function findFormerPath(view: View, task: Task, mount: LocalMount): LocalVolume | undefined {
   if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
   return view.localVolumes.by('replica', replicaName(task)).find((copy) => overlaps(copy, mount))
 }
@@ -171,7 +171,7 @@ export function requiredCopies({ own, shared }: Home): readonly LocalVolume[] {
 }
 
 /** Returns the volumes whose data the task would be missing on the given node, as one existing copy of each. */
-export function missingOn(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
+export function listMissingVolumes(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
   return homes
     .map(requiredCopies)
     .flatMap((copies) => (copies.some((copy) => copy.nodeId === nodeId) ? [] : copies.slice(0, 1)))
@@ -193,7 +193,7 @@ export interface VolumeGroup {
  * Returns the volumes and constraints of the services that must run on one node with the task's service, its own
  * included. Empty unless the service has the label `skep.volume-copies=one` and shares a volume with another that does.
  */
-export function volumeGroupOf(view: View, task: Task): VolumeGroup {
+export function getVolumeGroup(view: View, task: Task): VolumeGroup {
   const isMember = ({ spec }: Service) => wantsOneCopy(spec)
   const first = view.services.get(task.serviceId)
   const members = new Set(first !== undefined && isMember(first) ? [first] : [])
@@ -212,7 +212,7 @@ export function volumeGroupOf(view: View, task: Task): VolumeGroup {
 }
 
 export function wantsOneCopy({ Labels }: ServiceSpec): boolean {
-  return placementOf(Labels).volumeCopies === 'one'
+  return getPlacement(Labels).volumeCopies === 'one'
 }
 
 /**
@@ -226,8 +226,8 @@ export function wantsOneCopy({ Labels }: ServiceSpec): boolean {
 function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
   const { type, source, index } = mount
   if (type === 'bind') {
-    if (dataMountsOf(view, task).some((one) => one.type === 'volume')) return false
-    const isTaken = copiesOf(view, mount).some(hasReplicas)
+    if (listTaskDataMounts(view, task).some((one) => one.type === 'volume')) return false
+    const isTaken = listCopies(view, mount).some(hasReplicas)
     if (task.jobIteration !== undefined) return isTaken
     return !isTaken && task.slot === 1
   }

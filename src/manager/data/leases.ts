@@ -5,7 +5,7 @@ import { parseVolumeName, serviceNameIn, type VolumeName } from '../../model/vol
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
-import { copiesOf, copyOn, serviceOfReplica } from './copies.js'
+import { listCopies, findCopy, serviceOfReplica } from './copies.js'
 
 type Source = Pick<VolumeMove, 'volumes' | 'from'>
 
@@ -19,13 +19,13 @@ export function isDownOrRemoved(view: View, nodeId: string): boolean {
 
 /** Lists the copies to which a replica's former task may still write: their node is lost, or a user has given them up. */
 export function leasesLeftBy(view: View, replica: string, volume: VolumeName): readonly LocalVolume[] {
-  return copiesOf(view, volume)
+  return listCopies(view, volume)
     .filter((copy) => isLeased(copy) && copy.lease?.holders.includes(replica))
     .filter(({ users, nodeId }) => !users.includes(replica) || isDownOrRemoved(view, nodeId))
 }
 
 export function sourceCopies(view: View, { volumes, from }: Source): readonly LocalVolume[] {
-  return volumes.flatMap((name) => copyOn(view, parseVolumeName(name), from.nodeId) ?? [])
+  return volumes.flatMap((name) => findCopy(view, parseVolumeName(name), from.nodeId) ?? [])
 }
 
 /**
@@ -44,7 +44,7 @@ export function mayStillWrite(view: View, move: Source): boolean {
 }
 
 /** Describes the absence of a restore's old node. Returns undefined if it is present. */
-export function outageOf(tx: Tx, move: Source): Outage | undefined {
+export function describeOutage(tx: Tx, move: Source): Outage | undefined {
   if (!isDownOrRemoved(tx, move.from.nodeId)) return undefined
   const downSinceMs = tx.nodes.get(move.from.nodeId)?.status.sinceMs
   const isRebuilt = sourceCopies(tx, move).some(({ isUnconfirmed }) => isUnconfirmed)

@@ -8,7 +8,7 @@ import {
 } from '../../model/objects.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
-import { copyOn, isOn, serviceOfReplica } from './copies.js'
+import { findCopy, isOnHost, serviceOfReplica } from './copies.js'
 import { copiesNeededBy } from './homes.js'
 import { abandonMove } from './moves.js'
 import { mayAnswer, type Answer } from './search.js'
@@ -63,12 +63,12 @@ export function locate(
     .flatMap(({ node, facts }) => (facts?.marker === undefined ? [] : { node, marker: toMarker(facts) }))
     .filter(({ node, marker }) => node.id !== copy.nodeId && marker.atMs >= sinceMs)
     .filter(
-      ({ node, marker }) => marker.retiredAtMs === undefined && !copyOn(view, copy, node.id)?.users.length,
+      ({ node, marker }) => marker.retiredAtMs === undefined && !findCopy(view, copy, node.id)?.users.length,
     )
     .toSorted((a, b) => b.marker.atMs - a.marker.atMs)
   const wasUsedThere = ({ node, marker }: (typeof newer)[number]) => marker.nodeId === node.id
   // A restored swarm's record is too old to tell whether that host still has the newest files.
-  const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOn(view, copy, node)
+  const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOnHost(view, copy, node)
   // A folder that somebody has only copied is not the data while the original may still exist.
   const same = newer.filter(
     (one) =>
@@ -95,7 +95,7 @@ export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: 
   return (
     marker.atMs > copy.unsearched.atMs &&
     copy.unsearched.nodes.some(({ nodeId }) => nodeId === marker.nodeId) &&
-    !copyOn(view, copy, node.id)?.users.length &&
+    !findCopy(view, copy, node.id)?.users.length &&
     (marker.id === copy.marker?.id || hasOneCopy(view, copy))
   )
 }

@@ -3,7 +3,7 @@ import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { MarkOld } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
-import { copiesOf } from './copies.js'
+import { listCopies } from './copies.js'
 
 /**
  * Whether an old copy's marker must say that it is old. Not until a restored swarm has found its data and has asked
@@ -13,7 +13,7 @@ function needsMark(view: View, copy: LocalVolume): boolean {
   if (isCurrent(copy) || copy.isMarkedOld === true || copy.hold !== undefined) return false
   const isInDoubt = ({ isUnconfirmed, unsearched }: LocalVolume) =>
     isUnconfirmed ?? unsearched?.nodes.some(({ nodeId }) => nodeId === copy.nodeId)
-  return !copy.isNewer && !copiesOf(view, copy).some(isInDoubt)
+  return !copy.isNewer && !listCopies(view, copy).some(isInDoubt)
 }
 
 /** Has the nodes write into the marker of each old copy that it is old, because a restored swarm may lack the record. */
@@ -42,7 +42,7 @@ export function dataMarkLoop(mark: MarkOld): LoopFactory {
       name: 'old data',
       onChange({ table, before, after }) {
         if (table === 'localVolumes' && (before?.isUnconfirmed || before?.unsearched))
-          add(copiesOf(view, before))
+          add(listCopies(view, before))
         else if (table === 'localVolumes' && after !== undefined) add([after])
         if (table === 'nodes' && before?.status.state !== 'ready' && after?.status.state === 'ready')
           add(view.localVolumes.unsorted())

@@ -18,7 +18,7 @@ import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { holderOf } from '../policy/holder.js'
 import type { View } from '../../store/schema.js'
-import { copiesOf, serviceOfReplica, exposes } from './copies.js'
+import { listCopies, serviceOfReplica, exposes } from './copies.js'
 
 /** Returns the spec whose labels decide about a task's mounts. A change of labels replaces no task. */
 export function declaringSpec(view: View, task: Task): ServiceSpec {
@@ -36,11 +36,13 @@ export function declaringSpec(view: View, task: Task): ServiceSpec {
 export function holdsData(view: View, spec: ServiceSpec, mount: LocalMount): boolean {
   if (isData(spec, mount)) return true
   if (declaredKind(spec, mount.target) !== undefined) return false
-  return copiesOf(view, mount).some(({ mountedBy }) => mountedBy.some((one) => one.serviceName === spec.Name))
+  return listCopies(view, mount).some(({ mountedBy }) =>
+    mountedBy.some((one) => one.serviceName === spec.Name),
+  )
 }
 
 /** Returns the mounts of a task that the data rule covers. */
-export function dataMountsOf(view: View, task: Task): readonly LocalMount[] {
+export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[] {
   const spec = declaringSpec(view, task)
   const isLeaving =
     task.desiredState === TaskState.Remove ||
@@ -100,7 +102,7 @@ export function isUnrecorded(view: View, task: Task): boolean {
   return (
     task.data?.isRecorded !== true &&
     (mayRun(task) || hasStarted(task)) &&
-    dataMountsOf(view, task).length > 0
+    listTaskDataMounts(view, task).length > 0
   )
 }
 
@@ -153,7 +155,9 @@ export function inheritsData(view: View, task: Task, replica: string): boolean {
 
 /** Whether the task's slot has data on some node, so that the task can run only there. */
 export function followsData(view: View, task: Task): boolean {
-  return view.localVolumes.countBy('replica', replicaName(task)) > 0 && dataMountsOf(view, task).length > 0
+  return (
+    view.localVolumes.countBy('replica', replicaName(task)) > 0 && listTaskDataMounts(view, task).length > 0
+  )
 }
 
 /**

@@ -15,7 +15,15 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View, TimedView } from '../../store/store.js'
-import { copiesInReach, copyOn, ensureCopy, handOver, replaceTasks, tasksUsing, firstHold } from './copies.js'
+import {
+  copiesInReach,
+  findCopy,
+  ensureCopy,
+  handOver,
+  replaceTasks,
+  tasksUsing,
+  firstHold,
+} from './copies.js'
 import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
 import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
@@ -31,13 +39,13 @@ export type ObstaclesOn = (
   signal: AbortSignal,
 ) => Promise<readonly string[]>
 
-export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
+export function findActiveMove(view: View, name: string): VolumeMove | undefined {
   return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
 }
 
 /** @throws {SwarmError} AlreadyExists during a move or restore; FailedPrecondition during another hold. */
 export function mustNotBeMoving(view: View, name: string): void {
-  const move = activeMoveOf(view, name)
+  const move = findActiveMove(view, name)
   if (move !== undefined) {
     throw errorWithRemedies(
       'AlreadyExists',
@@ -72,7 +80,7 @@ export function tasksStoppedBy(
   const tasks = volumes.flatMap((name) =>
     [from, to].flatMap(({ nodeId }) => tasksUsing(view, parseVolumeName(name), nodeId)),
   )
-  const readers = readersOf(view, to.nodeId, volumes).map(({ task }) => task)
+  const readers = listReaders(view, to.nodeId, volumes).map(({ task }) => task)
   // The last report of a node that is down says nothing.
   const running = [...new Set([...tasks, ...readers])].filter(
     (task) => isActiveTask(task) && isRunning(task) && !isDownOrRemoved(view, task.nodeId ?? ''),
@@ -90,7 +98,7 @@ export function holdVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMo
   const placeholders: string[] = []
   for (const name of volumes) {
     for (const { nodeId } of [from, to]) {
-      const isNew = copyOn(tx, parseVolumeName(name), nodeId) === undefined
+      const isNew = findCopy(tx, parseVolumeName(name), nodeId) === undefined
       const copy = tx.update('localVolumes', ensureCopy(tx, parseVolumeName(name), nodeId).id, { hold })
       if (isNew) placeholders.push(copy.id)
     }
@@ -118,7 +126,7 @@ export function completeMove(
     const oldSinceMs = restore || users.length > 0 ? undefined : source.oldSinceMs
     tx.update('localVolumes', target.id, { users, oldSinceMs })
   }
-  for (const { task, path } of readersOf(tx, to.nodeId, volumes))
+  for (const { task, path } of listReaders(tx, to.nodeId, volumes))
     interruptTask(tx, task, `path ${path} was ${restore ? 'restored' : 'replaced'}`)
   tx.update('volumeMoves', id, { state: 'done', setAsideVolumes, error: undefined })
   if (restore?.replica !== undefined)
@@ -129,7 +137,7 @@ export function completeMove(
  * Lists the tasks that bind-mount these paths. Holds do not stop read-only mounts, so such a task would keep seeing the
  * files that a restore has replaced.
  */
-function readersOf(view: View, nodeId: string, names: readonly string[]) {
+function listReaders(view: View, nodeId: string, names: readonly string[]) {
   const paths = names.filter((name) => name.startsWith('/'))
   return view.tasks
     .by('node', nodeId)

@@ -10,7 +10,7 @@ import {
 import { commonVolumeKeys, dataMountsIn } from '../../model/volumes/mount-kinds.js'
 import type { DataHome } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
-import { copiesOf, hostnameOfCopy, serviceOfReplica } from './copies.js'
+import { listCopies, hostnameOfCopy, serviceOfReplica } from './copies.js'
 import { copiesNeededBy, wantsOneCopy } from './homes.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
@@ -80,7 +80,7 @@ function allNotes(view: View, services: readonly ServiceSpec[], homes: readonly 
 
 function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {
   const shared = wantsOneCopy(spec) ? mounts.filter((mount) => !isTemplate(mount)) : []
-  const copies = shared.flatMap((mount) => copiesOf(view, mount).filter(isChosen))
+  const copies = shared.flatMap((mount) => listCopies(view, mount).filter(isChosen))
   const hostnames = [...new Set(copies.map((copy) => hostnameOfCopy(view, copy)))].sort()
   return {
     kind: 'tie',

@@ -3,7 +3,7 @@ import { localMountsOf, hasLocalMounts, volumeKey } from '../../model/volumes/lo
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
-import { copyOn, holdOn, tasksUsing } from './copies.js'
+import { findCopy, holdOn, tasksUsing } from './copies.js'
 import type { LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
@@ -42,7 +42,7 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
   function release(task: Task | undefined): void {
     if (task?.data?.isRecorded !== true || task.nodeId === undefined) return
     for (const mount of localMountsOf(task)) {
-      const copy = copyOn(store.view, mount, task.nodeId)
+      const copy = findCopy(store.view, mount, task.nodeId)
       if (copy !== undefined) released.add(copy.id)
     }
   }

@@ -17,10 +17,10 @@ import { isGlobal } from '../../model/services/service-mode.js'
 import { isAssigned, isDesired, mayRun, newestTask } from '../../model/tasks/task-predicates.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
-import { expectedDataOn } from './choose.js'
+import { listExpectedData } from './choose.js'
 import {
-  copiesOf,
-  copyOn,
+  listCopies,
+  findCopy,
   copyUsedBy,
   ensureCopy,
   inUse,
@@ -34,7 +34,7 @@ import { recordInit } from './failed-init.js'
 import { copiesToRead } from './homes.js'
 import { isDownOrRemoved, isLeased } from './leases.js'
 import {
-  dataMountsOf,
+  listTaskDataMounts,
   declaringSpec,
   hasStarted,
   inheritsData,
@@ -56,7 +56,7 @@ export function recordTask(tx: Tx, task: Task): void {
   // The store tracks only volumes whose data is on the node's own disk, so stop tracking any that the node reports as
   // not local. Such a record either predates the node's report, or its path has since moved to NFS.
   for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
-    const copy = copyOn(tx, mount, nodeId)
+    const copy = findCopy(tx, mount, nodeId)
     if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
   }
   if (!isUnrecorded(tx, task)) return
@@ -70,7 +70,7 @@ export function recordTask(tx: Tx, task: Task): void {
 function mountsToRecord(view: View, task: Task): readonly LocalMount[] {
   // A one-off task uses its service's data, but is not recorded as a user of it.
   if (isSuperseded(view, task) || oneOffLabel in task.serviceAnnotations.labels) return []
-  const mounts = dataMountsOf(view, task)
+  const mounts = listTaskDataMounts(view, task)
   const localMounts = task.status.data?.localMounts
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
   // The node may have started the task just before it went down, unless the task had reported an obstacle.
@@ -86,7 +86,7 @@ function isSuperseded(view: View, task: Task): boolean {
 function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
   const replica = replicaName(task)
   const isHere = (copy: LocalVolume) => copy.nodeId === nodeId
-  const known = readsPath(mount) ? copiesToRead(tx, task, mount).find(isHere) : copyOn(tx, mount, nodeId)
+  const known = readsPath(mount) ? copiesToRead(tx, task, mount).find(isHere) : findCopy(tx, mount, nodeId)
   if (known === undefined && readsPath(mount)) return
   const copy = known ?? ensureCopy(tx, mount, nodeId)
   // The tasks of a global service have the same name on every node.
@@ -96,7 +96,7 @@ function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
     if (users.length === 0) retireCopy(tx, former)
     else tx.update('localVolumes', former.id, { users })
   }
-  for (const { id, formerUsers } of copiesOf(tx, copy)) {
+  for (const { id, formerUsers } of listCopies(tx, copy)) {
     if (id === copy.id || !formerUsers?.includes(replica)) continue
     if (formerUsers.length === 1) tx.remove('localVolumes', id)
     else tx.update('localVolumes', id, { formerUsers: formerUsers.filter((other) => other !== replica) })
@@ -137,7 +137,7 @@ export function redeclare(tx: Tx, task: Task): void {
   if (nodeId === undefined || !isAssigned(task) || !isDesired(task) || !mayRun(task)) return
   // A task that has already started is not checked against the newly declared data. Its node only begins to write markers.
   const isPlaced = hasStarted(task) || task.migrated !== undefined
-  const wanted = expectedDataOn(tx, task, nodeId).map(
+  const wanted = listExpectedData(tx, task, nodeId).map(
     (expected) =>
       expectedData.find(({ index }) => index === expected.index) ??
       (isPlaced ? { index: expected.index } : expected),

@@ -5,7 +5,7 @@ import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { releaseCopy } from './choices.js'
-import { copiesOf, isAbandoned, wasPruned } from './copies.js'
+import { listCopies, isAbandoned, wasPruned } from './copies.js'
 
 const backoff = { firstMs: 500, maxMs: 10_000 }
 
@@ -48,7 +48,7 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
         if (table === 'nodes' && before?.status.state !== after?.status.state)
           add(view.localVolumes.unsorted().filter(({ nodeId }) => nodeId === id))
         if (table === 'tasks' && after !== undefined && isWaiting(after))
-          add(localMountsOf(after).flatMap((mount) => copiesOf(view, mount)))
+          add(localMountsOf(after).flatMap((mount) => listCopies(view, mount)))
       },
       tick: () => copies.runEach(check),
     }

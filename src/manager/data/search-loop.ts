@@ -5,12 +5,12 @@ import { mayHaveData, toMarker } from '../../model/volumes/data-check.js'
 import { hasLocalMounts, isCurrent, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { awaitsScheduling } from '../../model/tasks/task-predicates.js'
-import { copiesOf, ensureCopy, isOn, isUnknown } from './copies.js'
+import { listCopies, ensureCopy, isOnHost, isUnknown } from './copies.js'
 import type { LoopFactory } from '../loop/loop.js'
 import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import { homesOf } from './homes.js'
-import { askNodes, findingOf, type Answer, type Question } from './search.js'
+import { askNodes, summarizeSearch, type Answer, type Question } from './search.js'
 
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
 const repeatMs = 5000
@@ -68,7 +68,7 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
           [...pending]
             .flatMap((id) => view.tasks.get(id) ?? [])
             .filter(({ data }) => repeats || data?.unsearchedNodes === undefined)
-            .map((task) => [task.id, errors.guard(task.id, () => questionsOf(view, task)) ?? []] as const)
+            .map((task) => [task.id, errors.guard(task.id, () => planQuestions(view, task)) ?? []] as const)
             .filter(([, questions]) => questions.length > 0),
         )
         if (searches.size === 0) return
@@ -76,11 +76,11 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
         const answers = await askNodes((node, volumes) => ask(node, volumes), questions)
         if (!work.canContinue) return
         const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
-        const findings = new Map<string, ReturnType<typeof findingOf>>()
+        const findings = new Map<string, ReturnType<typeof summarizeSearch>>()
         const record = (tx: Tx, key: string) => {
           const volume = volumes.get(key)
           if (volume === undefined) return 0
-          const finding = findingOf(view, volume, answers.get(key) ?? [])
+          const finding = summarizeSearch(view, volume, answers.get(key) ?? [])
           if (finding.holders.length > 1 || finding.unsearched.length > 0) queue.addAfter(allTasks, repeatMs)
           const changes = recordAnswers(tx, volume, answers.get(key) ?? [])
           findings.set(key, finding)
@@ -109,7 +109,7 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
 }
 
 /** Asks only the nodes that meet the task's constraints. Another node could otherwise claim any volume. */
-function questionsOf(view: View, task: Task): readonly Question[] {
+function planQuestions(view: View, task: Task): readonly Question[] {
   const unknown = task.nodeId === undefined ? homesOf(view, task).filter((home) => home.isUnknown) : []
   if (unknown.length === 0) return []
   const constraints = constraintsIn(task.spec.Placement)
@@ -119,11 +119,11 @@ function questionsOf(view: View, task: Task): readonly Question[] {
 
 /** Updates the records of found copies from the nodes' answers. Returns an upper bound for the number of changes. */
 function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): number {
-  if (!isUnknown(tx, volume) && !copiesOf(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
-  const { holders } = findingOf(tx, volume, answers)
+  if (!isUnknown(tx, volume) && !listCopies(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
+  const { holders } = summarizeSearch(tx, volume, answers)
   const holds = new Set(holders.map(({ node }) => node.id))
   const answered = new Set(answers.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
-  for (const { id, nodeId, marker, formerUsers } of copiesOf(tx, volume).filter(({ isFound }) => isFound)) {
+  for (const { id, nodeId, marker, formerUsers } of listCopies(tx, volume).filter(({ isFound }) => isFound)) {
     const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
     if (!isGone || holds.has(nodeId)) continue
     if (formerUsers === undefined) tx.remove('localVolumes', id)
@@ -131,8 +131,8 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
       tx.update('localVolumes', id, { marker: { atMs: 0, hasFiles: false } })
   }
   // A task can start empty where an old copy has lost its files, for example by a prune.
-  for (const copy of copiesOf(tx, volume).filter((one) => !isCurrent(one))) {
-    const { facts } = answers.find((one) => one.facts !== undefined && isOn(tx, copy, one.node)) ?? {}
+  for (const copy of listCopies(tx, volume).filter((one) => !isCurrent(one))) {
+    const { facts } = answers.find((one) => one.facts !== undefined && isOnHost(tx, copy, one.node)) ?? {}
     if (facts !== undefined && mayHaveData(facts) !== (copy.marker?.hasFiles !== false))
       tx.update('localVolumes', copy.id, {
         marker: { atMs: 0, ...copy.marker, hasFiles: mayHaveData(facts) },
@@ -143,5 +143,5 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
     if (copy.isFound !== true || copy.marker?.hasFiles !== facts.hasFiles)
       tx.update('localVolumes', copy.id, { isFound: true, marker: toMarker(facts) })
   }
-  return 1 + copiesOf(tx, volume).length
+  return 1 + listCopies(tx, volume).length
 }

@@ -4,7 +4,7 @@ import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/vol
 import type { Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
-import { copiesOf, isOn } from './copies.js'
+import { listCopies, isOnHost } from './copies.js'
 
 const nodesAtOnce = 100
 
@@ -60,15 +60,16 @@ interface Finding {
 }
 
 /** Derives the search result from the nodes' answers. Ignores copies that are in use, or old by their record or marker. */
-export function findingOf(view: View, volume: VolumeName, all: readonly Answer[]): Finding {
-  const retired = copiesOf(view, volume).filter((copy) => !isCurrent(copy))
+export function summarizeSearch(view: View, volume: VolumeName, all: readonly Answer[]): Finding {
+  const retired = listCopies(view, volume).filter((copy) => !isCurrent(copy))
   const isOld = ({ node, facts }: Answer) =>
     facts?.marker?.retiredAtMs !== undefined ||
     retired.some(
-      (copy) => copy.nodeId === node.id || (isOn(view, copy, node) && copy.marker?.id === facts?.marker?.id),
+      (copy) =>
+        copy.nodeId === node.id || (isOnHost(view, copy, node) && copy.marker?.id === facts?.marker?.id),
     )
   const isTaken = ({ node }: Answer) =>
-    copiesOf(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))
+    listCopies(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))
   const answers = all.filter((answer) => !isOld(answer) && !isTaken(answer))
   const given = answers.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))
   const existing = given.filter(({ facts }) => facts.isLocal && facts.exists)

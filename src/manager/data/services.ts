@@ -24,7 +24,7 @@ import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 import { hostnameOfCopy, serviceOfReplica, withoutMounts } from './copies.js'
-import { dataMountsOf, hasStarted, mayMount, mountsCopy } from './mounts.js'
+import { listTaskDataMounts, hasStarted, mayMount, mountsCopy } from './mounts.js'
 
 /** The store remembers this many removed services. It forgets the oldest first. */
 export const maxRemovedServices = 1000
@@ -37,7 +37,11 @@ export function servicesWithData(view: View, stack?: string): readonly ServiceDa
     ...view.services
       .list()
       .filter(isWanted)
-      .map((service) => ({ spec: outlineOf(service.spec), isRemoved: false, data: dataOf(view, service) })),
+      .map((service) => ({
+        spec: pickDataFields(service.spec),
+        isRemoved: false,
+        data: listStoredData(view, service),
+      })),
     ...removed
       .filter(isWanted)
       .map((service) => ({ spec: service.spec, isRemoved: true, data: remainingData(view, service) })),
@@ -45,7 +49,7 @@ export function servicesWithData(view: View, stack?: string): readonly ServiceDa
 }
 
 /** Returns the mounts in which an existing service has stored data. */
-export function dataOf(view: View, service: Service): readonly StoredData[] {
+export function listStoredData(view: View, service: Service): readonly StoredData[] {
   const { id, spec } = service
   if (isOneOff(spec)) return []
   const local = localMountsIn(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
@@ -56,7 +60,7 @@ export function dataOf(view: View, service: Service): readonly StoredData[] {
       const wasRecorded =
         task.data?.isRecorded === true &&
         task.status.data?.localMounts?.includes(at) !== false &&
-        dataMountsOf(view, task).some(({ index }) => index === at)
+        listTaskDataMounts(view, task).some(({ index }) => index === at)
       return at !== -1 && hasStarted(task) && !wasRecorded
     })
   return storedData(view, service, (mount) => !local.includes(mount) || isUsedWithoutRecord(mount))
@@ -132,7 +136,7 @@ export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
 
 /** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */
 export function rememberService(tx: Tx, service: Service): void {
-  const data = stackOf(service) === undefined ? [] : dataOf(tx, service)
+  const data = stackOf(service) === undefined ? [] : listStoredData(tx, service)
   const id = service.spec.Name.toLowerCase()
   if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
   if (data.length === 0 && !disownsVolume(service)) return
@@ -142,7 +146,7 @@ export function rememberService(tx: Tx, service: Service): void {
       tx.remove('removedServices', other.id)
   }
   const unrecordedTargets = data.flatMap(({ target, nodes }) => (nodes.length === 0 ? target : []))
-  tx.create('removedServices', { id, spec: outlineOf(service.spec), unrecordedTargets })
+  tx.create('removedServices', { id, spec: pickDataFields(service.spec), unrecordedTargets })
 }
 
 /** Whether the service mounts an external volume that is named like one of its stack's. A removal must not delete it. */
@@ -189,7 +193,7 @@ function storedData(
 }
 
 /** Keeps only what decides which data a service uses, and with which program. The environment may hold passwords. */
-function outlineOf({
+function pickDataFields({
   Name,
   Labels = {},
   Mode = {},

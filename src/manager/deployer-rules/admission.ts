@@ -42,7 +42,7 @@ const rules: { readonly [K in SpecKind]: Rule<Specs[K]> } = {
  * Returns the user who has the caller's key. Undefined for the administrators of a host, who need no user.
  * @throws {SwarmError} Unauthenticated.
  */
-export function userOf(view: View, { name, fingerprint }: ApiCaller, nowMs: number): User | undefined {
+export function findUser(view: View, { name, fingerprint }: ApiCaller, nowMs: number): User | undefined {
   if (fingerprint === undefined) return undefined
   const user = view.users.get(name)
   const fail = (text: string) =>
@@ -92,7 +92,7 @@ export function objectionsTo<K extends SpecKind>(
   }))
 }
 
-export function grantsFor(objections: readonly Objection[]): readonly string[] {
+export function listGrants(objections: readonly Objection[]): readonly string[] {
   return [...new Set(objections.flatMap(({ grant }) => grant ?? []))]
 }
 
@@ -102,12 +102,12 @@ export function mustHaveNoObjection(user: User, stack: string, objections: reado
   const shown = [...alike.values()].flatMap((group) => group.slice(0, 1)).slice(0, maxObjections)
   const [first, ...further] = shown
   if (first === undefined) return
-  const grants = further.length === 0 ? [] : grantsFor(shown)
-  const textOf = ({ reason, remedy, grant = '' }: Objection) =>
+  const grants = further.length === 0 ? [] : listGrants(shown)
+  const formatObjection = ({ reason, remedy, grant = '' }: Objection) =>
     grants.includes(grant) ? reason : `${reason}. ${remedy}`
   const lines = [
-    textOf(first),
-    ...further.map((one) => `${one.kind} ${one.name}: ${one.field}: ${textOf(one)}`),
+    formatObjection(first),
+    ...further.map((one) => `${one.kind} ${one.name}: ${one.field}: ${formatObjection(one)}`),
     ...(grants.length === 0 ? [] : [describeGrantRemedy(stack, grants)]),
   ]
   throw refusalError(user.id, { ...first, text: lines.join('\n') })
@@ -144,7 +144,7 @@ export function mustOwnService(user: User, view: View, spec: ServiceSpec): strin
   if (first === undefined) return stack
   const reasons = [...new Set(objections.map(({ reason }) => reason))].join('; ')
   const remedy = objections.every(({ grant }) => grant)
-    ? `. ${describeGrantRemedy(stack, grantsFor(objections))}`
+    ? `. ${describeGrantRemedy(stack, listGrants(objections))}`
     : ''
   const text = `an administrator has set this (${reasons}), so only an administrator can change the service, or run commands in it${remedy}`
   throw refusalError(user.id, { ...first, text })

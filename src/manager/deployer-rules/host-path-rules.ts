@@ -10,7 +10,7 @@ import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackSco
 /** A one-off task has the mounts of its service. */
 const serviceName = ({ service }: StackScope) => service?.Labels?.[oneOffLabel] ?? service?.Name ?? ''
 
-const bindsOf = (spec: ServiceSpec | undefined, path: string) =>
+const listBinds = (spec: ServiceSpec | undefined, path: string) =>
   (spec?.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter(
     ({ Type, Source }) => Type === 'bind' && Source === path,
   )
@@ -31,7 +31,7 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
   if (!ReadOnly) return refuse(`${reason} for writing`, useVolume)
   if (granted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined
   const remedy = howToGrant(scope, 'mount', `${name}:${path}:ro`)
-  const isKept = bindsOf(deployedSpec(scope), Source).length > 0
+  const isKept = listBinds(deployedSpec(scope), Source).length > 0
   return refuse(reason, isKept && remedy.grant !== undefined ? remedy : useVolume)
 }
 
@@ -44,11 +44,11 @@ export const keptProjectPaths: Rule<string> = (text, scope) => {
   if (paths === undefined) return refuse('it is malformed', askAdministrator)
   const before = scope.isStored ? paths : parseProjectPaths(deployedSpec(scope)?.Labels?.[projectPathsLabel])
   const added = Object.entries(paths).find(
-    ([name, path]) => ownValue(before, name) !== path || bindsOf(scope.service, path).length === 0,
+    ([name, path]) => ownValue(before, name) !== path || listBinds(scope.service, path).length === 0,
   )
   if (added === undefined) return undefined
   const [name, path] = added
-  const [mount] = bindsOf(scope.service, path)
+  const [mount] = listBinds(scope.service, path)
   // The user has written the mount, and not this label. So an objection to the mount is enough.
   if (mount !== undefined && grantedPath(mount, scope) !== undefined) return undefined
   return refuse(

@@ -21,7 +21,7 @@ import type {
   UpdateConfig,
 } from '../../model/spec/index.js'
 import { byteText, parseBytes } from '../../model/text/units.js'
-import { revisionsOf } from '../policy/revisions.js'
+import { listRevisions } from '../policy/revisions.js'
 import { objectLabels, workloadLabels } from './label-rules.js'
 import { mountRule, plainPath } from './mount-rules.js'
 import {
@@ -323,7 +323,7 @@ const builtImage: Rule<ServiceSpec> = (spec, scope) => {
     view.services
       .by('stack', stack)
       .some((service) =>
-        [service, ...revisionsOf(view, service.id)].some((one) => localDigestOf(one.spec) === digest),
+        [service, ...listRevisions(view, service.id)].some((one) => localDigestOf(one.spec) === digest),
       )
   if (isUploaded || isUsed()) return undefined
   return below(

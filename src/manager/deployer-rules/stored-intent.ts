@@ -20,11 +20,11 @@ export function obstacleToDeployer(
   after?: ServiceSpec,
 ): string | undefined {
   const scope = { view, stack: stackOf({ spec: before ?? after ?? {} }) ?? '' }
-  const reasonsOf = (spec?: ServiceSpec) =>
+  const listReasons = (spec?: ServiceSpec) =>
     spec === undefined ? [] : objectionsToStored(scope, spec).map(({ reason }) => reason)
-  const present = reasonsOf(before)
+  const present = listReasons(before)
   if (after === undefined) return present[0] && `only an administrator can change it (${present[0]})`
-  const wanted = reasonsOf(after)
+  const wanted = listReasons(after)
   // A full list may lack further objections. And many labels share one reason, so a label must keep its value.
   const gained =
     wanted.find((reason) => wanted.length >= maxObjections || !present.includes(reason)) ??
@@ -37,10 +37,10 @@ export function obstacleToDeployer(
 
 /** Returns the labels that only `after` has with that value: those of the service, and those of its containers. */
 function changedLabels(before: ServiceSpec | undefined, after: ServiceSpec) {
-  const labelsOf = (spec?: ServiceSpec) => [spec?.Labels, spec?.TaskTemplate?.ContainerSpec?.Labels]
-  return labelsOf(after).map((labels = {}, at) =>
+  const listLabels = (spec?: ServiceSpec) => [spec?.Labels, spec?.TaskTemplate?.ContainerSpec?.Labels]
+  return listLabels(after).map((labels = {}, at) =>
     Object.fromEntries(
-      Object.entries(labels).filter(([key, value]) => ownValue(labelsOf(before)[at], key) !== value),
+      Object.entries(labels).filter(([key, value]) => ownValue(listLabels(before)[at], key) !== value),
     ),
   )
 }

@@ -6,7 +6,7 @@ import { granted, howToGrant, refuse, type Objection, type StackScope } from './
 const defaultTasks = 100
 
 /** Returns the most tasks that these specs ask for together. */
-function tasksOf(view: View, specs: readonly ServiceSpec[]): number {
+function countRequestedTasks(view: View, specs: readonly ServiceSpec[]): number {
   const counts = specs.map(({ Mode: { Replicated, ReplicatedJob: job } = {} }) =>
     job === undefined
       ? (Replicated?.Replicas ?? view.nodes.size)
@@ -26,10 +26,10 @@ export function tooManyTasks(
   after: readonly ServiceSpec[],
 ): Objection | undefined {
   const { view, stack } = scope
-  if (tasksOf(view, after) <= tasksOf(view, before)) return undefined
+  if (countRequestedTasks(view, after) <= countRequestedTasks(view, before)) return undefined
   const replaced = new Set([...before, ...after].map(({ Name }) => Name))
   const others = view.services.by('stack', stack).flatMap(({ spec }) => (replaced.has(spec.Name) ? [] : spec))
-  const total = tasksOf(view, [...others, ...after])
+  const total = countRequestedTasks(view, [...others, ...after])
   const limit = Number(granted(scope, 'tasks')[0] ?? defaultTasks)
   if (total <= limit) return undefined
   return refuse(

@@ -13,7 +13,7 @@ import { admitService, type ControlPart } from '../control/context.js'
 import { findNetwork, findService } from '../control/lookup.js'
 import { addService } from '../control/services/create.js'
 import { deleteService } from '../control/services/remove.js'
-import { neededOf } from '../control/stacks/prune.js'
+import { findNeededResource } from '../control/stacks/prune.js'
 import { protectionObstacle, withCommonGuards } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/holder.js'
 import { stopService } from '../policy/stop-service.js'
@@ -62,8 +62,8 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
   if (byDeployer) tx.visibility = getStackVisibility(good.stack)
   for (const stored of good.services.filter(({ Name }) => displaced.includes(Name))) {
     const spec = withNetworkIds(tx, stored)
-    const successors = deployed.filter((one) => neededOf(tx, { spec }, one.spec))
-    const rivals = successors.filter((one) => neededOf(tx, { spec }, unpublished(one.spec)))
+    const successors = deployed.filter((one) => findNeededResource(tx, { spec }, one.spec))
+    const rivals = successors.filter((one) => findNeededResource(tx, { spec }, unpublished(one.spec)))
     if (!successors.every(isLost) || rivals.some(({ id }) => tx.tasks.by('service', id).some(mayHaveStarted)))
       continue
     if (successors.some((one) => protectionObstacle(tx, one.spec, spec))) continue

@@ -124,7 +124,7 @@ export function deploymentLoop(
       name: 'deployments',
       onChange(change) {
         if (change.table === 'deployments') track((change.after ?? change.before)?.stack ?? '')
-        const concerned = change.table === 'nodes' ? open.values() : [open.get(stackIn(change) ?? '')]
+        const concerned = change.table === 'nodes' ? open.values() : [open.get(getChangedStack(change) ?? '')]
         for (const one of concerned) if (one !== undefined) queue.add(one.id)
       },
       tick: () => queue.runEach(advance),
@@ -132,7 +132,7 @@ export function deploymentLoop(
   }
 }
 
-function stackIn({ table, before, after }: Change): string | undefined {
+function getChangedStack({ table, before, after }: Change): string | undefined {
   if (table === 'tasks') return (after ?? before)?.serviceAnnotations.labels[stackLabel]
   if (table === 'deployments') return after?.stack
   return table === 'services' ? stackOf(before ?? after ?? { spec: {} }) : undefined

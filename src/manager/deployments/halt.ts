@@ -4,7 +4,7 @@ import type { Tx, View } from '../../store/store.js'
 import { obstacleToDeployer } from '../deployer-rules/stored-intent.js'
 import { isTaskDirty } from '../orchestrator/dirty.js'
 import { fillingTasks } from '../orchestrator/slot.js'
-import { slotsOf } from '../orchestrator/status/service-state.js'
+import { listSlots } from '../orchestrator/status/service-state.js'
 import { deployedServices, hasChanged, type Attempted, rollbackTarget } from '../policy/deployments.js'
 
 /**
@@ -31,7 +31,7 @@ export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
 
 function hasSlotsToAdmit(view: View, service: Service): boolean {
   if (!isUpdating(service) || isRollback(service)) return false
-  return slotsOf(view, service).some((tasks) =>
+  return listSlots(view, service).some((tasks) =>
     fillingTasks(service, tasks).every((task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))),
   )
 }

@@ -8,7 +8,7 @@ import type { Attempted } from '../policy/deployments.js'
 import { isCrowdedOut } from './verdict.js'
 
 /** Lists what a deployment has cost besides its verdict: downtime, and tasks that died. */
-export function incidentsOf(view: View, { stack, attempt }: Attempted) {
+export function listIncidents(view: View, { stack, attempt }: Attempted) {
   const { state, startedAtMs, durationMs = Infinity } = attempt
   const isDuring = (atMs: number) => atMs >= startedAtMs && atMs <= startedAtMs + durationMs
   const own = view.services.by('stack', stack).flatMap(({ id }) => view.tasks.by('service', id))

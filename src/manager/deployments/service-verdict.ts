@@ -17,7 +17,7 @@ import { blocksSuccessor } from '../orchestrator/slot.js'
 import {
   hasYetToEnd,
   serviceState,
-  slotsOf,
+  listSlots,
   slotStates,
   whyUndone,
 } from '../orchestrator/status/service-state.js'
@@ -26,7 +26,7 @@ import { slotFacts } from '../orchestrator/status/slot-state.js'
 import { findStage, hasReached, hasSlotFailed } from '../orchestrator/status/stage.js'
 import { mustComplete } from '../policy/completion.js'
 import { openDeployment } from '../policy/deployments.js'
-import { candidateOf, holderOf } from '../policy/holder.js'
+import { findCandidate, holderOf } from '../policy/holder.js'
 
 export type ReleaseVerdict =
   | { readonly state: 'done' | 'running' }
@@ -91,7 +91,7 @@ function isUnderFailedRelease(view: View, service: Service): boolean {
  * failed release, any release of a replica counts.
  */
 export function judgeReplicas(view: View, service: Service, nowMs: number): ReleaseVerdict {
-  const [rejected] = slotsOf(view, service).flatMap((tasks) => failedRestart(tasks) ?? [])
+  const [rejected] = listSlots(view, service).flatMap((tasks) => failedRestart(tasks) ?? [])
   if (rejected !== undefined) {
     const cause = causeOfTask(view, service, rejected)
     return { state: 'failed', cause: { ...cause, text: `${cause.text}; the old task runs on` } }
@@ -114,7 +114,7 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
 
 /** Returns the failed candidate that keeps a user's restart of this slot from going on. */
 function failedRestart(tasks: readonly Task[]): Task | undefined {
-  const [holder, candidate] = [holderOf(tasks), candidateOf(tasks)]
+  const [holder, candidate] = [holderOf(tasks), findCandidate(tasks)]
   if (!holder?.requested?.restart || !runsAsDesired(holder)) return undefined
   // Another restart asks for a fresh candidate.
   if (candidate?.restart === undefined || candidate.requested?.retry || isRunning(candidate)) return undefined
@@ -126,7 +126,7 @@ function judgeAnyRelease(view: View, service: Service, nowMs: number): ReleaseVe
   if (current.running >= current.desired || mustComplete(view, service)) return done
   const facts = slotFacts(view, service, nowMs)
   const hasNoRelease = service.waitsFor !== undefined && service.good === undefined
-  return hasNoRelease || slotsOf(view, service).some((tasks) => hasSlotFailed(tasks, facts))
+  return hasNoRelease || listSlots(view, service).some((tasks) => hasSlotFailed(tasks, facts))
     ? { state: 'failed', cause: whyDown(view, service, nowMs) }
     : running
 }

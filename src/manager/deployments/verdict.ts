@@ -25,9 +25,9 @@ export function judgeDeployment(
   // A stop during an automatic rollback must not hide that the release has failed.
   const undone = [...services.values()].find((one) => one.isStopped && hasUndoneItself(view, one))
   if (undone !== undefined) return { state: 'failed', cause: whyFailed(view, undone, nowMs) }
-  const stageOf = (service: Service) =>
+  const getStage = (service: Service) =>
     until === 'watched' && !isUpdating(service) && returnsToProven(view, service) ? 'serving' : until
-  const verdict = worstOf(
+  const verdict = pickWorst(
     listed.map(({ name: serviceName }): ReleaseVerdict => {
       const service = services.get(serviceName)
       if (
@@ -35,7 +35,7 @@ export function judgeDeployment(
         !service.isStopped &&
         (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service))
       )
-        return judgeService(view, service, nowMs, stageOf(service))
+        return judgeService(view, service, nowMs, getStage(service))
       const kind = service === undefined ? 'removed' : service.isStopped ? 'stopped' : 'changed'
       return {
         state: 'superseded',
@@ -61,10 +61,10 @@ export function judgeRepair(view: View, deployment: Attempted, nowMs: number): R
     services.some(({ spec, isStopped }) => isStopped && spec.Name === deployment.attempt.cause?.serviceName)
   )
     return running
-  return worstOf(services.map((service) => judgeService(view, service, nowMs)))
+  return pickWorst(services.map((service) => judgeService(view, service, nowMs)))
 }
 
-export function worstOf(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
+export function pickWorst(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
   const unfinished = verdicts.find(({ state }) => state === 'running')
   return verdicts.find((one) => 'cause' in one) ?? unfinished ?? { state: 'done' }
 }

@@ -7,7 +7,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import type { View } from '../../store/store.js'
 import { fileRefs, type AssignedTask, type FileRef } from '../../model/tasks/assigned-task.js'
 import type { AssignmentChange, FileAssignment } from '../../wire/index.js'
-import { csiVolumeOf, uncertaintyOf, publishStatusOn } from '../policy/cluster-volumes.js'
+import { toCsiVolume, findUncertainty, findPublishStatus } from '../policy/cluster-volumes.js'
 
 /**
  * The assignments that one node has received: its tasks, and their secrets and configs. Changes are computed by
@@ -198,11 +198,11 @@ export function volumeAssignment(view: View, task: Task): AssignedTask['clusterV
   for (const { id, source } of volumes) {
     const volume = view.volumes.get(id)
     if (volume === undefined) return { error: `cluster volume ${source} was removed by force` }
-    const uncertainty = uncertaintyOf(view, volume)
+    const uncertainty = findUncertainty(view, volume)
     if (uncertainty !== undefined) return { error: `cluster volume ${volume.spec.Name} ${uncertainty.text}` }
-    const { state, publishContext = {}, error } = publishStatusOn(volume, task.nodeId) ?? {}
+    const { state, publishContext = {}, error } = findPublishStatus(volume, task.nodeId) ?? {}
     if (error !== undefined) return { error: `cannot attach cluster volume ${volume.spec.Name}: ${error}` }
-    if (state === 'published') attached.push({ ...csiVolumeOf(view, volume), publishContext })
+    if (state === 'published') attached.push({ ...toCsiVolume(view, volume), publishContext })
   }
   return attached.length === volumes.length ? { attached } : undefined
 }

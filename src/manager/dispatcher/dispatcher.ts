@@ -64,7 +64,7 @@ export interface DispatcherOptions {
   /** Whether the agent in this manager's process is running. If so, its node counts as alive even without a session. */
   readonly isOwnAgentAlive?: () => boolean
   /** Returns a probe that checks whether a node's host is up, or undefined if that host cannot be probed. */
-  readonly probeOf?: (nodeId: string) => HostProbe | undefined
+  readonly getProbe?: (nodeId: string) => HostProbe | undefined
 }
 
 type StatusReport = Extract<AgentMessage, { readonly type: 'status' }>
@@ -230,7 +230,7 @@ class Term implements SessionHost {
     this.#liveness = new NodeLiveness(env, store, this.#writer, {
       isAlive: (nodeId) => nodeId === options.managerId && options.isOwnAgentAlive?.() === true,
       configuredPeriodMs: () => this.#facts.configuredPeriodMs,
-      probeOf: (nodeId) => options.probeOf?.(nodeId),
+      getProbe: (nodeId) => options.getProbe?.(nodeId),
       onSilent: (nodeId) => this.#sessions.get(nodeId)?.close(CloseCode.Silent, 'heartbeat failure'),
     })
     this.logs = new LogBroker(env, store.view, (nodeId) => this.#openSession(nodeId))

@@ -9,7 +9,7 @@ import type { Store, View } from '../../store/store.js'
 import { CloseCode, type LostNode } from '../../wire/index.js'
 import { orphanTask } from '../policy/stop-task.js'
 import { Absence, probeIntervalMs, type AbsenceFacts, type HostProbe, verdictTimer } from './absence.js'
-import { claimsOf } from './networks/claims.js'
+import { listClaims } from './networks/claims.js'
 import { dataPathAddress } from './networks/rows.js'
 import type { StoreWriter } from './store-writer.js'
 
@@ -47,7 +47,7 @@ interface Watched {
 }
 
 /** The monotonic time at which a node is down, unless it or its host is heard from. */
-const deadlineOf = ({ lastHeardMs, periodMs }: Watched) => lastHeardMs + missedHeartbeats * periodMs
+const getDeadline = ({ lastHeardMs, periodMs }: Watched) => lastHeardMs + missedHeartbeats * periodMs
 
 export interface NodeLivenessHost {
   /** True for the leader's own node while its agent runs. That node keeps its tasks even if it is slow to connect. */
@@ -55,7 +55,7 @@ export interface NodeLivenessHost {
   /** The heartbeat period in the cluster's spec. */
   configuredPeriodMs(): number
   /** Returns a probe that checks whether the node's host is up, or undefined if the host cannot be probed. */
-  probeOf(nodeId: string): HostProbe | undefined
+  getProbe(nodeId: string): HostProbe | undefined
   /** Called when a node with a session has missed its heartbeats. */
   onSilent(nodeId: string): void
 }
@@ -133,7 +133,7 @@ export class NodeLiveness {
       const status = same
         ? node.status
         : { state: 'ready' as const, message: '', addr, sinceMs: tx.clusterMs }
-      tx.update('nodes', nodeId, { status, ...this.#patchOf({ ...node, status }, facts) })
+      tx.update('nodes', nodeId, { status, ...this.#buildPatch({ ...node, status }, facts) })
     })
   }
 
@@ -146,7 +146,7 @@ export class NodeLiveness {
     watched.periodMs = periodMs
     // If the heartbeat period has shrunk, the running timer will fire too late. Restart it, but only if it would be
     // more than one period late.
-    const lateMs = watched.timerDueMs - deadlineOf(watched)
+    const lateMs = watched.timerDueMs - getDeadline(watched)
     if (lateMs <= periodMs) return
     watched.cancelTimer()
     this.#guard(nodeId, watched)
@@ -158,7 +158,7 @@ export class NodeLiveness {
     if (watched === undefined) return
     const node = this.#view.nodes.get(nodeId)
     // TCP may notice a dead host long after its last message. That must not start the time again.
-    const leftMs = Math.min(this.#timeoutMs, deadlineOf(watched) - this.#env.monotonicMs())
+    const leftMs = Math.min(this.#timeoutMs, getDeadline(watched) - this.#env.monotonicMs())
     const lost = { cause: 'lost', graceMs: Math.max(reconnectMs, leftMs) } as const
     if (closeCode === CloseCode.GoingAway) {
       // The agent has closed the session itself, so its host is alive, even if no `stopping` message has arrived.
@@ -214,14 +214,15 @@ export class NodeLiveness {
   describe(nodeId: string, facts: NodeFacts): Promise<void> {
     return this.#writer.write((tx) => {
       const node = tx.nodes.get(nodeId)
-      if (node !== undefined && !isKnown(node, facts)) tx.update('nodes', nodeId, this.#patchOf(node, facts))
+      if (node !== undefined && !isKnown(node, facts))
+        tx.update('nodes', nodeId, this.#buildPatch(node, facts))
     })
   }
 
   /** Builds the store update for what a node reported about itself. An undefined `dataPath` clears the stored one. */
-  #patchOf(node: Node, { description, dataPath, diskPressure, conditions, loopErrors }: NodeFacts) {
+  #buildPatch(node: Node, { description, dataPath, diskPressure, conditions, loopErrors }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
-    const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
+    const claims = dataPath === undefined || addr === undefined ? [] : listClaims({ ...dataPath, addr })
     // Records the log index at which the node first reported each data path address or WireGuard key. If two nodes
     // report the same one, the earlier claim is preferred.
     const since = claims.map(
@@ -239,8 +240,8 @@ export class NodeLiveness {
     const { lastHeardMs, periodMs } = watched
     // The host may be up even though skepd hangs. So start probing before the deadline, by at most half a heartbeat
     // period.
-    const isProbed = this.#host.probeOf(nodeId) !== undefined
-    watched.timerDueMs = deadlineOf(watched) - (isProbed ? Math.min(twoProbesMs, periodMs / 2) : 0)
+    const isProbed = this.#host.getProbe(nodeId) !== undefined
+    watched.timerDueMs = getDeadline(watched) - (isProbed ? Math.min(twoProbesMs, periodMs / 2) : 0)
     watched.cancelTimer = verdictTimer(
       this.#env,
       Math.max(0, watched.timerDueMs - this.#env.monotonicMs()),
@@ -250,7 +251,7 @@ export class NodeLiveness {
           return
         }
         const elapsedMs = this.#env.monotonicMs() - lastHeardMs
-        if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
+        if (this.#host.getProbe(nodeId) === undefined) this.#vanished(nodeId, 'lost')
         else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: twoProbesMs, elapsedMs })
         this.#host.onSilent(nodeId)
       },
@@ -269,7 +270,7 @@ export class NodeLiveness {
     this.forget(nodeId)
     if (this.#stopped) return
     const absence = new Absence(this.#env, facts, {
-      probe: this.#host.probeOf(nodeId),
+      probe: this.#host.getProbe(nodeId),
       timeoutMs: this.#timeoutMs,
       onDisconnected: (evidence) => {
         const message = disconnectMessages[evidence ?? 'none']

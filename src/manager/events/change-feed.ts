@@ -1,7 +1,7 @@
 import { Condition } from '../../env/condition.js'
 import { stackLabel, stackOf } from '../../model/stacks/stack.js'
 import type { Change, Store, View } from '../../store/store.js'
-import { attemptsOf } from '../policy/deployments.js'
+import { listAttempts } from '../policy/deployments.js'
 
 /** The store tables that API clients can list and watch. */
 const watchedTables = [
@@ -29,10 +29,14 @@ export interface Changed {
 type Watched = NonNullable<ReturnType<View[WatchedTable]['get']>>
 
 /** Returns what clients see of a stored object. They know each run of a deployment by its own ID. */
-function changesOf(table: WatchedTable, object: Watched | undefined, version: number): readonly Changed[] {
+function toVisibleChanges(
+  table: WatchedTable,
+  object: Watched | undefined,
+  version: number,
+): readonly Changed[] {
   if (object === undefined) return []
   if ('stack' in object)
-    return attemptsOf(object).map(({ id }) => ({ table, id, version, stack: object.stack }))
+    return listAttempts(object).map(({ id }) => ({ table, id, version, stack: object.stack }))
   const stack =
     'serviceAnnotations' in object
       ? object.serviceAnnotations.labels[stackLabel]
@@ -66,9 +70,9 @@ export class ChangeFeed {
     this.#knownSince = store.appliedIndex
     store.watch(({ index, changes }) => {
       for (const { table, before, after } of changes.filter(isWatched)) {
-        const written = changesOf(table, after, index)
+        const written = toVisibleChanges(table, after, index)
         // A service that gets another label leaves its stack.
-        const removed = changesOf(table, before, index).filter(
+        const removed = toVisibleChanges(table, before, index).filter(
           (old) => !written.some(({ id, stack }) => id === old.id && stack === old.stack),
         )
         this.#removals.push(...removed)
@@ -99,7 +103,7 @@ export class ChangeFeed {
       view[table]
         .unsorted()
         .filter((object) => object.version > version)
-        .flatMap((object) => changesOf(table, object, object.version)),
+        .flatMap((object) => toVisibleChanges(table, object, object.version)),
     )
     const removed = this.#removals.filter((removal) => removal.version > version)
     if (written.length + removed.length > limit) return undefined

@@ -125,7 +125,7 @@ export class EventLog implements Companion {
   }
 
   get manifest(): Manifest {
-    return manifestOf(kinds.flatMap((kind) => this.#kept[kind]))
+    return buildManifest(kinds.flatMap((kind) => this.#kept[kind]))
   }
 
   /** Records the events of a commit. Must be called for each commit, in order. */
@@ -193,7 +193,7 @@ export class EventLog implements Companion {
       const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
       return splitIntoChunks(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
     })
-    const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
+    const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countRows(rows, kind)) }))
     const done = () => {
       // Search for the last written event instead of counting, because older events may have been dropped in the meantime.
       const last = taken[takenCount - 1]
@@ -206,7 +206,10 @@ export class EventLog implements Companion {
       ops: this.#write(
         rows,
         outdated.flatMap(({ seqs }) => seqs),
-        manifestOf([...outdated.flatMap(({ kind, seqs }) => this.#kept[kind].slice(seqs.length)), ...rows]),
+        buildManifest([
+          ...outdated.flatMap(({ kind, seqs }) => this.#kept[kind].slice(seqs.length)),
+          ...rows,
+        ]),
       ),
       done,
     }
@@ -259,12 +262,12 @@ function keptRow(columns: EventColumns): KeptRow {
   return { seq: columns[0], count: columns[2], checksum: crc32(columns.join()) }
 }
 
-function manifestOf(rows: readonly KeptRow[]): Manifest {
+function buildManifest(rows: readonly KeptRow[]): Manifest {
   const checksum = rows.reduce((sum, row) => sum + row.checksum, 0)
   return { name: 'event log', summary: { rows: rows.length, checksum } }
 }
 
-function countOf(rows: readonly NewRow[], kind: Kind): number {
+function countRows(rows: readonly NewRow[], kind: Kind): number {
   return rows.reduce((sum, row) => sum + (row.kind === kind ? row.events.length : 0), 0)
 }
 

@@ -22,7 +22,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
   const { table, id, before, after } = change
   const made = (type: SwarmEvent['type'], attributes: Attributes): SwarmEvent => ({
     type,
-    action: actionOf(change),
+    action: getAction(change),
     id,
     attributes,
     timeNs: BigInt(Math.round(timeMs(change, nowMs))) * 1_000_000n,
@@ -31,14 +31,17 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'nodes':
       return made('node', sorted({ name: nodeName(after ?? before), ...nodeChanges(before, after) }))
     case 'services':
-      return made('service', sorted({ name: nameOf(after ?? before), ...serviceChanges(before, after) }))
+      return made(
+        'service',
+        sorted({ name: getObjectName(after ?? before), ...serviceChanges(before, after) }),
+      )
     case 'networks':
       if (after !== undefined && after.lastAddress !== before?.lastAddress) return undefined
-      return made('network', { name: nameOf(after ?? before) })
+      return made('network', { name: getObjectName(after ?? before) })
     case 'secrets':
-      return made('secret', { name: nameOf(after ?? before) })
+      return made('secret', { name: getObjectName(after ?? before) })
     case 'configs':
-      return made('config', { name: nameOf(after ?? before) })
+      return made('config', { name: getObjectName(after ?? before) })
     case 'tasks': {
       const attributes = taskAttributes(before, after)
       return attributes && made('task', attributes)
@@ -51,7 +54,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
 const sorted = (attributes: Attributes) =>
   Object.fromEntries(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1)))
 
-function actionOf({ table, before, after }: Change): SwarmEvent['action'] {
+function getAction({ table, before, after }: Change): SwarmEvent['action'] {
   if (after === undefined) return 'remove'
   if (before === undefined) return 'create'
   return table === 'tasks' ? 'state' : 'update'
@@ -63,7 +66,7 @@ function timeMs({ before, after }: Change, nowMs: number): number {
   return before === undefined ? after.createdAtMs : after.updatedAtMs
 }
 
-function nameOf(object: { readonly spec: { readonly Name?: string } } | undefined): string {
+function getObjectName(object: { readonly spec: { readonly Name?: string } } | undefined): string {
   return object?.spec.Name ?? ''
 }
 

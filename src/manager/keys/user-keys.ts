@@ -23,7 +23,7 @@ const loginShape = new Shape(
   }),
 )
 
-const namesOf = (objects: readonly { readonly spec: { readonly Name: string } }[]) =>
+const listNames = (objects: readonly { readonly spec: { readonly Name: string } }[]) =>
   sorted(objects.map(({ spec }) => spec.Name))
 
 /** @param describeRemedy gets the names as one text. */
@@ -33,7 +33,7 @@ function held(names: readonly string[], describeRemedy: (list: string) => string
 
 export const secrets: KeyFinder = ({ view }) =>
   held(
-    namesOf(view.secrets.list().filter(({ spec }) => spec.Driver?.Name === undefined)),
+    listNames(view.secrets.list().filter(({ spec }) => spec.Driver?.Name === undefined)),
     (list) => `Change what the secrets ${list} contain, and deploy the new values.`,
   )
 
@@ -46,26 +46,26 @@ export const ownCertificates: KeyFinder = ({ view }) =>
 
 export const storageSecrets: KeyFinder = ({ view }) =>
   held(
-    namesOf(view.volumes.list().filter(({ spec }) => (spec.Secrets ?? []).length > 0)),
+    listNames(view.volumes.list().filter(({ spec }) => (spec.Secrets ?? []).length > 0)),
     (list) => `Change the storage system's passwords for the cluster volumes ${list}.`,
   )
 
 export const registryLogins: KeyFinder = ({ view }) => {
   const uses = view.services
     .list()
-    .flatMap((service) => loginsOf(view, service).map((login) => ({ login, service })))
+    .flatMap((service) => listLogins(view, service).map((login) => ({ login, service })))
   const logins = [...groupBy(uses, ({ login }) => login)].sort(([a], [b]) => (a < b ? -1 : 1))
   if (logins.length === 0) return undefined
   return {
     names: logins.map(([login]) => login),
     remedies: logins.map(([login, users]) => ({
-      text: `Change the password or token of ${login}, log in again, and update ${namesOf(users.map(({ service }) => service)).join(', ')} with --with-registry-auth.`,
+      text: `Change the password or token of ${login}, log in again, and update ${listNames(users.map(({ service }) => service)).join(', ')} with --with-registry-auth.`,
     })),
   }
 }
 
 /** Names the logins of a service and its tasks, such as `ci at ghcr.io`. The Docker CLI also sends empty ones. */
-function loginsOf(
+function listLogins(
   view: View,
   { id, spec, registryAuth, previousRegistryAuth, good, held = [] }: Service,
 ): readonly string[] {
@@ -111,7 +111,7 @@ export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
 }
 
 export const configs: KeyFinder = ({ view }) =>
-  held(namesOf(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
+  held(listNames(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
 
 /** Earlier specs count too, because their passwords may still be valid. */
 export const specValues: KeyFinder = ({ view }) => {
@@ -123,8 +123,8 @@ export const specValues: KeyFinder = ({ view }) => {
   ]
   const names = [
     ...specs.filter(hasValues).map(({ Name }) => Name),
-    ...namesOf(view.volumes.list().filter(({ spec }) => hasOptions(spec.Driver))),
-    ...namesOf(view.secrets.list().filter(({ spec }) => hasOptions(spec.Driver))),
+    ...listNames(view.volumes.list().filter(({ spec }) => hasOptions(spec.Driver))),
+    ...listNames(view.secrets.list().filter(({ spec }) => hasOptions(spec.Driver))),
   ]
   return held(sorted(names), (list) => `Change any passwords in the variables and driver options of ${list}.`)
 }

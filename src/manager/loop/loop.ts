@@ -10,7 +10,7 @@ import type { TableName, Tables } from '../../model/objects.js'
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
 import { ChangeDelivery, guardedCompleter } from './hooks.js'
-import { subjectOf } from './subject.js'
+import { findSubject } from './subject.js'
 import { isLeadershipError, Work } from './work.js'
 
 /**
@@ -207,7 +207,7 @@ function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; st
   // A timer starts the write, because an error may come from within a transaction.
   const errors = new LoopErrors(
     env.log,
-    (key) => subjectOf(view, key)?.id ?? key,
+    (key) => findSubject(view, key)?.id ?? key,
     () => {
       if (!queue.isWaiting(write)) queue.addAfter(write, 0)
     },

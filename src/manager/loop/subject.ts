@@ -11,7 +11,7 @@ export interface Subject {
 }
 
 /** Finds the object behind a key, which is an ID or a `keyOfSlot`. A service stands for its slots, tasks and data. */
-export function subjectOf(view: View, key: string): Subject | undefined {
+export function findSubject(view: View, key: string): Subject | undefined {
   const [id = ''] = key.split('/')
   const copy = view.localVolumes.get(key)
   const replica = copy?.users[0] ?? (slotIn(key) === undefined ? undefined : key)

@@ -91,7 +91,7 @@ export class ManagerMembers implements RaftMembers {
   }
 
   /** Returns the manager status for `docker node ls`, or undefined if the node is not a Raft member. */
-  statusOf(nodeId: string) {
+  getManagerStatus(nodeId: string) {
     const member = this.find(nodeId)
     if (member === undefined) return undefined
     const { leaderId, isLeader } = this.#raft.leadership

@@ -17,13 +17,13 @@ import { isPaused, lacksVerdict } from '../../model/services/update-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 import { hasDoneItsWork } from './completion.js'
-import { belongsOn } from './node.js'
+import { hasSlotOnNode } from './node.js'
 import { divideSlots, replicatedView } from './replicated/plan.js'
-import { fillingTasks, groupBySlot, slotIdOf, orderOf, type SlotContext } from './slot.js'
-import { replicasOf, updateRules } from './spec.js'
-import { slotsOf } from './status/service-state.js'
+import { fillingTasks, groupBySlot, getSlotId, chooseUpdateOrder, type SlotContext } from './slot.js'
+import { getReplicaCount, updateRules } from './spec.js'
+import { listSlots } from './status/service-state.js'
 import { isUnplaceable } from './update/budget.js'
-import { isPausedNode, needOf, type RolloutSlot } from './update/slot-update.js'
+import { isPausedNode, findNeededWork, type RolloutSlot } from './update/slot-update.js'
 import { mustComplete } from '../policy/completion.js'
 
 /** Predicts what the orchestrator would do for a deployment. Uses the loops' planners, and writes nothing. */
@@ -75,7 +75,9 @@ function awaitsRestart(task: Task): boolean {
 /** Whether a rollout replaces the slot's task, now or once the service no longer waits for others. */
 function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
   const { waitsFor: _, ...service } = waiting
-  return !isJob(service.spec) && needOf(slot, { service, nodeOf: (id) => view.nodes.get(id) }) === 'update'
+  return (
+    !isJob(service.spec) && findNeededWork(slot, { service, nodeOf: (id) => view.nodes.get(id) }) === 'update'
+  )
 }
 
 /** Returns the filled slots that the orchestrator neither removes nor skips. */
@@ -85,11 +87,11 @@ function slotsToKeep(view: View, service: Service): readonly (RolloutSlot & { fi
     const { slots } = divideSlots(service, groupBySlot(tasks), replicatedView(view, service, tasks))
     return slots.map((slot) => ({ ...slot, slotId: { slot: slot.slot } }))
   }
-  return slotsOf(view, service).flatMap((tasks) => {
+  return listSlots(view, service).flatMap((tasks) => {
     const filling = fillingTasks(service, tasks)
     const [task] = filling
     if (task === undefined) return []
-    const slotId = isGlobal(service.spec) ? slotIdOf(task) : { slot: task.slot }
+    const slotId = isGlobal(service.spec) ? getSlotId(task) : { slot: task.slot }
     return isPausedNode(slotId, { nodeOf: (id) => view.nodes.get(id) }) ? [] : { slotId, tasks, filling }
   })
 }
@@ -117,20 +119,21 @@ export function forecastStop(view: View, service: Service): Forecast {
 export function forecastRollout(view: View, service: Service, needsRoomOf: NeedsRoomOf): Forecast {
   const context: SlotContext = { service, nodeOf: (id) => view.nodes.get(id) }
   const slots = slotsToKeep(view, service).filter(
-    ({ slotId }) => 'slot' in slotId || belongsOn(service, context.nodeOf(slotId.nodeId)),
+    ({ slotId }) => 'slot' in slotId || hasSlotOnNode(service, context.nodeOf(slotId.nodeId)),
   )
   const wanted = isGlobal(service.spec)
-    ? view.nodes.list().filter((node) => belongsOn(service, node) && acceptsTasks(node)).length
-    : replicasOf(service.spec)
+    ? view.nodes.list().filter((node) => hasSlotOnNode(service, node) && acceptsTasks(node)).length
+    : getReplicaCount(service.spec)
   const added = Math.max(0, wanted - slots.length)
   const renewed = slots.filter(
-    (slot) => needOf(slot, context) !== undefined || slot.filling.some(({ requested }) => requested?.retry),
+    (slot) =>
+      findNeededWork(slot, context) !== undefined || slot.filling.some(({ requested }) => requested?.retry),
   )
   const restarted = renewed.flatMap(({ filling }) => filling.find(runsAsDesired) ?? [])
   const running = runningTasks(view, service)
   const remaining =
     slots.filter(({ filling }) => filling.some(runsAsDesired)).length +
-    running.filter((task) => isPausedNode(slotIdOf(task), context)).length
+    running.filter((task) => isPausedNode(getSlotId(task), context)).length
   const started = added + renewed.length - restarted.length
 
   function downtime(): Forecast['downtime'] {
@@ -139,13 +142,13 @@ export function forecastRollout(view: View, service: Service, needsRoomOf: Needs
     if (old === undefined) return started > 0 ? 'temporary' : 'lasting'
     // `planSlot` ends these tasks at once, whatever the update settings say.
     if (restarted.every(({ requested }) => requested?.retry)) return 'temporary'
-    const isUpdate = renewed.some((slot) => needOf(slot, context) === 'update')
+    const isUpdate = renewed.some((slot) => findNeededWork(slot, context) === 'update')
     const batch = isUpdate && lacksVerdict(service) ? 1 : updateRules(service).parallelism || Infinity
     if (restarted.length > batch) return 'none'
     if (needsRoomOf(old)) return 'temporary'
     // An update first waits for the replicas that are down or new: see `mayStopAnother`.
     if (isUpdate && added + renewed.filter(({ tasks }) => !isUnplaceable(tasks)).length > batch) return 'none'
-    const order = orderOf(old, context)
+    const order = chooseUpdateOrder(old, context)
     if (order !== undefined) return order === 'start-first' ? 'none' : 'temporary'
     // `judgeOverlap` decides later, and lets only servers overlap.
     return hasDialledPorts(old) || !isPortless(old) ? 'if-memory-is-short' : 'temporary'

@@ -19,7 +19,7 @@ import type { Change, View } from '../../store/store.js'
 import type { LoopContext } from '../loop/loop.js'
 import { isTaskDirty } from './dirty.js'
 import { canConnect, isDraining, isInvalidNode, mayChangeEligibility } from './node.js'
-import { keyOfSlot, slotIdOf } from './slot.js'
+import { keyOfSlot, getSlotId } from './slot.js'
 import { statusTimeMs } from './spec.js'
 import type { SlotId } from './task.js'
 import type { Rollout } from './update/rollout.js'
@@ -61,7 +61,7 @@ export class DirtySet {
     if (noted !== undefined) return noted
     // The caller may see the task as ended before that is committed. If so, the committed task is still RUNNING.
     const committed = this.#view.tasks.get(task.id)
-    return committed?.status.state === TaskState.Running ? ranFor(committed, task) : undefined
+    return committed?.status.state === TaskState.Running ? computeRunTime(committed, task) : undefined
   }
 
   forgetRun(taskId: string): void {
@@ -104,12 +104,12 @@ export class DirtySet {
       if (before !== undefined) this.#noteRemoved(before, serviceId)
     } else if (before === undefined) {
       const waits = after.desiredState === TaskState.Ready || this.#isKeptOut(before, after, serviceId)
-      if (waits || this.#isOnInvalidNode(after)) this.#markSlotOf(after)
+      if (waits || this.#isOnInvalidNode(after)) this.#markSlot(after)
     } else {
       if (isDead(after) && isRunning(before) && isLive(after)) {
-        this.#ranMs.set(after.id, ranFor(before, after))
+        this.#ranMs.set(after.id, computeRunTime(before, after))
       }
-      if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
+      if (this.#concernsSlot(before, after, serviceId)) this.#markSlot(after)
       if (
         after.status.isolated !== before.status.isolated ||
         after.requested?.restart !== before.requested?.restart
@@ -118,7 +118,7 @@ export class DirtySet {
       // When the rebalancer starts moving a task to another node, reconcile the whole service, because such moves count
       // against the service's update parallelism. Cancelling a move affects only that task's slot.
       if (!isDeepStrictEqual(before.requested?.moveTo, after.requested?.moveTo)) {
-        if (after.requested?.moveTo === undefined) this.#markSlotOf(after)
+        if (after.requested?.moveTo === undefined) this.#markSlot(after)
         else this.services.add(serviceId)
       }
     }
@@ -128,7 +128,7 @@ export class DirtySet {
     this.forgetRun(task.id)
     if (isLive(task)) this.services.add(serviceId)
     // The task was deleted while it was still stopping. Reconcile its slot, in case a replacement was waiting for it.
-    else if (!isDead(task)) this.#markSlotOf(task)
+    else if (!isDead(task)) this.#markSlot(task)
   }
 
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
@@ -159,14 +159,14 @@ export class DirtySet {
     const drains = isDraining(after)
     if (becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)) {
       for (const task of this.#view.tasks.by('node', id)) {
-        if (isLive(task) || !isDead(task)) this.#markSlotOf(task)
+        if (isLive(task) || !isDead(task)) this.#markSlot(task)
         // On a drain, reconcile the whole service, because moving its tasks counts against the update parallelism.
         if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
       }
     }
     // A successor counts as prepared only while its node is connected.
     if (after?.status.state === 'ready' && before?.status.state !== 'ready')
-      for (const task of this.#view.tasks.by('node', id)) if (standsBy(task)) this.#markSlotOf(task)
+      for (const task of this.#view.tasks.by('node', id)) if (standsBy(task)) this.#markSlot(task)
     if (canConnect(after) && !canConnect(before)) {
       for (const { serviceId, status } of this.#view.tasks.by('node', id))
         if (status.isolated === true && serviceId !== undefined) this.services.add(serviceId)
@@ -196,13 +196,13 @@ export class DirtySet {
     return this.#view.tasks.by('slot', slotKey(task)).length > 1
   }
 
-  #markSlotOf(task: Task): void {
-    if (task.serviceId !== undefined) this.markSlot(task.serviceId, slotIdOf(task))
+  #markSlot(task: Task): void {
+    if (task.serviceId !== undefined) this.markSlot(task.serviceId, getSlotId(task))
   }
 }
 
 /** Returns how long a task ran. Uses the node's timestamps, unless the node's clock was set back meanwhile. */
-function ranFor(running: Task, ended: Task): number {
+function computeRunTime(running: Task, ended: Task): number {
   const ranMs = ended.status.timestampMs - running.status.timestampMs
   return ranMs >= 0 ? ranMs : statusTimeMs(ended) - statusTimeMs(running)
 }

@@ -9,7 +9,7 @@ import type { Task } from '../../model/objects.js'
 import { printable } from '../../model/text/printable.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { LoopFactory } from '../loop/loop.js'
-import { firstFailureOf } from './restart-policy.js'
+import { findFirstFailure } from './restart-policy.js'
 
 export type ReadLogs = (
   selector: LogSelector,
@@ -35,7 +35,7 @@ export function firstFailureLoop(readLogs: ReadLogs): LoopFactory {
     }
 
     async function keepLines(serviceId: string): Promise<void> {
-      const task = firstFailureOf(store.view.tasks.by('service', serviceId))
+      const task = findFirstFailure(store.view.tasks.by('service', serviceId))
       if (task === undefined || task.lastLines !== undefined || task.status.state === TaskState.Rejected)
         return
       // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.

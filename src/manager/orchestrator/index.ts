@@ -3,7 +3,7 @@ export { isTaskDirty } from './dirty.js'
 export {
   isSettled,
   serviceState,
-  slotsOf,
+  listSlots,
   slotStates,
   shownState,
   unknownState,

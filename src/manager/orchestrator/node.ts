@@ -13,7 +13,7 @@ export function isInvalidNode(node: Node | undefined): boolean {
 }
 
 /** Whether a global service or job has a slot on the node. */
-export function belongsOn(service: Service, node: Node | undefined): boolean {
+export function hasSlotOnNode(service: Service, node: Node | undefined): boolean {
   return node !== undefined && !isInvalidNode(node) && meetsConstraints(service, node)
 }
 

@@ -19,9 +19,9 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { awaitsVerdict, isPaused } from '../../model/services/update-state.js'
-import { candidateOf, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
+import { findCandidate, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { isPrepared } from '../policy/successors.js'
-import { isInvalidNode, belongsOn, meetsConstraints } from './node.js'
+import { isInvalidNode, hasSlotOnNode, meetsConstraints } from './node.js'
 import {
   isFailure,
   isFinal,
@@ -37,9 +37,9 @@ import {
   isLeaving,
   isOutdated,
   nextRelease,
-  orderOf,
+  chooseUpdateOrder,
   staysDown,
-  targetOf,
+  getTargetRelease,
   type SlotContext,
   fillingTasks,
   fillSlot,
@@ -96,7 +96,7 @@ const budgetCheckMs = 500
 export function planSlot(view: SlotView): Actions {
   const live = view.tasks.filter(isLive)
   const holder = holderOf(view.tasks)
-  const candidate = candidateOf(live)
+  const candidate = findCandidate(live)
   // The slot is new, or is being removed. Whether it needs a task is decided for the whole service.
   if (holder === undefined) return live.map(stop)
 
@@ -164,7 +164,7 @@ function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
   if (isHalted && isStarting(candidate, service) && !hasLostNode(candidate, view))
     return isServing(candidate) ? commit(candidate) : []
 
-  const release = targetOf(service, holder)
+  const release = getTargetRelease(service, holder)
   const mustLeave = isLeaving(holder, nodeOf)
   const needsUpdate = !isHeldBack(service) && isOutdated(holder, service, view)
   // The spec has changed again, the update is held back, or the holder may stay after all.
@@ -194,11 +194,11 @@ function isStarting(task: Task, service: Release): boolean {
 
 /** Decides when a candidate takes over from a holder that runs. */
 function succeedRunning(candidate: Task, holder: Task, view: SlotView): Actions {
-  const order = orderOf(holder, view, candidate)
+  const order = chooseUpdateOrder(holder, view, candidate)
   if (order === undefined) return []
   if (order === 'start-first') return start(candidate, view)
 
-  if (!isPrepared(candidate, view.nodeOf(candidate.nodeId)) && !needsAddressOf(holder, candidate, view))
+  if (!isPrepared(candidate, view.nodeOf(candidate.nodeId)) && !lacksOnlyAddress(holder, candidate, view))
     return []
   // Only a drain is an order. An update or a restart must not take down more slots than its settings allow.
   if (isServing(holder) && !isDrained(holder, view.nodeOf) && !view.mayStop()) return [wait(budgetCheckMs)]
@@ -211,7 +211,7 @@ function succeedIdle(candidate: Task, holder: Task, view: SlotView): Actions {
   // There is nothing to keep: the slot would heal with the candidate's release, or not at all.
   if (releaseOfSlot(service, holder) === releaseOf(service, candidate) || hasEndedForGood(service, holder))
     return commit(candidate)
-  return standsBy(candidate) || needsAddressOf(holder, candidate, view)
+  return standsBy(candidate) || lacksOnlyAddress(holder, candidate, view)
     ? commitWhenDue(candidate, holder, view)
     : []
 }
@@ -220,7 +220,7 @@ function succeedIdle(candidate: Task, holder: Task, view: SlotView): Actions {
  * Whether a candidate in a full subnet lacks only the holder's address. The scheduler lets the two share a port or room,
  * but they cannot share that. So the holder stops before the candidate is prepared, as in Docker.
  */
-function needsAddressOf(holder: Task, candidate: Task, view: SlotView): boolean {
+function lacksOnlyAddress(holder: Task, candidate: Task, view: SlotView): boolean {
   if (!lacksAddress(candidate) || isDead(holder) || holder.networks.length === 0) return false
   return (
     isDeepStrictEqual(holder.spec.Networks, candidate.spec.Networks) && view.fitsInsteadOf(candidate, holder)
@@ -345,7 +345,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): readonly
   const { service, tasks } = view
   if (node === undefined)
     return tasks.filter((task) => !isMarkedForRemoval(task)).map((task) => ({ kind: 'remove', task }))
-  if (!belongsOn(service, node)) return tasks.filter(isLive).map(stop)
+  if (!hasSlotOnNode(service, node)) return tasks.filter(isLive).map(stop)
   if (node.spec.Availability === 'pause') return planSlot(view).filter(({ kind }) => kind !== 'create')
   if (fillingTasks(service, tasks).length > 0) return planSlot(view)
   // Skip a disconnected node. If it went down, Docker's CLI would be stuck waiting for the new task to start.

@@ -168,7 +168,7 @@ export function nextRestart(
 }
 
 /** Returns the first failed task of the latest crash loop. Later failures are often only its consequences. */
-export function firstFailureOf(tasks: readonly Task[]): Task | undefined {
+export function findFirstFailure(tasks: readonly Task[]): Task | undefined {
   const ids = new Set(tasks.map(({ restart }) => restart?.firstFailureId))
   return tasks.filter(({ id }) => ids.has(id)).sort((a, b) => statusTimeMs(b) - statusTimeMs(a))[0]
 }

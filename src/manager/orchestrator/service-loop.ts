@@ -20,7 +20,7 @@ import { lacksDependency } from './dependencies/related.js'
 import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
 import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
 import { DirtySet } from './dirty-set.js'
-import { belongsOn, isInvalidNode, type NodeOf } from './node.js'
+import { hasSlotOnNode, isInvalidNode, type NodeOf } from './node.js'
 import { planReplicated, replicatedView } from './replicated/plan.js'
 import { fillingTasks, fillSlot, groupByNode, groupBySlot, parseSlotKey, keyOfSlot } from './slot.js'
 import { updateRules } from './spec.js'
@@ -94,7 +94,7 @@ class ServiceLoop implements Loop {
     )
     while (work.canContinue && !this.#marks.isEmpty) {
       // Small services share a transaction, and a large one takes several.
-      await writeSteps(this.#env, work, this.#stepsOf([...services].sort()), services)
+      await writeSteps(this.#env, work, this.#planSteps([...services].sort()), services)
       await writeSteps(this.#env, work, this.#slotSteps(), slots)
       await work.updateEach(services, (tx, id) => this.#advanceRollout(tx, id), rollouts)
     }
@@ -111,10 +111,10 @@ class ServiceLoop implements Loop {
   }
 
   /** Yields the steps that reconcile each service: first one that works out the changes, then those that make them. */
-  *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep> {
+  *#planSteps(serviceIds: readonly string[]): Generator<OwnedStep> {
     for (const serviceId of serviceIds) {
       let planned: readonly PlanStep[] = []
-      const group = (tx: Tx) => void this.#slotsOf(tx.tasks.by('service', serviceId))
+      const group = (tx: Tx) => void this.#groupBySlot(tx.tasks.by('service', serviceId))
       const plan = (tx: Tx) => {
         if (this.#marks.services.delete(serviceId)) planned = this.#planService(tx, serviceId)
       }
@@ -152,13 +152,13 @@ class ServiceLoop implements Loop {
   }
 
   /** Groups tasks by slot number. Caches the last result, keyed by the identity of the list. */
-  #slotsOf(tasks: readonly Task[]): ReadonlyMap<number, readonly Task[]> {
+  #groupBySlot(tasks: readonly Task[]): ReadonlyMap<number, readonly Task[]> {
     if (this.#slots?.tasks !== tasks) this.#slots = { tasks, bySlot: groupBySlot(tasks) }
     return this.#slots.bySlot
   }
 
   #planReplicated(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
-    const slots = this.#slotsOf(tasks)
+    const slots = this.#groupBySlot(tasks)
     this.#slots = undefined
     const plan = planReplicated(service, slots, replicatedView(tx, service, tasks))
     const slotIds = plan.slots.map(({ slot }) => ({ slot }))
@@ -176,7 +176,7 @@ class ServiceLoop implements Loop {
           const key = keyOfSlot(service.id, { slot })
           const [current, own] = [now.services.get(service.id) ?? service, now.tasks.by('slot', key)]
           if (fillingTasks(current, own).length === 0)
-            write.create(current, { slot }, fillSlot(own, this.#viewOf(now, current)))
+            write.create(current, { slot }, fillSlot(own, this.#buildView(now, current)))
           this.#rollouts.get(service.id)?.touch(key)
         }),
       ),
@@ -190,7 +190,7 @@ class ServiceLoop implements Loop {
     for (const [nodeId, slotTasks] of groupByNode(tasks)) {
       const slotId = { nodeId }
       this.#marks.markSlot(serviceId, slotId)
-      if (belongsOn(service, tx.nodes.get(nodeId)) && fillingTasks(service, slotTasks).length > 0)
+      if (hasSlotOnNode(service, tx.nodes.get(nodeId)) && fillingTasks(service, slotTasks).length > 0)
         slotIds.push(slotId)
     }
     return this.#planRollout(service, slotIds)
@@ -244,12 +244,12 @@ class ServiceLoop implements Loop {
       if ('slot' in slotId && needsAttention(fillingTasks(service, tasks), tx))
         this.#marks.markSlot(service.id, slotId)
     }
-    rollout.scan(this.#viewOf(tx, service), slots)
+    rollout.scan(this.#buildView(tx, service), slots)
   }
 
-  #viewOf(tx: Tx, service: Service) {
-    const nodeOf: NodeOf = (id) => tx.nodes.get(id)
-    return { service, nodeOf, nowMs: tx.clusterMs, wallMs: tx.nowMs }
+  #buildView(tx: Tx, service: Service) {
+    const getNode: NodeOf = (id) => tx.nodes.get(id)
+    return { service, nodeOf: getNode, nowMs: tx.clusterMs, wallMs: tx.nowMs }
   }
 
   /** Yields one step per dirty slot, in the order in which commits marked them. */
@@ -277,7 +277,7 @@ class ServiceLoop implements Loop {
     const tasks = tx.tasks.by('slot', key)
     const rollout = this.#rollouts.get(serviceId)
     const view: SlotView = {
-      ...this.#viewOf(tx, service),
+      ...this.#buildView(tx, service),
       tasks,
       isTied: (task) => isTiedToNode(tx, task),
       ranMs: (task) => this.#marks.ranMs(task),
@@ -358,7 +358,7 @@ class ServiceLoop implements Loop {
       return 0
     }
     const view: RolloutView = {
-      ...this.#viewOf(tx, service),
+      ...this.#buildView(tx, service),
       hasCanary: canaries(tx, service).length > 0,
       isProven: returnsToProven(tx, service),
       tasksOf: (key) => tx.tasks.by('slot', key),

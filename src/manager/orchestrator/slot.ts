@@ -29,7 +29,7 @@ export function isOutdated(task: Task, release: Release, { nodeOf }: Pick<SlotCo
 }
 
 /** Returns the release of a slot's candidate. While the update is held back, a rollout only moves and restarts slots. */
-export function targetOf(service: Service, holder: Task | undefined): Release {
+export function getTargetRelease(service: Service, holder: Task | undefined): Release {
   return isHeldBack(service) ? releaseOfSlot(service, holder) : service
 }
 
@@ -73,7 +73,7 @@ export function parseSlotKey(key: string): { readonly serviceId: string; readonl
 }
 
 /** Returns a task's slot: its number for a replicated service, or its node for a global one. */
-export function slotIdOf(task: Pick<Task, 'slot' | 'nodeId'>): SlotId {
+export function getSlotId(task: Pick<Task, 'slot' | 'nodeId'>): SlotId {
   return task.slot === 0 && task.nodeId !== undefined ? { nodeId: task.nodeId } : { slot: task.slot }
 }
 
@@ -126,7 +126,7 @@ export function isRestarting(task: Task, nodeOf: NodeOf): boolean {
 /**
  * Returns the node to which the rebalancer moves the task. An update or a drain of its node overrides that move.
  */
-export function moveTargetOf(task: Task, { service, nodeOf }: SlotContext): string | undefined {
+export function getMoveTarget(task: Task, { service, nodeOf }: SlotContext): string | undefined {
   if (task.requested?.moveTo === undefined || isDrained(task, nodeOf)) return undefined
   return isTaskDirty(service, task, nodeOf(task.nodeId)) ? undefined : task.requested.moveTo.nodeId
 }
@@ -135,14 +135,14 @@ export function moveTargetOf(task: Task, { service, nodeOf }: SlotContext): stri
  * Returns the order in which a task is replaced, or undefined until the overlap check of its successor is done.
  * Rebalancing is optional, so it never stops a task first.
  */
-export function orderOf(
+export function chooseUpdateOrder(
   task: Task,
   context: SlotContext,
   successor?: Task,
 ): UpdateRules['order'] | undefined {
   // The old task has a port, resources or data that the new one needs.
   if (successor?.assignment?.insteadOf !== undefined) return 'stop-first'
-  if (moveTargetOf(task, context) !== undefined) return 'start-first'
+  if (getMoveTarget(task, context) !== undefined) return 'start-first'
   const { service } = context
   const rollsBack = successor?.rollout?.isRollback ?? isRollingBack(service)
   if (!checksOverlap(service)) return updateRules(service, rollsBack).order

@@ -7,7 +7,7 @@ import type { RestartPolicy, ServiceSpec } from '../../model/spec/index.js'
 /** Defaults for missing parts of a spec. Source: moby/swarmkit api/defaults/service.go. */
 
 /** Returns the desired number of replicas of a replicated service. */
-export function replicasOf(spec: ServiceSpec): number {
+export function getReplicaCount(spec: ServiceSpec): number {
   return spec.Mode?.Replicated?.Replicas ?? 1
 }
 

@@ -32,7 +32,7 @@ const hasReports = memoize((nodes: readonly Node[]) =>
  * link counts against the end that has lost more peers. Among equals, that is a worker, and then the newer node.
  * @param nowMs cluster time.
  */
-export function suspectsOf(nodes: readonly Node[], nowMs: number): readonly Suspect[] {
+export function findSuspects(nodes: readonly Node[], nowMs: number): readonly Suspect[] {
   if (!hasReports(nodes)) return []
   const settled = nodes.filter((node) => node.status.state === 'ready' && isSettled(node, nowMs))
   const byId = new Map(settled.map((node) => [node.id, node]))
@@ -67,6 +67,6 @@ export const isCutOff = ({ node, links }: Suspect): boolean =>
 
 /** Returns the IDs of the nodes that new tasks in overlay networks avoid. These are never all nodes. */
 export const cutOffNodeIds = (nodes: readonly Node[], nowMs: number): readonly string[] =>
-  suspectsOf(nodes, nowMs)
+  findSuspects(nodes, nowMs)
     .filter(isCutOff)
     .map(({ node }) => node.id)

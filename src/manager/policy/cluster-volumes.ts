@@ -2,7 +2,7 @@ import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/volumes/cl
 import { hostnameOf, type Volume, type VolumePublishStatus } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
 
-export function csiVolumeOf(view: View, { id, spec, info }: Volume): CsiVolume {
+export function toCsiVolume(view: View, { id, spec, info }: Volume): CsiVolume {
   const secrets = (spec.Secrets ?? []).map(({ Key = '', Secret = '' }): [string, string] => [
     Key,
     Buffer.from(view.secrets.get(Secret)?.spec.Data ?? '', 'base64').toString(),
@@ -10,7 +10,10 @@ export function csiVolumeOf(view: View, { id, spec, info }: Volume): CsiVolume {
   return { id, spec, ...(info !== undefined && { info }), secrets: Object.fromEntries(secrets) }
 }
 
-export function publishStatusOn(volume: Volume, nodeId: string | undefined): VolumePublishStatus | undefined {
+export function findPublishStatus(
+  volume: Volume,
+  nodeId: string | undefined,
+): VolumePublishStatus | undefined {
   return volume.publishStatus?.find((status) => status.nodeId === nodeId)
 }
 
@@ -52,7 +55,7 @@ export interface VolumeUncertainty {
   readonly failed?: { readonly nodeId: string; readonly hostname: string }
 }
 
-export function uncertaintyOf(
+export function findUncertainty(
   view: Pick<View, 'nodes'>,
   { spec, unconfirmed }: Volume,
 ): VolumeUncertainty | undefined {

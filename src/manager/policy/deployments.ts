@@ -10,20 +10,20 @@ export const isAttempted = (deployment: Deployment | undefined): deployment is A
   deployment?.attempt !== undefined
 
 /** Returns the stored history of a stack, oldest first. */
-export function deploymentsOf(
+export function listDeployments(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): readonly Deployment[] {
   return view.deployments.by('stack', stack).toSorted((a, b) => a.number - b.number)
 }
 
-export const attemptsOf = (entry: Deployment | undefined): readonly Attempt[] =>
+export const listAttempts = (entry: Deployment | undefined): readonly Attempt[] =>
   [entry?.earlier ?? [], entry?.attempt ?? []].flat()
 
 /** Finds a run by its ID. Returns its entry in the history, with that run as `attempt`. */
 export function findAttempt(view: Pick<View, 'deployments'>, id: string): Attempted | undefined {
   const entry = view.deployments.get(id.slice(0, id.lastIndexOf('.')))
-  const attempt = attemptsOf(entry).find((one) => one.id === id)
+  const attempt = listAttempts(entry).find((one) => one.id === id)
   return entry && attempt && { ...entry, attempt }
 }
 
@@ -42,7 +42,7 @@ export function openDeployment(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): Attempted | undefined {
-  const last = deploymentsOf(view, stack).at(-1)
+  const last = listDeployments(view, stack).at(-1)
   return isAttempted(last) && last.attempt.state !== 'done' && !last.attempt.isRepaired ? last : undefined
 }
 
@@ -51,7 +51,7 @@ export function runningDeployment(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): Attempted | undefined {
-  return deploymentsOf(view, stack)
+  return listDeployments(view, stack)
     .filter(isAttempted)
     .findLast(({ attempt }) => attempt.state === 'running')
 }
@@ -61,7 +61,7 @@ export function workingDeployments(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): readonly Deployment[] {
-  const all = deploymentsOf(view, stack)
+  const all = listDeployments(view, stack)
   // A change of single services has no verdict, and a repeated deployment loses its first one.
   const good = new Set(all.map(({ attempt }) => attempt?.lastGood))
   return all.filter(({ number, attempt }) => attempt?.state === 'done' || good.has(number))

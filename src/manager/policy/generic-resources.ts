@@ -4,7 +4,7 @@ import type { GenericResource } from '../../model/spec/index.js'
 export type GenericPool = ReadonlyMap<string, number | readonly string[]>
 
 /** Generic resources of a node, by kind. */
-export function poolOf(resources: readonly GenericResource[]): GenericPool {
+export function buildPool(resources: readonly GenericResource[]): GenericPool {
   const pool = new Map<string, number | string[]>()
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of resources) {
     if (named?.Kind !== undefined) {

@@ -26,7 +26,7 @@ export function holderOf(tasks: readonly Task[]): Task | undefined {
 }
 
 /** @param tasks all tasks of the slot. */
-export function candidateOf(tasks: readonly Task[]): Task | undefined {
+export function findCandidate(tasks: readonly Task[]): Task | undefined {
   return tasks.find((task) => isLive(task) && isCandidate(task))
 }
 

@@ -31,11 +31,11 @@ const parsePlacement = memoize((labels: Labels): PlacementLabels => ({
 const noLabels = {}
 
 /** Parses the stored placement labels of a service or the swarm, with a cache. */
-export const placementOf = (labels: Labels = noLabels): PlacementLabels => parsePlacement(labels)
+export const getPlacement = (labels: Labels = noLabels): PlacementLabels => parsePlacement(labels)
 
 /** Whether any placement label is set. */
 export const hasPlacementLabels = (labels: Labels | undefined): boolean =>
-  Object.values(placementOf(labels)).flat().some(Boolean)
+  Object.values(getPlacement(labels)).flat().some(Boolean)
 
 /** Whether the selector matches a service with this name and these labels. */
 export function selects(selector: ServiceSelector, name: string, labels: Labels | undefined): boolean {

@@ -9,22 +9,22 @@ import { keepPublishOptions } from './publish-options.js'
 export const revisionLimit = 10
 
 /** Returns the previous specs of a service, oldest first. */
-export function revisionsOf(view: Pick<View, 'revisions'>, serviceId: string): readonly Revision[] {
+export function listRevisions(view: Pick<View, 'revisions'>, serviceId: string): readonly Revision[] {
   return view.revisions.by('service', serviceId).toSorted((a, b) => a.number - b.number)
 }
 
 /** Returns the revision that the service's last rollback has replaced. A scale may have added others since. */
 export function lastUndoneRevision(view: Pick<View, 'revisions'>, serviceId: string): Revision | undefined {
-  return revisionsOf(view, serviceId).findLast(({ replacedBy }) => replacedBy !== 'update')
+  return listRevisions(view, serviceId).findLast(({ replacedBy }) => replacedBy !== 'update')
 }
 
 /** Returns the specs that services have, and those that one rollback of a service or of a stack would restore. */
 export function recentSpecs(view: View): readonly WithName<ServiceSpec>[] {
-  const imageOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
+  const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
   const ofServices = view.services.unsorted().flatMap((service) => {
     const { id, spec } = service
     // Scaling replaces the previous spec, but users still expect the last version to be there.
-    const former = revisionsOf(view, id).findLast((revision) => imageOf(revision.spec) !== imageOf(spec))
+    const former = listRevisions(view, id).findLast((revision) => getImage(revision.spec) !== getImage(spec))
     return [storedSpecs(service), former?.spec ?? []].flat()
   })
   const ofStacks = [...groupBy(view.deployments.unsorted(), ({ stack }) => stack).values()]
@@ -41,7 +41,7 @@ export function currentRevision(
   view: Pick<View, 'revisions'>,
   service: Service,
 ): Pick<Revision, 'number' | 'setAtMs'> {
-  const last = revisionsOf(view, service.id).at(-1)
+  const last = listRevisions(view, service.id).at(-1)
   if (last === undefined) return { number: 1, setAtMs: service.createdAtMs }
   return { number: last.number + 1, setAtMs: last.createdAtMs }
 }
@@ -54,7 +54,7 @@ export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause
   keepPublishOptions(tx, service)
   const { id: serviceId, spec, specVersion } = service
   const { number, setAtMs } = currentRevision(tx, service)
-  const kept = revisionsOf(tx, serviceId)
+  const kept = listRevisions(tx, serviceId)
   for (const { id } of kept.slice(0, Math.max(0, kept.length + 1 - revisionLimit))) tx.remove('revisions', id)
   tx.create('revisions', {
     id: `${serviceId}.${number}`,
@@ -69,5 +69,5 @@ export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause
 
 /** Deletes all revisions of a service. */
 export function removeRevisions(tx: Tx, serviceId: string): void {
-  for (const { id } of revisionsOf(tx, serviceId)) tx.remove('revisions', id)
+  for (const { id } of listRevisions(tx, serviceId)) tx.remove('revisions', id)
 }

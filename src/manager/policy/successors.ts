@@ -25,7 +25,7 @@ export function isPrepared(successor: Task, node: Node | undefined): boolean {
 }
 
 /** Returns the task that keeps running in the slot of `successor` until it is prepared, if there is one. */
-export function predecessorOf(view: View, successor: Task): Task | undefined {
+export function findPredecessor(view: View, successor: Task): Task | undefined {
   return slotMates(view, successor).find((task) => runsAsDesired(task) && !isCandidate(task))
 }
 
@@ -33,7 +33,7 @@ export function predecessorOf(view: View, successor: Task): Task | undefined {
  * Returns the task whose room on a node `task` may share, because only one of the two will run at a time: the holder of
  * its slot, or a candidate that waits for its commit.
  */
-export function roommateOf(view: View, task: Task): Task | undefined {
+export function findTaskSharingResources(view: View, task: Task): Task | undefined {
   return slotMates(view, task).find(
     (other) =>
       isLive(other) && mayRun(other) && (!isCandidate(other) || other.desiredState === TaskState.Ready),

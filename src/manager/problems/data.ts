@@ -31,11 +31,17 @@ import { hasEnded } from '../../model/volumes/volume-move.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
 import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
-import { dataMountsOf, declaringSpec, mayMount } from '../data/mounts.js'
+import { listTaskDataMounts, declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
-import { copiesOf, copyOn, hostnameOfCopy, readyNodeWithHostname, serviceOfReplica } from '../data/copies.js'
+import {
+  listCopies,
+  findCopy,
+  hostnameOfCopy,
+  readyNodeWithHostname,
+  serviceOfReplica,
+} from '../data/copies.js'
 import { describeWait, fromBackup, useCommand, describeRemedy, type DataRemedy } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import {
@@ -128,7 +134,7 @@ function csvField(text: string): string {
 export function newerDataProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
     if (!copy.isNewer || view.nodes.get(copy.nodeId) === undefined) return []
-    const used = copiesOf(view, copy).filter(({ users }) =>
+    const used = listCopies(view, copy).filter(({ users }) =>
       users.some((replica) => serviceOfReplica(view, replica)),
     )
     if (used.length === 0) return []
@@ -203,7 +209,7 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
         const [former, now] = [task.data?.expected, task.status.data?.markers].map(
           (list) => list?.find(({ index }) => index === mount.index)?.marker,
         )
-        const copy = copyOn(view, mount, task.nodeId ?? '')
+        const copy = findCopy(view, mount, task.nodeId ?? '')
         if (!copy || !former?.hasFiles || former.id === undefined || now?.id !== replacementId(former.id))
           return []
         const text = `${replicaName(task)} has started on files that somebody has put in the place of its ${volumeKey(copy)} on ${hostnameOfCopy(view, copy)}`
@@ -221,7 +227,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
     if (!copy.users.some((replica) => serviceNameIn(replica) === name && mayMount(view, replica, copy)))
       return []
     const hostname = hostnameOfCopy(view, copy)
-    const { fate, keep } = lossOf(view, copy)
+    const { fate, keep } = describeLoss(view, copy)
     return {
       id: problemId(
         'unreachable',
@@ -239,7 +245,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
 }
 
 /** Says what has happened to the node of an unreachable copy, and how to keep the data. */
-function lossOf(view: View, copy: Copy): { readonly fate: string; readonly keep: readonly Remedy[] } {
+function describeLoss(view: View, copy: Copy): { readonly fate: string; readonly keep: readonly Remedy[] } {
   const state = view.nodes.get(copy.nodeId)?.status.state
   const node = nodeArgument(view, copy)
   if (state === undefined) return { fate: 'was removed from the swarm', keep: [rejoin(view, copy)] }
@@ -364,7 +370,7 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
   const node = view.nodes.get(task.nodeId)
   const mount =
     task.status.data?.fault &&
-    dataMountsOf(view, task).find(({ index }) => index === task.status.data?.fault?.index)
+    listTaskDataMounts(view, task).find(({ index }) => index === task.status.data?.fault?.index)
   return node && mount && { ...mount, nodeId: node.id, hostname: hostnameOf(node) }
 }
 
@@ -410,7 +416,7 @@ export function moveProblems(view: View): readonly Problem[] {
       return []
     const [name = ''] = volumes
     const replicas = volumes
-      .flatMap((volume) => copiesOf(view, parseVolumeName(volume)))
+      .flatMap((volume) => listCopies(view, parseVolumeName(volume)))
       .flatMap(({ users }) => users)
     const services = [...new Set(replicas.map(serviceNameIn))]
     if (!isStuck && replicas.length > 0 && !replicas.some((replica) => serviceOfReplica(view, replica)))

@@ -20,7 +20,7 @@ import { whyUndone } from '../orchestrator/status/service-state.js'
 import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from './problem.js'
 
-const nameOf = ({ spec }: Service) => spec.Name
+const getName = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
   problem.kind === kind && problem.services.some((name) => names.includes(name))
 
@@ -36,7 +36,7 @@ export function withDeployment(
   if (services.length === 0) return found
   const title = `deployment ${number} of ${stack}`
   if (state === 'running' || cause === undefined) {
-    const names = services.map(nameOf)
+    const names = services.map(getName)
     if (found.some((one) => isAbout(one, 'service', names))) return found
     const text = `${title} ${cause ? `waits for ${cause.serviceName}: ${cause.text}` : 'monitors its services'}`
     const remedies = [{ text: 'Wait until it is done.' }]
@@ -46,10 +46,10 @@ export function withDeployment(
     ]
   }
   const culprit = cause.serviceName
-  const held = services.filter((one) => nameOf(one) !== culprit && isOnlyHeld(facts, one)).map(nameOf)
+  const held = services.filter((one) => getName(one) !== culprit && isOnlyHeld(facts, one)).map(getName)
   const ownReturn = judgeReturn(
     facts,
-    services.find((one) => nameOf(one) === culprit),
+    services.find((one) => getName(one) === culprit),
   )
   // A rollback repairs neither data, nor a service whose previous release has just failed too.
   const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
@@ -64,12 +64,12 @@ export function withDeployment(
   // Only the leader's check knows whether a site works again.
   const lasts =
     state === 'failed' &&
-    (ofCulprit !== undefined || (cause.kind === 'site' && services.map(nameOf).includes(culprit)))
+    (ofCulprit !== undefined || (cause.kind === 'site' && services.map(getName).includes(culprit)))
   if (!lasts && held.length === 0) return found
   const names = [culprit, ...held]
   const fresh = services
-    .filter((one) => !names.includes(nameOf(one)) && runsNewRelease(facts.view, deployment, one))
-    .map(nameOf)
+    .filter((one) => !names.includes(getName(one)) && runsNewRelease(facts.view, deployment, one))
+    .map(getName)
   const retry = suggestRetry(deployment, cause)
   const look = suggestCauseRemedies(ofCulprit)
   let remedies = [...rollback, ...look, retry]

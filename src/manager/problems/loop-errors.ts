@@ -2,7 +2,7 @@ import { clusterOf } from '../../model/cluster/cluster-of.js'
 import type { LoopError } from '../../model/problems/loop-errors.js'
 import { hostnameOf, type Node } from '../../model/objects.js'
 import { wholeCluster } from '../loop/loop.js'
-import { subjectOf } from '../loop/subject.js'
+import { findSubject } from '../loop/subject.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { problemId, type Problem, type ProblemFacts } from './problem.js'
 
@@ -27,7 +27,7 @@ export function loopProblem(
   { loop, key, error }: LoopError,
   node?: Node,
 ): readonly Problem[] {
-  const subject = subjectOf(view, key)
+  const subject = findSubject(view, key)
   const seesAll = view === wholeView
   if (subject === undefined && key !== wholeCluster && !seesAll) return []
   const { name = key === wholeCluster ? 'the whole swarm' : key, service } = subject ?? {}

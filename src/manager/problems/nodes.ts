@@ -15,10 +15,10 @@ import { isProxy } from '../../model/services/sites.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/schema.js'
-import { isCutOff, isSettled, suspectsOf, type LostLink } from '../policy/broken-networks.js'
+import { isCutOff, isSettled, findSuspects, type LostLink } from '../policy/broken-networks.js'
 import { hasRejoined, restoreGoal, serviceOfReplica } from '../data/copies.js'
 import { listCopiesInUse } from '../data/mounts.js'
-import { activeMoveOf } from '../data/moves.js'
+import { findActiveMove } from '../data/moves.js'
 import { isHiddenByNat } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { encryptCommand } from './encryption.js'
@@ -121,7 +121,7 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
 export function networkProblems(facts: ProblemFacts): readonly Problem[] {
   const { view, nowMs } = facts
   const nodes = view.nodes.unsorted()
-  const suspects = new Map(suspectsOf(nodes, nowMs).map((suspect) => [suspect.node, suspect]))
+  const suspects = new Map(findSuspects(nodes, nowMs).map((suspect) => [suspect.node, suspect]))
   return nodes.flatMap((node): Problem | readonly [] => {
     const { problem, cause, faults = [] } = node.dataPath ?? {}
     const { links = [] } = suspects.get(node) ?? {}
@@ -263,7 +263,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
   const copies = listCopiesInUse(view, node.id)
   if (copies.length === 0)
     return [{ text: 'If it will not return, remove it.', command: argv('skep host rm', name) }]
-  const waiting = copies.filter(({ source }) => activeMoveOf(view, source) === undefined)
+  const waiting = copies.filter(({ source }) => findActiveMove(view, source) === undefined)
   const isNeeded = ({ users }: LocalVolume) => users.some((replica) => serviceOfReplica(view, replica))
   if (waiting.some((copy) => isNeeded(copy) && restoreGoal(view, copy) !== undefined))
     return [

@@ -15,7 +15,7 @@ import {
   isSettled,
   serviceState,
   slotFacts,
-  slotsOf,
+  listSlots,
   slotStates,
   hasGivenUp,
   type ServiceState,
@@ -68,7 +68,7 @@ function waitsOnlyForBackup({ view, nowMs }: ProblemFacts, service: Service): bo
     const step = view.backups.get(replicaName(task))?.run?.step
     return step === 'stopping' || step === 'copying changes' || step === 'finishing'
   }
-  const missing = slotsOf(view, service).filter(
+  const missing = listSlots(view, service).filter(
     (tasks) => (slotState(tasks, facts)?.state ?? 'waiting') === 'waiting',
   )
   return missing.length > 0 && missing.every((tasks) => tasks.some(isHalted))
@@ -81,15 +81,17 @@ const usualStopNanos = 10 * second
 
 /** Finds the containers of removed services that may run on for a while, because no list of services shows them. */
 export function stoppingWarnings(view: View): readonly Warning[] {
-  const graceOf = ({ spec }: Task) => spec.ContainerSpec?.StopGracePeriod ?? 0
+  const getGracePeriod = ({ spec }: Task) => spec.ContainerSpec?.StopGracePeriod ?? 0
   const lingering = view.tasks
     .by('phase', 'stopping')
-    .filter((task) => view.services.get(task.serviceId) === undefined && graceOf(task) > usualStopNanos)
+    .filter(
+      (task) => view.services.get(task.serviceId) === undefined && getGracePeriod(task) > usualStopNanos,
+    )
   return [...groupBy(lingering, ({ serviceAnnotations }) => serviceAnnotations.name)].map(([name, tasks]) => {
     const hosts = new Set(
       tasks.map(({ nodeId }) => view.nodes.get(nodeId)?.description?.Hostname ?? nodeId ?? ''),
     )
-    const grace = formatDuration(tasks.reduce((longest, task) => Math.max(longest, graceOf(task)), 0))
+    const grace = formatDuration(tasks.reduce((longest, task) => Math.max(longest, getGracePeriod(task)), 0))
     const text = `the removed service ${name} still has ${counted(tasks.length, 'container')} on ${[...hosts].sort().join(', ')}, with a stop grace period of ${grace}`
     return { text, services: [name] }
   })

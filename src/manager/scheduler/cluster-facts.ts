@@ -1,7 +1,7 @@
 import { clusterOf } from '../../model/cluster/cluster-of.js'
 import type { ServiceSelector } from '../../model/labels/affinity.js'
 import type { Service } from '../../model/objects.js'
-import { hasPlacementLabels, placementOf, selects, type Strategy } from '../policy/placement.js'
+import { hasPlacementLabels, getPlacement, selects, type Strategy } from '../policy/placement.js'
 import type { Change, View, TimedView } from '../../store/store.js'
 import { VolumeSet } from './volume-set.js'
 
@@ -32,7 +32,7 @@ export class ClusterFacts {
 
   /** The ranking strategy for services that set none. Undefined means Swarm's ranking. */
   get defaultStrategy(): Strategy | undefined {
-    return placementOf(clusterOf(this.view)?.spec.Labels).strategy
+    return getPlacement(clusterOf(this.view)?.spec.Labels).strategy
   }
 
   /** Returns the IDs of the services that match a selector. The set is updated as services change. */
@@ -60,7 +60,7 @@ export class ClusterFacts {
     )
     const ids = new Set<string>()
     for (const id of this.#excluding) {
-      const terms = placementOf(this.view.services.get(id)?.spec.Labels).antiAffinity
+      const terms = getPlacement(this.view.services.get(id)?.spec.Labels).antiAffinity
       if (terms.some((term) => !term.preferred && isSelected(term.selector, service))) ids.add(id)
     }
     return ids
@@ -107,5 +107,5 @@ function isSelected(selector: ServiceSelector, { spec }: Service): boolean {
 }
 
 function excludesOthers({ spec }: Service): boolean {
-  return placementOf(spec.Labels).antiAffinity.some(({ preferred }) => !preferred)
+  return getPlacement(spec.Labels).antiAffinity.some(({ preferred }) => !preferred)
 }

@@ -11,11 +11,11 @@ import { waitText } from '../data/waits.js'
 import { releaseAfter } from '../policy/holder.js'
 import { slotMates } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { homesOf, locationText, missingOn, requiredCopies } from '../data/homes.js'
+import { homesOf, locationText, listMissingVolumes, requiredCopies } from '../data/homes.js'
 import type { TimedView, View } from '../../store/store.js'
 import { NodeSet } from './node-set.js'
-import { requirementsOf } from './requirements.js'
-import { taskNameIn, verdictOf, type NodeVerdict } from './verdict.js'
+import { getRequirements } from './requirements.js'
+import { describeTask, evaluateNode, type NodeVerdict } from './verdict.js'
 
 export interface TaskExplanation {
   /** One sentence that says where the task runs, or why it does not. */
@@ -62,11 +62,11 @@ export async function explainTask(
     count,
     signal,
   )
-  const requirements = requirementsOf(task, facts, visibility)
-  const nameOf = (taskId: string) => taskNameIn(view, taskId, visibility)
+  const requirements = getRequirements(task, facts, visibility)
+  const nameTask = (taskId: string) => describeTask(view, taskId, visibility)
   const homes = homesOf(view, task)
   const withData = (verdict: NodeVerdict): NodeVerdict => {
-    const missing = missingOn(homes, verdict.nodeId)
+    const missing = listMissingVolumes(homes, verdict.nodeId)
     const reasons = [
       ...verdict.reasons,
       ...missing.map((copy) => ({ filter: 'local data', text: locationText(view, copy) })),
@@ -77,11 +77,11 @@ export async function explainTask(
   await inSlices(
     env,
     isBound(task, service) ? [...nodes.nodes()].filter(({ node }) => node.id === task.nodeId) : nodes.nodes(),
-    (state) => verdicts.push(withData(verdictOf(state, requirements, nameOf))),
+    (state) => verdicts.push(withData(evaluateNode(state, requirements, nameTask))),
     signal,
   )
   return {
-    summary: summaryOf(task, view, env.nowMs(), visibility),
+    summary: summarizeTask(task, view, env.nowMs(), visibility),
     strategy: requirements.strategy ?? 'swarm',
     localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
     nodes: verdicts.sort(byName),
@@ -89,7 +89,7 @@ export async function explainTask(
 }
 
 /** Returns the reasons why a node cannot run the task, ignoring local data, affinity and the node's readiness. */
-export async function obstaclesOn(
+export async function listNodeObstacles(
   env: Env,
   store: TimedView,
   task: Task,
@@ -124,7 +124,7 @@ function byName(a: NodeVerdict, b: NodeVerdict): number {
   return a.nodeId < b.nodeId ? -1 : 1
 }
 
-function summaryOf(task: Task, view: View, nowMs: number, visibility: Visibility): string {
+function summarizeTask(task: Task, view: View, nowMs: number, visibility: Visibility): string {
   const { status, desiredState, nodeId } = task
   const node = view.nodes.get(nodeId)
   const where = nodeId === undefined ? '' : ` on ${node?.description?.Hostname || nodeId}`
@@ -139,7 +139,8 @@ function summaryOf(task: Task, view: View, nowMs: number, visibility: Visibility
     return dependencyWaitOf(service, task) ?? `waits for a node${reason && `: ${reason}`}`
   }
   const what = isRunning(task) ? 'runs' : `is ${taskStateName(status.state)}`
-  if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`
+  if (desiredState === TaskState.Ready && why === '')
+    return `${what}${where} ${explainStartDelay(task, view, nowMs)}`
   const isOutdated = isRunning(task) && task.specVersion !== specVersion
   if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
   if (runsAsDesired(task) && why === '' && node?.spec.Availability === 'drain')
@@ -152,7 +153,7 @@ function summaryOf(task: Task, view: View, nowMs: number, visibility: Visibility
 }
 
 /** Explains why a READY task has not started: it waits for its restart delay, or for its predecessor to stop. */
-function startOf(task: Task, view: View, nowMs: number): string {
+function explainStartDelay(task: Task, view: View, nowMs: number): string {
   // `notBeforeMs` is on the cluster's own clock, but `nowMs` is wall-clock time. To compare them, work out the length
   // of the restart delay, and add it to the task's wall-clock creation time.
   const delayMs = (task.notBeforeMs ?? 0) - createdClusterMs(task)

@@ -6,32 +6,32 @@ import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { failingFilter } from './filters/index.js'
-import { homesOf, missingOn } from '../data/homes.js'
+import { homesOf, listMissingVolumes } from '../data/homes.js'
 import type { TimedView, View } from '../../store/store.js'
-import { loadOf } from './node-info.js'
+import { getTaskLoad } from './node-info.js'
 import { NodeSet } from './node-set.js'
-import { requirementsOf } from './requirements.js'
+import { getRequirements } from './requirements.js'
 
 /**
  * Whether stopping `old` would let the pending `task` be scheduled, either by making room on the node that `old` runs
  * on or by releasing a cluster volume.
  */
-export function fitsInsteadOf(store: TimedView, task: Task, old: Task): boolean {
-  return nodeInsteadOf(store, task, old) !== undefined
+export function fitsAsReplacement(store: TimedView, task: Task, old: Task): boolean {
+  return findNodeForReplacement(store, task, old) !== undefined
 }
 
 /** Whether the pending `task` fits on no node for as long as `old` runs, but does afterwards. */
-export function fitsOnlyInsteadOf(store: TimedView, task: Task, old: Task): boolean {
+export function fitsOnlyAsReplacement(store: TimedView, task: Task, old: Task): boolean {
   const { view } = store
   const fits = fitTest(store, task, [])
   const nodeIds = task.nodeId === undefined ? view.nodes.list().map(({ id }) => id) : [task.nodeId]
   const takesIt = (id: string) => fits(id) && !(hasLocalMounts(task) && belongsElsewhere(view, task, id))
-  return !nodeIds.some(takesIt) && fitsInsteadOf(store, task, old)
+  return !nodeIds.some(takesIt) && fitsAsReplacement(store, task, old)
 }
 
 /** Returns the ID of a node on which the pending `task` fits once `old` has stopped. */
-export function nodeInsteadOf(store: TimedView, task: Task, old: Task): string | undefined {
-  return fitsOnNodeOf(store, task, old) ? old.nodeId : nodeWithVolumeOf(store, task, old)
+export function findNodeForReplacement(store: TimedView, task: Task, old: Task): string | undefined {
+  return fitsOnSameNode(store, task, old) ? old.nodeId : findNodeForVolume(store, task, old)
 }
 
 /** Returns the fewest of `others` that must leave one node, so that the pending `task` fits there. Empty if none would help. */
@@ -40,7 +40,7 @@ export function tasksInTheWay(store: TimedView, task: Task, others: readonly Tas
   for (const [nodeId, there] of groupBy(others, (other) => other.nodeId)) {
     if (nodeId === undefined || (task.nodeId ?? nodeId) !== nodeId || belongsElsewhere(view, task, nodeId))
       continue
-    const stopping = stoppingOn(view, nodeId)
+    const stopping = listStoppingTasks(view, nodeId)
     const fits = (gone: readonly Task[]) => fitsWithout(store, task, nodeId, [...gone, ...stopping])
     if (!fits(there)) continue
     return there.reduce((needed, one) => {
@@ -52,7 +52,7 @@ export function tasksInTheWay(store: TimedView, task: Task, others: readonly Tas
 }
 
 /** Returns another node on which `task` can run once `old` has released a cluster volume. */
-function nodeWithVolumeOf(store: TimedView, task: Task, old: Task): string | undefined {
+function findNodeForVolume(store: TimedView, task: Task, old: Task): string | undefined {
   const { view } = store
   if (old.assignment?.volumes === undefined || task.nodeId !== undefined) return undefined
   const [fitsNow, fitsThen] = [fitTest(store, task, []), fitTest(store, task, [old])]
@@ -66,21 +66,21 @@ function nodeWithVolumeOf(store: TimedView, task: Task, old: Task): string | und
     .sort((a, b) => load(a) - load(b))[0]
 }
 
-function fitsOnNodeOf(store: TimedView, task: Task, old: Task): boolean {
+function fitsOnSameNode(store: TimedView, task: Task, old: Task): boolean {
   const { view } = store
   const { nodeId } = old
   if (nodeId === undefined || (task.nodeId ?? nodeId) !== nodeId) return false
   if (!hasLocalMounts(task)) return fitsWithout(store, task, nodeId, [old])
   // Stopping `old` does not help if the task's data is on another node, or if the task will fit anyway once the tasks
   // that are already stopping have exited.
-  const stopping = stoppingOn(view, nodeId)
+  const stopping = listStoppingTasks(view, nodeId)
   if (belongsElsewhere(view, task, nodeId) || fitsWithout(store, task, nodeId, stopping)) return false
   return fitsWithout(store, task, nodeId, [old, ...stopping])
 }
 
 /** The tasks of a node that were told to stop, but still hold their resources. */
-function stoppingOn(view: View, nodeId: string): readonly Task[] {
-  return view.tasks.by('node', nodeId).filter((task) => loadOf(task)?.active === false)
+function listStoppingTasks(view: View, nodeId: string): readonly Task[] {
+  return view.tasks.by('node', nodeId).filter((task) => getTaskLoad(task)?.active === false)
 }
 
 /**
@@ -95,10 +95,10 @@ export function fitsWithout(store: TimedView, task: Task, nodeId: string, others
 function fitTest(store: TimedView, task: Task, others: readonly Task[]): (nodeId: string) => boolean {
   const { view } = store
   const facts = new ClusterFacts(store)
-  const requirements = requirementsOf(task, facts)
+  const requirements = getRequirements(task, facts)
   const gone = new Set(others.map(({ id }) => id))
   const stays = ({ id }: Task) => !gone.has(id)
-  const isActive = (other: Task) => stays(other) && loadOf(other)?.active === true
+  const isActive = (other: Task) => stays(other) && getTaskLoad(other)?.active === true
 
   // For each service named in the affinity rules, load just one active task. All we need to know here is whether that
   // service is running anywhere.
@@ -128,5 +128,5 @@ function fitTest(store: TimedView, task: Task, others: readonly Task[]): (nodeId
 }
 
 function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {
-  return missingOn(homesOf(view, task), nodeId).length > 0
+  return listMissingVolumes(homesOf(view, task), nodeId).length > 0
 }

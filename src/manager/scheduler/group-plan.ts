@@ -6,7 +6,7 @@ import { claimGenerics } from '../policy/generic-resources.js'
 import { type Leaf, type NodeClass, type NodeClasses, branchPath } from './node-class.js'
 import type { NodeSet } from './node-set.js'
 import type { NodeInfo } from './node-info.js'
-import { type RankingView, type Ranking, rankingOf } from './ranking.js'
+import { type RankingView, type Ranking, rankNodes } from './ranking.js'
 import type { Requirements } from './requirements.js'
 import { branchAt, distribute, newBranch } from './spread.js'
 
@@ -21,7 +21,7 @@ export interface TaskPlacement {
 interface ServiceState {
   /** See `Failures.of`. */
   readonly failures: ReadonlyMap<string, number>
-  /** See `Replacements.replacedOf`. */
+  /** See `Replacements.listReplaced`. */
   readonly replaced: readonly Task[]
 }
 
@@ -51,8 +51,8 @@ export class GroupPlan {
       const state = nodes.get(nodeId)
       if (state !== undefined) addTo(leaving, state, 1)
     }
-    const activeOf = (state: NodeInfo) => state.activeOf(serviceId) - (leaving.get(state) ?? 0)
-    this.#view = { requirements, activeOf, replaced: leaving, failures, seed }
+    const countActive = (state: NodeInfo) => state.countActive(serviceId) - (leaving.get(state) ?? 0)
+    this.#view = { requirements, countActive, replaced: leaving, failures, seed }
     this.#growTree(classes.get(requirements))
     this.#version = nodes.version
   }
@@ -81,14 +81,14 @@ export class GroupPlan {
     const failing = () => [...failures.keys()].flatMap((nodeId) => this.#nodes.get(nodeId) ?? [])
     let byLeaf: ReadonlyMap<Leaf | undefined, readonly NodeInfo[]> | undefined
     const others = () =>
-      (byLeaf ??= groupBy([...active().keys(), ...failing()], (state) => nodeClass.leafOf(state)))
+      (byLeaf ??= groupBy([...active().keys(), ...failing()], (state) => nodeClass.getLeaf(state)))
     for (const leaf of nodeClass.leaves()) {
-      const ranking = rankingOf(leaf, this.#view, () => others().get(leaf) ?? [])
+      const ranking = rankNodes(leaf, this.#view, () => others().get(leaf) ?? [])
       branchAt(this.#root, leaf.path, 0).leaf = { place: (count) => this.#placeOnLeaf(ranking, count) }
     }
     if (requirements.spreadOver.length === 0) return
     for (const state of active().keys())
-      branchAt(this.#root, branchPath(requirements, state.node), this.#view.activeOf(state))
+      branchAt(this.#root, branchPath(requirements, state.node), this.#view.countActive(state))
   }
 
   #placeOnLeaf(ranking: Ranking, count: number): number {

@@ -74,7 +74,7 @@ export class NodeClass {
   }
 
   /** Returns the node's group for spread placement, or undefined if the node does not meet the requirements. */
-  leafOf(state: NodeInfo): Leaf | undefined {
+  getLeaf(state: NodeInfo): Leaf | undefined {
     return this.#entries.get(state)?.leaf
   }
 

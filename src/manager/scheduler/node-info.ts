@@ -4,8 +4,8 @@ import type { Node, Task } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
-import { poolOf, remainingPool, type GenericPool, genericCount } from '../policy/generic-resources.js'
-import { hostPortsOf } from './requirements.js'
+import { buildPool, remainingPool, type GenericPool, genericCount } from '../policy/generic-resources.js'
+import { listHostPorts } from './requirements.js'
 
 /** The resources that one task uses on its node. */
 export interface Load {
@@ -26,13 +26,13 @@ const none: readonly never[] = []
  * Returns a task's load, or undefined if it is not assigned or has ended. A task holds its reservations and ports until
  * its node reports that it stopped, regardless of its desired state.
  */
-export function loadOf(task: Task): Load | undefined {
+export function getTaskLoad(task: Task): Load | undefined {
   if (task.nodeId === undefined || !mayRun(task)) return undefined
-  return loadOn(task, task.nodeId, task.assignment?.genericResources ?? none)
+  return computeLoad(task, task.nodeId, task.assignment?.genericResources ?? none)
 }
 
 /** Returns the load that a task would put on the given node. */
-export function loadOn(task: Task, nodeId: string, generics: readonly GenericResource[]): Load {
+export function computeLoad(task: Task, nodeId: string, generics: readonly GenericResource[]): Load {
   const reservations = task.spec.Resources?.Reservations
   return {
     taskId: task.id,
@@ -42,7 +42,7 @@ export function loadOn(task: Task, nodeId: string, generics: readonly GenericRes
     nanoCpus: reservations?.NanoCPUs ?? 0,
     memoryBytes: reservations?.MemoryBytes ?? 0,
     generics,
-    hostPorts: hostPortsOf(task),
+    hostPorts: listHostPorts(task),
   }
 }
 
@@ -110,20 +110,20 @@ export class NodeInfo {
 
   /** The reserved fraction of the node's CPUs or memory, whichever is larger, from 0 to 1. */
   get reservedFraction(): number {
-    return Math.min(1, Math.max(fractionOf(this.nanoCpus), fractionOf(this.memoryBytes)))
+    return Math.min(1, Math.max(computeFraction(this.nanoCpus), computeFraction(this.memoryBytes)))
   }
 
-  activeOf(serviceId: string | undefined): number {
+  countActive(serviceId: string | undefined): number {
     return this.neighbours.activeByNode(serviceId).get(this) ?? 0
   }
 
   /** Whether tasks of one of the services are meant to run here. */
-  hasAnyOf(services: ReadonlySet<string>): boolean {
+  runsAnyService(services: ReadonlySet<string>): boolean {
     if (services.size > this.loads.size)
       return [...this.loads].some(
         ({ active, serviceId }) => active && serviceId !== undefined && services.has(serviceId),
       )
-    for (const id of services) if (this.activeOf(id) > 0) return true
+    for (const id of services) if (this.countActive(id) > 0) return true
     return false
   }
 
@@ -163,7 +163,7 @@ export class NodeInfo {
   }
 
   #countGenerics(): void {
-    const offered = poolOf(this.node.description?.Resources?.GenericResources ?? [])
+    const offered = buildPool(this.node.description?.Resources?.GenericResources ?? [])
     this.freeGenerics = remainingPool(
       offered,
       Array.from(this.loads, ({ generics }) => generics),
@@ -171,7 +171,7 @@ export class NodeInfo {
   }
 }
 
-function fractionOf({ total, reserved }: ResourceUse): number {
+function computeFraction({ total, reserved }: ResourceUse): number {
   if (total > 0) return Math.max(0, reserved / total)
   return reserved > 0 ? 1 : 0
 }
@@ -181,7 +181,7 @@ export function genericUse({
   node,
   freeGenerics,
 }: Pick<NodeInfo, 'node' | 'freeGenerics'>): readonly (ResourceUse & { readonly kind: string })[] {
-  const offered = poolOf(node.description?.Resources?.GenericResources ?? [])
+  const offered = buildPool(node.description?.Resources?.GenericResources ?? [])
   return [...offered.keys()].sort().map((kind) => {
     const total = genericCount(offered, kind)
     const free = genericCount(freeGenerics, kind)
@@ -191,7 +191,7 @@ export function genericUse({
 
 /** Caches each node's total reservations. The key is the node's task array, which is replaced when a task changes. */
 const totalOf = memoize((tasks: readonly Task[]) => {
-  const loads = tasks.flatMap((task) => loadOf(task) ?? [])
+  const loads = tasks.flatMap((task) => getTaskLoad(task) ?? [])
   return {
     nanoCpus: loads.reduce((sum, load) => sum + load.nanoCpus, 0),
     memoryBytes: loads.reduce((sum, load) => sum + load.memoryBytes, 0),
@@ -199,6 +199,6 @@ const totalOf = memoize((tasks: readonly Task[]) => {
 })
 
 /** Resources that the tasks on a node have reserved. */
-export function reservedOn(view: Pick<View, 'tasks'>, nodeId: string) {
+export function sumReservations(view: Pick<View, 'tasks'>, nodeId: string) {
   return totalOf(view.tasks.by('node', nodeId))
 }

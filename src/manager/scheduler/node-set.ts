@@ -3,7 +3,7 @@ import { isOnDataPath } from '../../model/networks/data-path.js'
 import type { Node, Task } from '../../model/objects.js'
 import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import { loadOf, loadOn, NodeInfo, sameLoad, type Load, type Neighbours } from './node-info.js'
+import { getTaskLoad, computeLoad, NodeInfo, sameLoad, type Load, type Neighbours } from './node-info.js'
 
 const nobody: ReadonlyMap<NodeInfo, number> = new Map()
 
@@ -87,12 +87,12 @@ export class NodeSet implements Neighbours {
 
   /** Records a task's current load, replacing its previous one. */
   setTask(task: Task): void {
-    this.#setLoad(task.id, loadOf(task))
+    this.#setLoad(task.id, getTaskLoad(task))
   }
 
   /** Counts a task on the node that was just chosen for it, before the commit. */
   assume(task: Task, nodeId: string, generics: readonly GenericResource[]): void {
-    this.#setLoad(task.id, loadOn(task, nodeId, generics))
+    this.#setLoad(task.id, computeLoad(task, nodeId, generics))
   }
 
   /** Runs `look` on the nodes as they would be if a task had ended. */

@@ -13,25 +13,25 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/apply.js'
-import { roommateOf, slotMates } from '../policy/successors.js'
+import { findTaskSharingResources, slotMates } from '../policy/successors.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import { noSuitableNode, unsuitableNode, taskNameIn, verdictOf } from './verdict.js'
+import { noSuitableNode, unsuitableNode, describeTask, evaluateNode } from './verdict.js'
 import { Failures } from './failures.js'
 import { failingFilter, filterKey } from './filters/index.js'
-import { fitsWithout, nodeInsteadOf } from './fits-instead.js'
+import { fitsWithout, findNodeForReplacement } from './fits-instead.js'
 import { claimGenerics } from '../policy/generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
-import { inheritanceOf } from '../data/anonymous.js'
+import { findInheritedVolumes } from '../data/anonymous.js'
 import { chooseByData } from '../data/choose.js'
 import { waitText } from '../data/waits.js'
 import { DataTasks } from './data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
-import { requirementsOf, type Requirements } from './requirements.js'
+import { getRequirements, type Requirements } from './requirements.js'
 import { harderThan, hasChoice, takesRoom, type Demand } from './room.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
-import { clusterMountsOf } from './volume-set.js'
+import { listClusterMounts } from './volume-set.js'
 
 export type Decision =
   | {
@@ -179,7 +179,8 @@ export class Planner {
 
   #hasData(task: Task): boolean {
     return (
-      hasLocalMounts(task) || (awaitsScheduling(task) && inheritanceOf(this.#facts.view, task) !== undefined)
+      hasLocalMounts(task) ||
+      (awaitsScheduling(task) && findInheritedVolumes(this.#facts.view, task) !== undefined)
     )
   }
 
@@ -234,7 +235,8 @@ export class Planner {
    * queue instead, for example because it has volumes or because identical tasks are already waiting.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
-    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || this.#hasData(task)) return undefined
+    if (this.#queue.hasLike(task) || listClusterMounts(task).length > 0 || this.#hasData(task))
+      return undefined
     // The tasks that it should leave room for may not exist yet.
     if (takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
@@ -250,7 +252,7 @@ export class Planner {
       reason === undefined
         ? this.#placeAll([task], requirements, nowMs, () => this.#planForNew(task, nowMs).plan)
         : []
-    if (placement !== undefined) return assignmentOf(placement)
+    if (placement !== undefined) return toAssignment(placement)
     const instead = this.#placeInstead(task, requirements)
     return instead ?? { kind: 'explain', taskId: task.id, reason: reason ?? this.#findReason(requirements) }
   }
@@ -329,7 +331,7 @@ export class Planner {
     const isThere = old !== undefined && mayRun(old)
     const state = this.nodes.get(task.nodeId ?? '')
     if (state === undefined || (isThere && (isDesired(old) || old.nodeId === task.nodeId))) return undefined
-    const mounts = clusterMountsOf(task)
+    const mounts = listClusterMounts(task)
     const volumes = this.#facts.volumes.claim(task, mounts, state.node)
     if (volumes !== undefined) return { kind: 'release', taskId: task.id, volumes }
     const reason = this.#facts.volumes.explain(mounts, state.node).join('; ')
@@ -337,18 +339,18 @@ export class Planner {
   }
 
   /**
-   * Places a task that fits only without its `roommateOf`, so that a node can prepare a candidate while the holder runs.
+   * Places a task that fits only without its `findTaskSharingResources`, so that a node can prepare a candidate while the holder runs.
    * It gets its cluster volumes later, from `#release`.
    * @param nodeId the node, if the task's data has decided that.
    */
   #placeInstead(task: Task, requirements: Requirements, nodeId?: string): Assignment | undefined {
     const { view } = this.#facts
-    const old = roommateOf(view, task)
+    const old = findTaskSharingResources(view, task)
     // Rebalancing is optional, so it never stops a task first.
     if (old === undefined || (old.requested?.moveTo !== undefined && old.specVersion === task.specVersion))
       return undefined
-    if (isCandidate(old) && clusterMountsOf(task).length > 0) return undefined
-    const state = this.nodes.get(nodeId ?? nodeInsteadOf(this.#facts, task, old) ?? '')
+    if (isCandidate(old) && listClusterMounts(task).length > 0) return undefined
+    const state = this.nodes.get(nodeId ?? findNodeForReplacement(this.#facts, task, old) ?? '')
     if (state === undefined) return undefined
     // The store does not show the placements that are not committed yet, so check again.
     const generics = this.nodes.without(old.id, () =>
@@ -359,7 +361,7 @@ export class Planner {
     if (generics === undefined) return undefined
     this.nodes.assume(task, state.node.id, generics)
     return {
-      ...assignmentOf({ task, nodeId: state.node.id, generics, volumes: [] }),
+      ...toAssignment({ task, nodeId: state.node.id, generics, volumes: [] }),
       // A holder that heals does not wait for the candidate. The candidate waits for it.
       ...(isCandidate(old) ? { aheadOf: old.id } : { insteadOf: old.id }),
     }
@@ -381,7 +383,7 @@ export class Planner {
   }
 
   #decideByData(task: Task, nowMs: number): Decision | undefined {
-    const requirements = requirementsOf(task, this.#facts)
+    const requirements = getRequirements(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const { view } = this.#facts
     const visibility = getTaskVisibility(task)
@@ -391,7 +393,7 @@ export class Planner {
       objections: (nodeId) => {
         const state = this.nodes.get(nodeId)
         if (state === undefined) return [`node ${nodeId} not found`]
-        return verdictOf(state, requirements, (id) => taskNameIn(view, id, visibility)).reasons.map(
+        return evaluateNode(state, requirements, (id) => describeTask(view, id, visibility)).reasons.map(
           ({ text }) => text,
         )
       },
@@ -424,7 +426,7 @@ export class Planner {
       const [placement] = this.#placeAll([task], preferred, nowMs, () =>
         this.#newPlan(task, preferred, nowMs),
       )
-      if (placement !== undefined) return assignmentOf(placement)
+      if (placement !== undefined) return toAssignment(placement)
     }
     return this.#placeOne(task, nowMs)
   }
@@ -446,7 +448,7 @@ export class Planner {
   #confirm(entry: Preassigned, nodeId = entry.task.nodeId): Decision | undefined {
     if (nodeId === undefined) return undefined
     const { task } = entry
-    const requirements = requirementsOf(task, this.#facts)
+    const requirements = getRequirements(task, this.#facts)
     for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const state = this.nodes.get(nodeId)
     if (state === undefined || failingFilter(state, requirements) !== undefined) {
@@ -459,7 +461,7 @@ export class Planner {
     const generics = claimGenerics(state.freeGenerics, requirements.generics) ?? []
     this.nodes.assume(task, nodeId, generics)
     const volumes = requirements.volumes.claim(task, requirements.mounts, state.node) ?? []
-    return assignmentOf({ task, nodeId, generics, volumes })
+    return toAssignment({ task, nodeId, generics, volumes })
   }
 
   #groupStep(nowMs: number): readonly Decision[] | undefined {
@@ -495,15 +497,15 @@ export class Planner {
   #place(group: Group, tasks: readonly Task[], nowMs: number): readonly Decision[] {
     const [first] = tasks
     if (first === undefined) return []
-    const requirements = requirementsOf(first, this.#facts)
+    const requirements = getRequirements(first, this.#facts)
     const reason = this.#knownReason(requirements)
     const placements =
       reason === undefined
-        ? this.#placeAll(tasks, requirements, nowMs, () => this.#planFor(group, first, requirements, nowMs))
+        ? this.#placeAll(tasks, requirements, nowMs, () => this.#getPlan(group, first, requirements, nowMs))
         : []
     for (const { task } of placements) this.#queue.delete(task.id)
     if (this.#turn !== undefined) this.#turn.left -= placements.length
-    const decisions = placements.map(assignmentOf)
+    const decisions = placements.map(toAssignment)
     if (placements.length === tasks.length) return decisions
     for (const task of this.#replacements.successorsAmong(first.serviceId, group.tasks)) {
       if (decisions.length === decisionsPerStep) return decisions
@@ -542,7 +544,7 @@ export class Planner {
       const [first] = tasks
       if (first === undefined || group.tasks.has(own[0]?.id ?? '')) return []
       // A rehearsal must not claim cluster volumes.
-      const requirements = this.#guard(tasks, () => ({ ...requirementsOf(first, this.#facts), mounts: [] }))
+      const requirements = this.#guard(tasks, () => ({ ...getRequirements(first, this.#facts), mounts: [] }))
       return requirements === undefined ? [] : { tasks, requirements }
     })
   }
@@ -563,17 +565,17 @@ export class Planner {
   #planForNew(task: Task, nowMs: number) {
     const key = groupKey(task)
     if (this.#newest?.key === key && this.#newest.plan.isCurrent) return this.#newest
-    const requirements = requirementsOf(task, this.#facts)
+    const requirements = getRequirements(task, this.#facts)
     return (this.#newest = { key, requirements, plan: this.#newPlan(task, requirements, nowMs) })
   }
 
   #newPlan(task: Task, requirements: Requirements, nowMs: number): GroupPlan {
     const failures = this.#failures.of(failureKey(task), nowMs)
-    const replaced = this.#replacements.replacedOf(task.serviceId)
+    const replaced = this.#replacements.listReplaced(task.serviceId)
     return new GroupPlan(this.nodes, this.#classes, requirements, { failures, replaced }, task.id)
   }
 
-  #planFor(group: Group, first: Task, requirements: Requirements, nowMs: number): GroupPlan {
+  #getPlan(group: Group, first: Task, requirements: Requirements, nowMs: number): GroupPlan {
     if (this.#turn?.group === group && this.#turn.plan.isCurrent) return this.#turn.plan
     const plan = this.#newPlan(first, requirements, nowMs)
     this.#turn = { group, plan, left: this.#turn?.group === group ? this.#turn.left : tasksPerTurn }
@@ -631,7 +633,7 @@ export class Planner {
   }
 }
 
-function assignmentOf({ task, nodeId, generics, volumes }: TaskPlacement): Assignment {
+function toAssignment({ task, nodeId, generics, volumes }: TaskPlacement): Assignment {
   return {
     kind: 'assign',
     taskId: task.id,

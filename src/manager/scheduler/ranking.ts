@@ -11,7 +11,7 @@ import { ranksByReservation, type Requirements } from './requirements.js'
  * nodes by each `spread` placement preference.
  * @param others returns the nodes that have many recent failures or already run a task of the service.
  */
-export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
+export function rankNodes(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
   const { strategy, preferredNodes } = view.requirements
   if (hasPreferences(view.requirements) || (preferredNodes !== undefined && strategy !== 'random')) {
     return new LeafRanking(view, [], () => [...leaf.nodes()])
@@ -33,7 +33,7 @@ interface Ranked {
 }
 
 /**
- * Ranks a group of nodes (see `rankingOf`). Nodes with fewer task failures come first, then those that meet more of the
+ * Ranks a group of nodes (see `rankNodes`). Nodes with fewer task failures come first, then those that meet more of the
  * preferred affinities. After that, `binpack` prefers nodes with more reserved resources. Spreading prefers nodes with
  * fewer tasks of the service, then less loaded ones (by task count, or by reservations with the `spread` strategy).
  *
@@ -91,7 +91,7 @@ class LeafRanking implements Ranking {
       state,
       failures: failures.get(state.node.id) ?? 0,
       preferences: hasPreferences(requirements) ? preferencesMet(state, requirements) : 0,
-      activeOfService: this.#view.activeOf(state),
+      activeOfService: this.#view.countActive(state),
       unpreferred: Number(requirements.preferredNodes?.has(state.node.id) !== true),
       fullness: ranksByReservation(requirements.strategy)
         ? state.reservedFraction
@@ -105,7 +105,7 @@ function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   const packs = view.requirements.strategy === 'binpack'
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
     for (const state of replacedFirst(bucket, view)) {
-      if ((!packs && view.activeOf(state) > 0) || view.failures.has(state.node.id)) continue
+      if ((!packs && view.countActive(state) > 0) || view.failures.has(state.node.id)) continue
       if (hasRoom(state, view.requirements)) yield state
     }
   }
@@ -128,7 +128,7 @@ function hasPreferences({ preferredAffinity, preferredAntiAffinity }: Requiremen
 export function preferencesMet(state: NodeInfo, requirements: Requirements): number {
   const { preferredAffinity, preferredAntiAffinity } = requirements
   const met = preferredAffinity.filter((target) => meetsAffinity(state, target, requirements)).length
-  return met - preferredAntiAffinity.filter(({ services }) => state.hasAnyOf(services)).length
+  return met - preferredAntiAffinity.filter(({ services }) => state.runsAnyService(services)).length
 }
 
 function byFailures(a: Ranked, b: Ranked): number {
@@ -201,7 +201,7 @@ class RandomRanking implements Ranking {
 export interface RankingView {
   readonly requirements: Requirements
   /** Returns the current number of the service's active tasks on a node, without those that are being replaced. */
-  activeOf(state: NodeInfo): number
+  countActive(state: NodeInfo): number
   /** The nodes with tasks of the service that are being replaced, with the number of these. */
   readonly replaced: ReadonlyMap<NodeInfo, number>
   /** The IDs of the nodes on which this service has recently failed many times, with the number of failures on each. */

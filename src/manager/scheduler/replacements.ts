@@ -18,10 +18,10 @@ export class Replacements {
 
   /** Whether the store counts another task of this task's slot on some node. */
   hasPredecessor(task: Task): boolean {
-    return this.#desiredIn(slotKey(task)).some((other) => other.id !== task.id && isPlaced(other))
+    return this.#listDesired(slotKey(task)).some((other) => other.id !== task.id && isPlaced(other))
   }
 
-  /** Call it for each task that needs a node. @returns whether `replacedOf` may have changed. */
+  /** Call it for each task that needs a node. @returns whether `listReplaced` may have changed. */
   note(task: Task): boolean {
     const key = slotKey(task)
     if (key === undefined || !this.hasPredecessor(task)) return false
@@ -30,11 +30,11 @@ export class Replacements {
   }
 
   /** Returns the service's placed tasks that will stop once their successors serve. */
-  replacedOf(serviceId: string | undefined): readonly Task[] {
+  listReplaced(serviceId: string | undefined): readonly Task[] {
     const keys = this.#slots.get(serviceId)
     if (keys === undefined) return []
     const replaced = [...keys].flatMap((key) => {
-      const [_newest, ...older] = this.#desiredIn(key).sort(
+      const [_newest, ...older] = this.#listDesired(key).sort(
         (a, b) => createdClusterMs(b) - createdClusterMs(a),
       )
       if (older.length === 0) keys.delete(key)
@@ -47,7 +47,7 @@ export class Replacements {
   /** Returns those of a service's `pending` tasks (by ID) that may have a predecessor. */
   successorsAmong(serviceId: string | undefined, pending: ReadonlyMap<string, Task>): readonly Task[] {
     return [...(this.#slots.get(serviceId) ?? [])]
-      .flatMap((key) => this.#desiredIn(key))
+      .flatMap((key) => this.#listDesired(key))
       .flatMap(({ id }) => pending.get(id) ?? [])
   }
 
@@ -55,7 +55,7 @@ export class Replacements {
     this.#slots.delete(serviceId)
   }
 
-  #desiredIn(key: string | undefined): Task[] {
+  #listDesired(key: string | undefined): Task[] {
     return key === undefined ? [] : this.#view.tasks.by('slot', key).filter(isDesired)
   }
 }

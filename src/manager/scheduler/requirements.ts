@@ -10,7 +10,7 @@ import type { Node, Task } from '../../model/objects.js'
 import type { AffinityTerm } from '../../model/labels/affinity.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
 import { pinTexts } from '../../model/placement/pins.js'
-import { placementOf, spreadDescriptors, type Strategy } from '../policy/placement.js'
+import { getPlacement, spreadDescriptors, type Strategy } from '../policy/placement.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
 import { allowsSimulatedNodes } from '../../model/cluster/simulated-nodes.js'
@@ -22,7 +22,7 @@ import { cutOffNodeIds } from '../policy/broken-networks.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { homesOf, requiredCopies } from '../data/homes.js'
-import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
+import { listClusterMounts, type ClusterMount, type VolumeSet } from './volume-set.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
 export interface RequiredPlugin {
@@ -98,7 +98,7 @@ export function ranksByReservation(strategy: Strategy | undefined): boolean {
   return strategy === 'spread' || strategy === 'binpack'
 }
 
-export function requirementsOf(
+export function getRequirements(
   task: Task,
   facts: ClusterFacts,
   visibility = getTaskVisibility(task),
@@ -109,7 +109,7 @@ export function requirementsOf(
   return {
     nanoCpus: reservations?.NanoCPUs ?? 0,
     memoryBytes: reservations?.MemoryBytes ?? 0,
-    generics: genericsOf(task),
+    generics: listGenericResources(task),
     plugins: requiredPlugins(task, facts),
     constraints,
     pins: pinTexts(
@@ -118,19 +118,19 @@ export function requirementsOf(
       (id) => facts.view.nodes.get(id)?.description?.Hostname ?? id,
     ),
     platforms: Placement?.Platforms ?? [],
-    features: featuresOf(task),
-    overlay: overlayOf(task, facts),
+    features: listRequiredFeatures(task),
+    overlay: getOverlayRequirement(task, facts),
     allowsSimulated: allowsSimulatedNodes(facts.view),
-    hostPorts: hostPortsOf(task),
+    hostPorts: listHostPorts(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,
     serviceId: task.serviceId,
     isGlobal: isGlobal(facts.view.services.get(task.serviceId)?.spec ?? {}),
-    allowedFullNodes: allowedFullNodesOf(task, constraints, facts),
-    cutOffNodes: cutOffNodesOf(task, constraints, facts),
+    allowedFullNodes: listAllowedFullNodes(task, constraints, facts),
+    cutOffNodes: listCutOffNodes(task, constraints, facts),
     spreadOver: spreadDescriptors(Placement?.Preferences),
-    ...affinityOf(task, facts, visibility),
-    preferredNodes: preparedNodesOf(task, facts),
-    mounts: clusterMountsOf(task),
+    ...parseAffinityRules(task, facts, visibility),
+    preferredNodes: findPreparedNodes(task, facts),
+    mounts: listClusterMounts(task),
     volumes: facts.volumes,
   }
 }
@@ -143,7 +143,7 @@ const shortOfRoom = memoize((nodes: readonly Node[]) =>
  * Returns the nodes that may take the task despite their disk pressure. Disk pressure must not take a service down. So
  * a task may go to its data, and, if no node with room is left for it, to a node that has run its service before.
  */
-function allowedFullNodesOf(
+function listAllowedFullNodes(
   task: Task,
   constraints: readonly Constraint[],
   { view }: ClusterFacts,
@@ -166,7 +166,7 @@ function allowedFullNodesOf(
  * A broken network must not keep a task from the only place where it can run. So a task may still go to its data, and
  * to any node if its constraints allow no other. The tasks of a global service belong to their nodes.
  */
-function cutOffNodesOf(
+function listCutOffNodes(
   task: Task,
   constraints: readonly Constraint[],
   facts: ClusterFacts,
@@ -182,7 +182,7 @@ function cutOffNodesOf(
 }
 
 /** Returns the nodes that have a task's local image, and still run a task of its service with another image. */
-function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
+function findPreparedNodes(task: Task, { view }: ClusterFacts): ReadonlySet<string> | undefined {
   const image = view.localImages.get(localDigestOfTask(task))
   if (image === undefined || task.nodeId !== undefined) return undefined
   const former = view.tasks
@@ -193,7 +193,7 @@ function preparedNodesOf(task: Task, { view }: ClusterFacts): ReadonlySet<string
 }
 
 /** Returns the skepd features that a node must support to run this task correctly. */
-function featuresOf({ spec, serviceAnnotations }: Task): readonly FeatureGate[] {
+function listRequiredFeatures({ spec, serviceAnnotations }: Task): readonly FeatureGate[] {
   const labels = { ...serviceAnnotations.labels, ...spec.ContainerSpec?.Labels }
   return featuresOfLabels(labels).filter(({ needsWorker }) => needsWorker)
 }
@@ -206,9 +206,9 @@ type AffinityRequirements = Pick<
 /**
  * Reads the affinity rules and placement strategy from the service's labels. The task's copy of them may be outdated.
  */
-function affinityOf(task: Task, facts: ClusterFacts, visibility: Visibility): AffinityRequirements {
+function parseAffinityRules(task: Task, facts: ClusterFacts, visibility: Visibility): AffinityRequirements {
   const service = facts.view.services.get(task.serviceId)
-  const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
+  const { strategy = facts.defaultStrategy, affinity, antiAffinity } = getPlacement(service?.spec.Labels)
   const targets = (terms: readonly AffinityTerm[], preferred: boolean) =>
     terms
       .filter((term) => term.preferred === preferred)
@@ -234,7 +234,7 @@ function affinityOf(task: Task, facts: ClusterFacts, visibility: Visibility): Af
 const noPorts: readonly string[] = []
 
 /** Returns the task's fixed host-mode ports. Port 0 is omitted, because the engine then picks a free port. */
-export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly string[] {
+export function listHostPorts(task: Pick<Task, 'endpoint'>): readonly string[] {
   const ports = task.endpoint?.ports
   if (ports === undefined || ports.length === 0) return noPorts
   return ports
@@ -242,7 +242,7 @@ export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly string[] {
     .map(publishedText)
 }
 
-function genericsOf(task: Task): ReadonlyMap<string, number> {
+function listGenericResources(task: Task): ReadonlyMap<string, number> {
   const requirements = new Map<string, number>()
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of task.spec.Resources?.Reservations
     ?.GenericResources ?? []) {
@@ -252,7 +252,7 @@ function genericsOf(task: Task): ReadonlyMap<string, number> {
   return new Map([...requirements].sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
-function overlayOf(task: Task, facts: ClusterFacts): Requirements['overlay'] {
+function getOverlayRequirement(task: Task, facts: ClusterFacts): Requirements['overlay'] {
   const overlays = task.networks
     .map(({ networkId }) => facts.view.networks.get(networkId)?.driverState)
     .filter((driver) => driver?.name === 'overlay')

@@ -4,7 +4,7 @@ import type { Task } from '../../model/objects.js'
 import { failingFilter } from './filters/index.js'
 import type { NodeClasses } from './node-class.js'
 import type { NodeSet } from './node-set.js'
-import { hostPortsOf, type Requirements } from './requirements.js'
+import { listHostPorts, type Requirements } from './requirements.js'
 
 /** The unplaced tasks of one service and spec version. */
 export interface Demand {
@@ -16,7 +16,7 @@ export interface Demand {
 export function takesRoom(task: Task): boolean {
   // The Docker CLI sends empty reservations.
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = task.spec.Resources?.Reservations ?? {}
-  return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0 || hostPortsOf(task).length > 0
+  return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0 || listHostPorts(task).length > 0
 }
 
 /** Whether several nodes can take a task now. In a full swarm, most waiting tasks have no choice to think about. */

@@ -10,15 +10,15 @@ import { dependencyWaitOf } from '../../model/services/releases.js'
 import { awaitsScheduling, hasFailed, isActiveTask, isDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
-import { publishStatusOn, setPublishStatus } from '../policy/cluster-volumes.js'
-import { inheritOn } from '../data/anonymous.js'
+import { findPublishStatus, setPublishStatus } from '../policy/cluster-volumes.js'
+import { planInheritance } from '../data/anonymous.js'
 import { holdOn } from '../data/copies.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { hasNewImage } from '../data/changed-files.js'
-import { expectedDataOn } from '../data/choose.js'
+import { listExpectedData } from '../data/choose.js'
 import { Planner, isExplained, type Assignment, type Decision } from './planner.js'
 
 /**
@@ -130,7 +130,7 @@ class Scheduler implements Loop {
         if (change.after === undefined) this.#planner.forgetService(change.id)
         this.#planner.noteChange(change)
         if (change.before !== undefined && change.before.waitsFor !== change.after?.waitsFor)
-          this.#setTasksOf(change.id)
+          this.#reevaluateTasks(change.id)
         break
       case 'volumes':
       case 'localVolumes':
@@ -165,7 +165,7 @@ class Scheduler implements Loop {
   }
 
   /** Reevaluates a service's tasks when the service starts or stops waiting for a dependency, or waits for another. */
-  #setTasksOf(serviceId: string): void {
+  #reevaluateTasks(serviceId: string): void {
     for (const task of this.#store.view.tasks.by('service', serviceId)) {
       if (!this.#inFlight.has(task.id)) this.#setTask(task.id, task)
     }
@@ -237,7 +237,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   if (!isStillFree || !isDesired(task) || node === undefined || !acceptsTasks(node)) return
   if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
-  const assigned = assignedFields(tx, { ...inheritOn(tx, task, nodeId), ...decision })
+  const assigned = assignedFields(tx, { ...planInheritance(tx, task, nodeId), ...decision })
   tx.update('tasks', task.id, { nodeId, ...assigned, ...expectations(tx, task, nodeId) })
   for (const { id } of volumes) publish(tx, id, node)
   const candidate = tx.tasks.get(decision.aheadOf)
@@ -259,7 +259,7 @@ function release(tx: Tx, task: Task, volumes: readonly TaskVolume[]): void {
 }
 
 function expectations(tx: Tx, task: Task, nodeId: string): Pick<Task, 'data'> {
-  const expected = hasLocalMounts(task) ? expectedDataOn(tx, task, nodeId) : []
+  const expected = hasLocalMounts(task) ? listExpectedData(tx, task, nodeId) : []
   if (expected.length === 0) return {}
   return { data: { expected, ...(hasNewImage(tx, task) && { hasNewImage: true }) } }
 }
@@ -297,7 +297,7 @@ function canPublish(volume: Volume | undefined, nodeId: string): boolean {
 function publish(tx: Tx, volumeId: string, node: Node): void {
   const volume = tx.volumes.get(volumeId)
   if (volume === undefined) return
-  const known = publishStatusOn(volume, node.id)
+  const known = findPublishStatus(volume, node.id)
   const pluginNodeId = pluginOn(node, volume)?.NodeID ?? ''
   const status = known
     ? reclaimed(known)

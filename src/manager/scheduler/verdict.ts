@@ -29,7 +29,7 @@ export interface NodeVerdict {
 }
 
 /** Runs all filters for a task on one node. @param nameOf returns the name of a conflicting task. */
-export function verdictOf(
+export function evaluateNode(
   state: NodeInfo,
   requirements: Requirements,
   nameOf: (taskId: string) => string,
@@ -46,12 +46,12 @@ export function verdictOf(
     memoryBytes: state.memoryBytes,
     genericResources: genericUse(state),
     activeTasks: state.active,
-    activeTasksOfService: state.activeOf(requirements.serviceId),
+    activeTasksOfService: state.countActive(requirements.serviceId),
   }
 }
 
 /** Names a task, which the store may not have yet. */
-export function taskNameIn(view: Pick<View, 'tasks'>, taskId: string, visibility: Visibility): string {
+export function describeTask(view: Pick<View, 'tasks'>, taskId: string, visibility: Visibility): string {
   const task = view.tasks.get(taskId)
   return task === undefined ? 'another task' : taskNameFor(visibility, task)
 }

@@ -11,7 +11,7 @@ import {
 } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
 import { isDead } from '../../model/tasks/task-predicates.js'
-import { uncertaintyOf } from '../policy/cluster-volumes.js'
+import { findUncertainty } from '../policy/cluster-volumes.js'
 import type { View } from '../../store/schema.js'
 
 /** A mount of a cluster volume. */
@@ -30,7 +30,7 @@ interface Use {
 const nobody: ReadonlyMap<string, Use> = new Map()
 
 /** Returns a task's mounts of cluster volumes. */
-export function clusterMountsOf({ spec }: Pick<Task, 'spec'>): readonly ClusterMount[] {
+export function listClusterMounts({ spec }: Pick<Task, 'spec'>): readonly ClusterMount[] {
   return (spec.ContainerSpec?.Mounts ?? [])
     .filter(({ Type }) => Type === 'cluster')
     .map(({ Source = '', Target = '', ReadOnly = false }) => ({
@@ -80,7 +80,7 @@ export class VolumeSet {
    */
   assumeReleased({ assignment: { volumes = [] } = {}, nodeId }: Task): void {
     for (const { id } of volumes)
-      if (!this.#usesOf(id).some((use) => use.nodeId === nodeId)) this.#released.add(`${id} ${nodeId}`)
+      if (!this.#listUses(id).some((use) => use.nodeId === nodeId)) this.#released.add(`${id} ${nodeId}`)
   }
 
   /** Whether every mount finds a volume that can be used on the node. */
@@ -106,14 +106,14 @@ export class VolumeSet {
     })
   }
 
-  #usesOf(volumeId: string): readonly Use[] {
+  #listUses(volumeId: string): readonly Use[] {
     return [...(this.#uses.get(volumeId) ?? nobody).values()]
   }
 
   #use({ id, spec }: Pick<Task, 'id' | 'spec'>, volumes: readonly TaskVolume[], nodeId: string): void {
     this.removeTask(id)
     const readOnlyTargets = new Set(
-      clusterMountsOf({ spec })
+      listClusterMounts({ spec })
         .filter(({ readOnly }) => readOnly)
         .map(({ target }) => target),
     )
@@ -157,7 +157,7 @@ export class VolumeSet {
   #obstacle(volume: Volume, mount: ClusterMount, node: Node, taken: readonly string[]): string | undefined {
     const { spec, info } = volume
     if (volume.pendingDelete === true) return 'is being removed'
-    const uncertainty = uncertaintyOf(this.#view, volume)
+    const uncertainty = findUncertainty(this.#view, volume)
     if (uncertainty !== undefined) return uncertainty.text
     if (spec.Availability !== undefined && spec.Availability !== 'active')
       return `has availability ${spec.Availability}`
@@ -166,7 +166,7 @@ export class VolumeSet {
     if (own === undefined) return `needs the CSI plugin ${spec.Driver.Name} on the node`
     if (!isReachable(own.AccessibleTopology, info.accessibleTopology))
       return 'cannot be reached from the node'
-    const uses = this.#usesOf(volume.id)
+    const uses = this.#listUses(volume.id)
     const others = (volume.publishStatus ?? []).filter(
       ({ nodeId }) => nodeId !== node.id && !this.#released.has(`${volume.id} ${nodeId}`),
     )

@@ -49,7 +49,7 @@ export async function prepareSuccessors(
   signal: AbortSignal,
 ): Promise<void> {
   const rehearsed = new Set<string>()
-  const keyOf = (task: Task) => `${task.serviceId} ${releaseAfter(view, task)?.specVersion}`
+  const getKey = (task: Task) => `${task.serviceId} ${releaseAfter(view, task)?.specVersion}`
   // A pull takes time. Meanwhile, a service or the node may change, so this ends only after a round without rehearsals.
   for (;;) {
     for (const task of tasks()) {
@@ -59,13 +59,13 @@ export async function prepareSuccessors(
       ]
       if (obstacles.length > 0) throw wrongState(`${replicaName(task)} ${refusal}: ${obstacles.join('; ')}`)
     }
-    const due = [...groupBy(tasks(), keyOf)].filter(([key]) => !rehearsed.has(key))
+    const due = [...groupBy(tasks(), getKey)].filter(([key]) => !rehearsed.has(key))
     if (due.length === 0) return
     for (const [key, [task]] of due) {
       rehearsed.add(key)
       const release = task && releaseAfter(view, task)
       if (task === undefined || release === undefined) continue
-      const successor = { ...standIn(view, release, task, restoredPaths), id: newId(env), nodeId }
+      const successor = { ...buildPreflightTask(view, release, task, restoredPaths), id: newId(env), nodeId }
       await calleeOf(nodeId)
         .call(rehearseCall, successor, { signal })
         .catch((cause: unknown) => {
@@ -92,7 +92,7 @@ function knownObstacles(view: View, task: Task, nodeId: string): readonly string
 }
 
 /** Returns a successor without the things that only a stored task gets: addresses, ports, secrets and configs. */
-function standIn(
+function buildPreflightTask(
   view: View,
   { spec: { Name, Labels = {}, TaskTemplate = {} }, registryAuth }: Release,
   { serviceId = '', slot, status }: Task,

@@ -67,7 +67,7 @@ export interface ClusterRoutes {
    * Returns a node's current role, which may differ from the role in its certificate, or undefined for a removed node.
    * @param certificate the node's certificate. Absent if another manager forwarded the call.
    */
-  readonly roleOf: (identity: NodeIdentity, certificate?: Certificate) => NodeRole | undefined
+  readonly getRole: (identity: NodeIdentity, certificate?: Certificate) => NodeRole | undefined
 }
 
 /** The rules for who may open a path. */
@@ -187,7 +187,7 @@ export class ClusterServer {
       const { certificate, roles, dismiss } = opened
       const identity = certificateIdentity(certificate)
       if (!nodeIds.has(identity.nodeId)) continue
-      const role = this.#routes.roleOf(identity, certificate)
+      const role = this.#routes.getRole(identity, certificate)
       if (role === undefined) dismiss?.(CloseCode.NodeRemoved, removedText(identity))
       else if (alsoDemoted && !roles.includes(role)) dismiss?.(CloseCode.Refused, 'another role')
       else continue
@@ -319,7 +319,7 @@ export class ClusterServer {
     if (identity.clusterId !== this.#clusterId) {
       throw new SwarmError('PermissionDenied', 'the certificate is of another swarm')
     }
-    const current = this.#routes.roleOf(identity, certificate)
+    const current = this.#routes.getRole(identity, certificate)
     if (current === undefined && acceptsRemoved !== true) {
       throw new SwarmError('PermissionDenied', `Permission denied: ${removedText(identity)}`)
     }
@@ -378,7 +378,7 @@ export class ClusterServer {
    */
   #withCurrentRole(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
     if (identity.clusterId !== this.#clusterId) return undefined
-    const role = this.#routes.roleOf(identity, certificate)
+    const role = this.#routes.getRole(identity, certificate)
     return role && { ...identity, role }
   }
 }

@@ -106,9 +106,9 @@ export class ManagerServer {
       sockets: managerSockets(env, running),
       acceptTunnel: (socket, tunnelId, node) => tunnels.accept(socket, tunnelId, node),
       calls: managerCalls(env, { keys, identity, leader, parts, running: () => running()?.manager }),
-      roleOf: (node, certificate) => {
+      getRole: (node, certificate) => {
         const here = running()
-        return here === undefined ? node.role : here.manager.roleOf(node, certificate)
+        return here === undefined ? node.role : here.manager.getRole(node, certificate)
       },
     })
     const { listen, state } = await bind(server, options.state)
@@ -220,7 +220,7 @@ function newManager(
     isOwnAgentAlive: isAgentAlive,
     mustAllowWrite,
     whyUnreachable: (addr) => whyUnreachable(env, addr),
-    probeOf: (nodeId) => hostProbeOf(replica.store.view, nodeId),
+    getProbe: (nodeId) => hostProbeOf(replica.store.view, nodeId),
   })
 }
 

@@ -215,7 +215,7 @@ export class ManagerRole {
   async countManagers(): Promise<ManagerCounts | undefined> {
     await this.refreshReachability()
     const members = this.#server?.manager.members
-    const all = members?.list().map(({ nodeId }) => members.statusOf(nodeId))
+    const all = members?.list().map(({ nodeId }) => members.getManagerStatus(nodeId))
     const unreachable = all?.filter((status) => status?.reachability === 'unreachable').length ?? 0
     return all && { reachable: all.length - unreachable, unreachable }
   }

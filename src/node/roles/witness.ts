@@ -60,7 +60,7 @@ export class WitnessRole {
     this.#server = new ClusterServer(env, identity.clusterId, keys.credentials, {
       sockets: new Map([[raftPath, raft]]),
       calls: [handle(probeCall, () => ({ nodeId }))],
-      roleOf: (peer) => (this.#isManager(peer) ? peer.role : undefined),
+      getRole: (peer) => (this.#isManager(peer) ? peer.role : undefined),
     })
     this.#session = new SessionClient(env, (timeoutMs) => managers.dialSession(timeoutMs), this.#facts(), {
       onSession: (session) => {

@@ -49,7 +49,7 @@ export class OpenRequests {
         const mayStay =
           manager === undefined
             ? response?.headersSent === false
-            : tryOr(false, () => manager.access.restrictionOf(access.caller) === access.restriction)
+            : tryOr(false, () => manager.access.getRestriction(access.caller) === access.restriction)
         if (mayStay && !socket.destroyed) continue
         socket.destroy()
         this.#open.delete(request)

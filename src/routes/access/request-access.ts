@@ -1,7 +1,7 @@
 import { ignoring } from '../../env/expected-errors.js'
 import type { Restriction } from '../../manager/access/index.js'
 import type { Control } from '../../manager/control/interface.js'
-import { controlOf, writeOf } from '../../manager/forwarding-control.js'
+import { buildControl, getWrite } from '../../manager/forwarding-control.js'
 import type { ApiCaller } from '../../model/access/access.js'
 import { fullVisibility, type Visibility } from '../../model/access/visibility.js'
 import { SwarmError } from '../../model/errors.js'
@@ -58,7 +58,7 @@ export class RequestAccess {
     this.#swarm = swarm
     this.caller = caller
     this.#current = current
-    this.restriction = current?.access.restrictionOf(caller)
+    this.restriction = current?.access.getRestriction(caller)
   }
 
   /** A task reaches no manager, even if it runs on one. */
@@ -123,7 +123,7 @@ export class RequestAccess {
     const write = async (name: keyof Control, args: unknown) => {
       this.isRecorded = true
       const keyed = this.key ? Object.assign({ request: this.key }, args) : args
-      const result = await writeOf(manager.access.controlAs(this.caller), name)(keyed)
+      const result = await getWrite(manager.access.controlAs(this.caller), name)(keyed)
       if ((args as { readonly dryRun?: boolean } | undefined)?.dryRun !== true) this.hasWritten = true
       return result
     }
@@ -137,7 +137,7 @@ export class RequestAccess {
       logs: (selector, options, signal) =>
         manager.logs(selector, options, signal, this.restriction !== undefined),
       get control() {
-        return controlOf(write)
+        return buildControl(write)
       },
     }
   }

@@ -7,7 +7,7 @@ import {
   shownState,
   unknownState,
 } from '../../manager/orchestrator/status/service-state.js'
-import { deploymentsOf, isAttempted, type Attempted } from '../../manager/policy/deployments.js'
+import { listDeployments, isAttempted, type Attempted } from '../../manager/policy/deployments.js'
 import type { Attempt } from '../../model/stacks/deployment.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { stackOf } from '../../model/stacks/stack.js'
@@ -51,7 +51,7 @@ export function summariseStack({ view, clock }: TimedView, stackName: string) {
     tryOr(unknownState.state, () => shownState(one, serviceState(view, one, clock.nowMs())).state),
   )
   const worst = serviceStateNames.findLast((state) => states.includes(state) && !isSettled({ state }))
-  const last = deploymentsOf(view, stackName).findLast(isAttempted)
+  const last = listDeployments(view, stackName).findLast(isAttempted)
   return {
     stackName,
     state: worst ?? (states.every((state) => state === 'stopped') ? 'stopped' : 'converged'),

@@ -13,7 +13,7 @@ import { hostnameOf, type Node, type DataMarker } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
-import { copiesOf, isMissing } from '../../manager/data/copies.js'
+import { listCopies, isMissing } from '../../manager/data/copies.js'
 import { anonymousTargets } from '../../manager/data/anonymous.js'
 import { declaringSpec } from '../../manager/data/mounts.js'
 import { isLeased, restoreWarnings, sourceCopies } from '../../manager/data/leases.js'
@@ -125,7 +125,7 @@ async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): P
  * @returns the node's ID, or undefined if the store already knows the volume or the name is invalid.
  */
 async function findUnrecorded(access: RequestAccess, view: View, name: string): Promise<string | undefined> {
-  if (!volumeNamePattern.test(name) || copiesOf(view, parseVolumeName(name)).length > 0) return undefined
+  if (!volumeNamePattern.test(name) || listCopies(view, parseVolumeName(name)).length > 0) return undefined
   const { volumes } = await listVolumes(access, view, { skipSizes: true })
   return onlyCopy(
     name,
@@ -141,7 +141,7 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
   const unaffected = new Set([
     ...tasks.filter(isLive).filter(isRunning).map(replicaName),
     ...volumes
-      .flatMap((name) => copiesOf(view, parseVolumeName(name)))
+      .flatMap((name) => listCopies(view, parseVolumeName(name)))
       .flatMap(({ nodeId, users }) => (nodeId === from.nodeId || nodeId === to.nodeId ? [] : users)),
   ])
   const waiting = [...new Set(tasks.filter(isLive).map(replicaName))]

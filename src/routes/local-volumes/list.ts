@@ -12,9 +12,9 @@ import {
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
-import { backupsOf, copyOn, isUnknown, tasksUsing } from '../../manager/data/copies.js'
+import { listBackups, findCopy, isUnknown, tasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
-import { activeMoveOf } from '../../manager/data/moves.js'
+import { findActiveMove } from '../../manager/data/moves.js'
 import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
 import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
@@ -111,7 +111,7 @@ async function askNode(
 }
 
 function useOf(view: View, volume: VolumeName, nodeId: string) {
-  const copy = copyOn(view, volume, nodeId)
+  const copy = findCopy(view, volume, nodeId)
   const running = tasksUsing(view, volume, nodeId).map((task) =>
     task.slot === 0 ? task.serviceAnnotations.name : replicaName(task),
   )
@@ -119,7 +119,7 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   const removedUsers = users.filter(
     (replica) => view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0,
   )
-  const move = activeMoveOf(view, volume.source)
+  const move = findActiveMove(view, volume.source)
   const recorded = copy !== undefined && isChosen(copy)
   const left = anonymousName.test(volume.source) ? describeLeftVolume(view, volume.source, nodeId) : undefined
   let status = ''
@@ -141,7 +141,7 @@ function describeBackups(
   { source }: VolumeName,
   replicas: readonly string[],
 ): Pick<Row, 'lastBackupAt' | 'hasBackupFailed'> {
-  const { last } = backupsOf(view, source).find(({ id }) => replicas.includes(id)) ?? {}
+  const { last } = listBackups(view, source).find(({ id }) => replicas.includes(id)) ?? {}
   const hasFailed = replicas.some((replica) => view.backups.get(replica)?.failure !== undefined)
   return {
     ...(last && { lastBackupAt: secondOf(last.snapshot?.atMs ?? last.atMs) }),

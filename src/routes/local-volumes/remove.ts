@@ -1,7 +1,7 @@
 // Deletes volumes on their nodes.
 import { mapLimit } from '../../env/map-limit.js'
-import { copiesOf, copyOn } from '../../manager/data/copies.js'
-import { activeMoveOf } from '../../manager/data/moves.js'
+import { listCopies, findCopy } from '../../manager/data/copies.js'
+import { findActiveMove } from '../../manager/data/moves.js'
 import { errorText, notFound, SwarmError } from '../../model/errors.js'
 import { isChosen, parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { errorWithRemedies, option, otherStep } from '../../model/problems/remedies.js'
@@ -54,12 +54,12 @@ function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume
   const services = servicesMounting(view, name)
     .map(({ spec }) => spec.Name)
     .sort()
-  if (services.length > 0 && copyOn(view, parseVolumeName(name), copy.nodeId)?.isNewer)
+  if (services.length > 0 && findCopy(view, parseVolumeName(name), copy.nodeId)?.isNewer)
     throw refusal`volume ${name} on ${hostname} has newer files than those that the restored swarm has started on: ${otherStep('forget that copy', argv('skep volume forget', name, { '--node': copy.nodeId }))} first`
   const homes = new Set(
     [
       ...all.filter(({ users }) => users.length > 0),
-      ...copiesOf(view, parseVolumeName(name)).filter(isChosen),
+      ...listCopies(view, parseVolumeName(name)).filter(isChosen),
     ].map(({ nodeId }) => nodeId),
   )
   // With another driver, all nodes may show the same files.
@@ -90,7 +90,7 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
     const { wholeView: view } = await access.manager()
     check(view, copy)
     if (view.nodes.get(nodeId)?.status.state !== 'ready') return 'the node is not ready'
-    if (copyOn(view, parseVolumeName(name), nodeId)?.hold ?? activeMoveOf(view, name))
+    if (findCopy(view, parseVolumeName(name), nodeId)?.hold ?? findActiveMove(view, name))
       return 'a backup, a move or a restore is using it'
     const keepsOthers = view.tasks.by('node', nodeId).some(hasKeptVolume)
     return access

@@ -1,4 +1,4 @@
-import { addressUseOf } from '../../manager/allocator/address-use.js'
+import { countAddressUse } from '../../manager/allocator/address-use.js'
 import { dataPathAddress } from '../../manager/dispatcher/networks/rows.js'
 import { withoutPrefix } from '../../model/networks/ip.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
@@ -30,7 +30,7 @@ export function membersOf(view: View, network: Network, nodeId: string | undefin
 
 /** Returns the number of used and available addresses in each subnet. */
 export function ipamStatusOf(view: View, network: Network): object {
-  const subnets = addressUseOf(view, network).map(({ subnet, inUse, available }) => [
+  const subnets = countAddressUse(view, network).map(({ subnet, inUse, available }) => [
     subnet,
     { IPsInUse: inUse, DynamicIPsAvailable: available },
   ])

@@ -5,14 +5,14 @@ import { isIngress } from '../../manager/allocator/port-space.js'
 import { findService, findStack } from '../../manager/control/lookup.js'
 import { restartedWith } from '../../manager/control/services/operate.js'
 import { hasUndoneItself, judgeReplicas, judgeService } from '../../manager/deployments/service-verdict.js'
-import { incidentsOf } from '../../manager/deployments/incidents.js'
-import { judgeDeployment, worstOf } from '../../manager/deployments/verdict.js'
+import { listIncidents } from '../../manager/deployments/incidents.js'
+import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js'
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
 import {
   deployedServices,
-  deploymentsOf,
+  listDeployments,
   findAttempt,
   openDeployment,
   rollbackTarget,
@@ -45,7 +45,7 @@ export function readDeployment(env: Env, manager: CallerManager, id: string): De
   const reached =
     found.attempt.state === 'running' &&
     stages.findLast((stage) => judgeDeployment(view, found, manager.clock.nowMs(), stage).state === 'done')
-  const isLatest = deploymentsOf(view, found.stack).at(-1)?.attempt?.id === id
+  const isLatest = listDeployments(view, found.stack).at(-1)?.attempt?.id === id
   return {
     ...toDeployment(found),
     ...(reached && { reached }),
@@ -76,7 +76,7 @@ function stackAfter(
       returned: listed((one) => hasUndoneItself(view, one) && !isPaused(one)),
       released: listed((one) => runsNewRelease(view, deployment, one)),
     }),
-    incidents: incidentsOf(view, deployment),
+    incidents: listIncidents(view, deployment),
   }
 }
 
@@ -93,7 +93,7 @@ export function readStack(env: Env, manager: CallerManager, name: string, anyRel
   const verdict =
     attempt && (attempt.state === 'running' || holdsBack)
       ? attempt
-      : worstOf([...culprits, ...services].map((one) => judgeService(view, one, clock.nowMs())))
+      : pickWorst([...culprits, ...services].map((one) => judgeService(view, one, clock.nowMs())))
   return { ...summariseStack(manager, name), ...progressOf(env, manager, name, verdict, services) }
 }
 
@@ -159,7 +159,7 @@ function progressOfReplicas(
   services: readonly Service[],
 ): ProgressReport {
   const { view, clock } = manager
-  const verdict = worstOf(services.map((one) => judgeReplicas(view, one, clock.nowMs())))
+  const verdict = pickWorst(services.map((one) => judgeReplicas(view, one, clock.nowMs())))
   const progress = progressOf(env, manager, name, verdict, services)
   if (verdict.state !== 'done' || progress.outcome === 'running') return progress
   // The request was for replicas that serve. It repairs no failed release or backup, so those do not spoil its outcome.

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { currentRevision, revisionsOf } from '../../manager/policy/revisions.js'
+import { currentRevision, listRevisions } from '../../manager/policy/revisions.js'
 import type { RevisionCause, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { formatTime } from '../../model/text/time.js'
@@ -80,7 +80,7 @@ interface RevisionEntry {
 
 /** Yields the current spec and all former specs of a service, newest first. Each one costs a comparison. */
 export function* revisionEntries(view: View, service: Service): Generator<RevisionEntry, void> {
-  const kept = revisionsOf(view, service.id)
+  const kept = listRevisions(view, service.id)
   const all = [...kept, { ...currentRevision(view, service), spec: service.spec }]
   for (const [at, { number, setAtMs, spec }] of [...all.entries()].reverse()) {
     const before = all[at - 1]

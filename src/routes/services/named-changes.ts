@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { deploymentsOf } from '../../manager/policy/deployments.js'
+import { listDeployments } from '../../manager/policy/deployments.js'
 import { hidden } from '../../model/access/visibility.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stacks/stack.js'
@@ -23,7 +23,7 @@ export function namedChanges(
   planned?: PlannedRelease,
 ): readonly SpecChange[] {
   function releaseOf(spec: ServiceSpec) {
-    const first = deploymentsOf(view, stackOf({ spec })).find(({ services }) =>
+    const first = listDeployments(view, stackOf({ spec })).find(({ services }) =>
       services.some((one) => one.Name === spec.Name && imageOf(one) === imageOf(spec)),
     )
     return first && { deployment: first.number, ...(first.message && { message: first.message }) }

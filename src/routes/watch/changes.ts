@@ -1,7 +1,7 @@
 import { Condition } from '../../env/condition.js'
 import { sleep, type Env } from '../../env/env.js'
 import type { Changed as Written } from '../../manager/events/change-feed.js'
-import { attemptsOf, findAttempt } from '../../manager/policy/deployments.js'
+import { listAttempts, findAttempt } from '../../manager/policy/deployments.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import type { View } from '../../store/store.js'
 import type { ManagerReader } from '../backend.js'
@@ -106,7 +106,7 @@ function visibleChanges(view: View): (changed: Changed) => boolean {
   const tables = Object.keys(kinds) as WatchedTable[]
   const idsIn = (table: WatchedTable) => {
     if (table === 'stacks') return stackNames(view)
-    return (table === 'deployments' ? view[table].list().flatMap(attemptsOf) : view[table].list()).map(
+    return (table === 'deployments' ? view[table].list().flatMap(listAttempts) : view[table].list()).map(
       ({ id }) => id,
     )
   }

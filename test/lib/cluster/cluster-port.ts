@@ -115,7 +115,7 @@ export class PortCluster {
     const server = new ClusterServer(this.#env, clusterId, peer.keys.credentials, {
       sockets: new Map(),
       calls: [handle(probeCall, () => ({ nodeId }))],
-      roleOf: ({ role }) => role,
+      getRole: ({ role }) => role,
     })
     this.#closing.push(() => server.close())
     const addr = formatHostPort(await server.listen({ host: '127.0.0.1', port: 0 }))

@@ -372,7 +372,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'job orchestrator', at: `${orchestrator}/jobs/job-loop reconcile(id)`, scene: job },
   {
     loop: 'dependencies',
-    at: `${orchestrator}/dependencies/dependency-loop waitsFor(view.services.get(serviceId))`,
+    at: `${orchestrator}/dependencies/dependency-loop describeWait(view.services.get(serviceId))`,
     scene: dependent,
   },
   {
@@ -403,7 +403,7 @@ export const sabotages: readonly Sabotage[] = [
     scene: rebalanced,
   },
   { loop: 'local data', at: 'manager/data/record-loop stopIfHeld(task)', scene: stateful },
-  { loop: 'data search', at: 'manager/data/search-loop questionsOf(task)', scene: stateful },
+  { loop: 'data search', at: 'manager/data/search-loop planQuestions(task)', scene: stateful },
   { loop: 'data location', at: 'manager/data/locate-loop record(id)', scene: marked('isUnconfirmed') },
   { loop: 'data release', at: 'manager/data/copies isAbandoned(arguments[1])', scene: pruned, restarts },
   { loop: 'idle data', at: 'manager/data/idle-loop checkCopy(id)', scene: marked('isMismatched') },

@@ -6,7 +6,7 @@ import { isRunning } from '../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { checkStackData } from '../../../src/manager/data/check-stack.js'
 import type { DataFacts } from '../../../src/model/volumes/data-check.js'
-import { copyOn, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import { findCopy, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
 import { composed, data, database, on, required, specOf, World } from './data-world.js'
 import { withImage } from './harness.js'
 
@@ -223,7 +223,7 @@ test('a dead node delays no service whose data Skep has never seen in use', asyn
   await world.setNodeState('node003', 'down')
   assert.equal(world.running(await world.deploy('web', path)).length, 1)
   assert.equal(world.where(await world.deploy('db', { task: on('node001') })), 'node001')
-  assert.equal(copyOn(world.store.view, data, 'node002'), undefined)
+  assert.equal(findCopy(world.store.view, data, 'node002'), undefined)
   assert.equal(world.running(await world.deploy('new', { sources: ['new'] })).length, 1)
 })
 
@@ -515,7 +515,7 @@ test('a record goes once both its service and its node are removed, in either or
       () => world.command((control) => control.removeNode({ id: home, force: true })),
     ]
     for (const step of isNodeFirst ? steps.toReversed() : steps) {
-      assert.ok(copyOn(world.store.view, data, home))
+      assert.ok(findCopy(world.store.view, data, home))
       await world.settled(step())
     }
     assert.equal(world.running(await world.deploy('db')).length, 1)

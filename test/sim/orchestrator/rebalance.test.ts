@@ -9,7 +9,7 @@ import { ClusterFacts } from '../../../src/manager/scheduler/cluster-facts.js'
 import {
   MovePlanner,
   nodesAsTheyWillBe,
-  obstacleOf,
+  findRebalanceObstacle,
   rebalancerLoop,
   schedulerLoop,
 } from '../../../src/manager/scheduler/index.js'
@@ -322,7 +322,7 @@ for (const seed of seeds(5, 300)) {
     const set = await nodesAsTheyWillBe(w.env, view, new AbortController().signal)
     for (const id of services) {
       const service = w.service(id)
-      const obstacle = obstacleOf(service, w.tasks(id), facts)
+      const obstacle = findRebalanceObstacle(service, w.tasks(id), facts)
       // The cluster may have too few nodes for the service's limit of replicas per node.
       if (obstacle?.text.includes('replicas running')) continue
       assert.equal(obstacle, undefined, `${service.spec.Name} ${obstacle?.text}\n${w.describe()}`)

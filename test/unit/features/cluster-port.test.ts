@@ -135,8 +135,8 @@ describe('the cluster port', () => {
     for (const gone of [removedWorker, removedManager])
       await control.removeNode({ id: nodeOf(gone).id, force: true })
     const isKnown = (run: ManagerServer) =>
-      run.manager.roleOf(removedManager.identity) === undefined &&
-      run.manager.roleOf(demoted.identity) === 'worker'
+      run.manager.getRole(removedManager.identity) === undefined &&
+      run.manager.getRole(demoted.identity) === 'worker'
     await eventually('both managers to know the roles', () => isKnown(cluster.run) && isKnown(follower))
     peers.set('stranger', [cluster.stranger])
     peers.set('worker', [worker])
@@ -228,7 +228,7 @@ describe('the cluster port', () => {
       peer.call('join-raft', { memberId: 'm', addr, clusterVersion: latestClusterVersion })
     for (const result of [{ nodeId: 'another' }, {}, null]) {
       const calls = [handle(looseCall('probe'), () => result)]
-      const routes = { sockets: new Map(), calls, roleOf: () => undefined }
+      const routes = { sockets: new Map(), calls, getRole: () => undefined }
       const server = new ClusterServer(env, peer.identity.clusterId, peer.keys.credentials, routes)
       const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
       t.after(() => server.close())

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createControl } from '../../../src/manager/control/index.js'
-import { localNetworksIn } from '../../../src/manager/control/services/resolve-networks.js'
+import { findLocalNetworks } from '../../../src/manager/control/services/resolve-networks.js'
 import {
   applyForwarded,
   forwardingControl,
   gatedControl,
-  serviceSpecIn,
+  extractServiceSpec,
 } from '../../../src/manager/forwarding-control.js'
 import { inventFeature } from '../../lib/fakes/invented-feature.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
@@ -39,7 +39,10 @@ async function cluster() {
     leader,
     () => false,
     async (name, args) => {
-      const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
+      const localNetworks = await findLocalNetworks(
+        { store, findLocalNetwork },
+        extractServiceSpec(name, args),
+      )
       // Round-trips the call through JSON, as the network does.
       return applyForwarded(controlFor, JSON.parse(JSON.stringify({ name, args, localNetworks })))
     },

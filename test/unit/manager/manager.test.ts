@@ -54,7 +54,7 @@ async function restarted(t: TestContext) {
     events: new EventLog(env, { read: () => Promise.resolve([]) }, sealer),
     credentials: () => credentials,
     isOwnAgentAlive: () => agent.isAlive,
-    probeOf: () => undefined,
+    getProbe: () => undefined,
     whyUnreachable: () => Promise.resolve(undefined),
   })
   t.after(() => manager.stop())

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { TSchema } from 'typebox'
-import { defaultPoolsOf } from '../../../src/manager/allocator/default-pools.js'
+import { getDefaultPools } from '../../../src/manager/allocator/default-pools.js'
 import { NetworkSpaces } from '../../../src/manager/allocator/network-space.js'
 import {
   ConfigSpecSchema,
@@ -169,7 +169,7 @@ test('networks', async (t) => {
       const { Id } = await send('POST', '/networks/create', spec)
       const network = store.view.networks.get(String(Id))
       assert.ok(network)
-      const allocated = new NetworkSpaces().allocate(network, defaultPoolsOf(undefined))
+      const allocated = new NetworkSpaces().allocate(network, getDefaultPools(undefined))
       await store.update((tx) => tx.update('networks', network.id, allocated))
       return send('GET', `/networks/${network.id}`)
     },

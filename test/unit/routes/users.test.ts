@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
-import { controlOf } from '../../../src/manager/forwarding-control.js'
+import { buildControl } from '../../../src/manager/forwarding-control.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { addAuditRecord } from '../../../src/store/audit.js'
@@ -107,7 +107,7 @@ test("one user's refusals do not wait for another's, and carry no long text to t
   const { env, store } = await userApp(t)
   const sent: unknown[] = []
   const access = new AccessControl(env, store.view, ({ name }) =>
-    controlOf(async (_write, entry) => (name === 'ci' ? sent.push(entry) : new Promise(() => undefined))),
+    buildControl(async (_write, entry) => (name === 'ci' ? sent.push(entry) : new Promise(() => undefined))),
   )
   const error = new SwarmError('PermissionDenied', 'no')
   void access.noteFailure({ ...ci, name: 'flood' }, { action: 'GET /swarm' }, error)

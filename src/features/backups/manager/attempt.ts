@@ -3,7 +3,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
 import { tasksUsing } from '../../../manager/data/copies.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
+import { findActiveMove } from '../../../manager/data/moves.js'
 import { imagesToSave } from '../../../manager/policy/local-images.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
 import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
@@ -323,7 +323,7 @@ function failsToReturn(view: View, stopped: Task): boolean {
 
 function hold(tx: Tx, jobId: string, copies: readonly LocalVolume[]): void {
   for (const copy of copies) {
-    if (tx.localVolumes.get(copy.id)?.hold !== undefined || activeMoveOf(tx, copy.source) !== undefined)
+    if (tx.localVolumes.get(copy.id)?.hold !== undefined || findActiveMove(tx, copy.source) !== undefined)
       throw new Error(`${volumeKey(copy)} is being moved or restored`)
     tx.update('localVolumes', copy.id, { hold: { kind: 'backup', ownerId: jobId } })
   }

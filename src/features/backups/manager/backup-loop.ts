@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { backoffMs } from '../../../env/backoff.js'
 import { memoize } from '../../../env/memoize.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
+import { findActiveMove } from '../../../manager/data/moves.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { FairQueue, withinLimit } from '../../../manager/transfer/fair-queue.js'
 import { maxClockStepMs } from '../../../model/backups/backups.js'
@@ -242,7 +242,8 @@ function followAccess(tx: Tx): void {
  * that a check could delete.
  */
 function yieldsToMove(view: View, plan: BackupPlan): boolean {
-  if (plan.kind === 'data') return plan.copies.some(({ source }) => activeMoveOf(view, source) !== undefined)
+  if (plan.kind === 'data')
+    return plan.copies.some(({ source }) => findActiveMove(view, source) !== undefined)
   return view.volumeMoves
     .list()
     .some((move) => !hasEnded(move) && move.restore?.snapshot.repository === plan.repository)

@@ -3,11 +3,11 @@ import { withDeadline } from '../../../env/deadline.js'
 import { sleep } from '../../../env/env.js'
 import { newMove } from '../../../manager/control/volume-moves.js'
 import { awaitsCatalogue } from '../../../manager/data/copies.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
+import { findActiveMove } from '../../../manager/data/moves.js'
 import { probeIntervalMs } from '../../../manager/dispatcher/absence.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { ManagerContext } from '../../../manager/part.js'
-import { obstaclesOn } from '../../../manager/scheduler/explain-task.js'
+import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
 import { MoveStep } from '../../../manager/transfer/volumes/move-step.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
 import { hostnameOf, type BackupJob, type Node } from '../../../model/objects.js'
@@ -88,7 +88,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
     }
 
     function watchOutages(down: readonly Node[]): void {
-      const { env, probeOf } = manager
+      const { env, getProbe } = manager
       for (const [nodeId, outage] of outages) {
         if (down.some(({ id, status }) => id === nodeId && status.sinceMs === outage.id)) continue
         outages.delete(nodeId)
@@ -103,7 +103,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
           triedAtMs: new Map(),
         }
         outages.set(id, outage)
-        const probe = probeOf(id)
+        const probe = getProbe(id)
         if (probe === undefined) continue
         probes.run(id, async (signal) => {
           for (; ; await sleep(env, probeIntervalMs, signal))
@@ -118,7 +118,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
       const [node, outage, nowMs] = [view.nodes.get(plan.nodeId), outages.get(plan.nodeId), env.monotonicMs()]
       if (node === undefined)
         return `${plan.hostname} was removed, so Skep cannot check that its host is silent`
-      if (outage === undefined || plan.copies.some(({ source }) => activeMoveOf(view, source)?.restore))
+      if (outage === undefined || plan.copies.some(({ source }) => findActiveMove(view, source)?.restore))
         return undefined
       if (nowMs - outage.answeredAtMs < aliveMs)
         return `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`
@@ -238,7 +238,11 @@ async function rehearseCandidates(
   for (const node of failoverCandidates(view, plan).slice(0, maxRehearsals)) {
     const to = { nodeId: node.id, hostname: hostnameOf(node) }
     try {
-      await new MoveStep({ env, store, obstaclesOn, calleeOf }, { ...move, to }, signal).checkFit()
+      await new MoveStep(
+        { env, store, obstaclesOn: listNodeObstacles, calleeOf },
+        { ...move, to },
+        signal,
+      ).checkFit()
       break
     } catch (error) {
       if (!hasCode(error, 'FailedPrecondition')) throw error

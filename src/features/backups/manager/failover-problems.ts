@@ -1,6 +1,6 @@
-import { copyOn } from '../../../manager/data/copies.js'
+import { findCopy } from '../../../manager/data/copies.js'
 import { hasReturned, oldWriterText, sourceCopies } from '../../../manager/data/leases.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
+import { findActiveMove } from '../../../manager/data/moves.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
   blameDownNode,
@@ -82,7 +82,7 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
 function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): Remedy {
   const node = nodeArgument(view, from)
   const left = names.filter(
-    (name) => copyOn(view, parseVolumeName(name), from.nodeId)?.oldSinceMs !== undefined,
+    (name) => findCopy(view, parseVolumeName(name), from.nodeId)?.oldSinceMs !== undefined,
   )
   return {
     text:
@@ -125,7 +125,7 @@ function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findi
   const warn = (text: string) => ({ warnings: [{ text, services }] })
   const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
   if (state !== 'down') return checkReadiness(view, plan, nowMs)
-  const move = activeMoveOf(view, names[0] ?? '')
+  const move = findActiveMove(view, names[0] ?? '')
   if (move?.restore) return move.failover ? warn(`${id} is failing over to ${move.to.hostname}`) : {}
   const obstacle = view.backups.get(id)?.failoverObstacle
   if (obstacle === undefined)

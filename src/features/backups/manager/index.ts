@@ -1,6 +1,6 @@
 import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerPart } from '../../../manager/part.js'
-import { obstaclesOn } from '../../../manager/scheduler/explain-task.js'
+import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
 import { checkBackupLabels } from '../../../model/backups/backup-labels.js'
 import { nodeOf } from '../../../node/manager/manager-calls.js'
 import { renewLeasesCall } from '../calls.js'
@@ -17,7 +17,7 @@ import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 
 export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
-    backupLoop(obstaclesOn, manager.calleeOf, manager.nodeId),
+    backupLoop(listNodeObstacles, manager.calleeOf, manager.nodeId),
     catalogueLoop(manager),
     failoverLoop(manager),
     leaseLoop,

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { serviceOfReplica, tasksUsing } from '../../../manager/data/copies.js'
 import { isDownOrRemoved, isLeased } from '../../../manager/data/leases.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
+import { findActiveMove } from '../../../manager/data/moves.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { SwarmError } from '../../../model/errors.js'
 import { volumeKey } from '../../../model/volumes/local-volumes.js'
@@ -26,7 +26,7 @@ export function wantedLeases(
     const { id, lease, users, source, nodeId } = copy
     if (lease === undefined || lease.hasExpired) continue
     // Data that leaves its node keeps its lease until the old tasks have stopped.
-    const isLeaving = users.length === 0 || activeMoveOf(view, source) !== undefined
+    const isLeaving = users.length === 0 || findActiveMove(view, source) !== undefined
     if (isLeaving && tasksUsing(view, copy, nodeId).length > 0)
       wanted.set(id, { delayMs: lease.delayMs, holders: lease.holders })
   }

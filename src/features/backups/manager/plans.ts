@@ -2,9 +2,9 @@ import { unguarded } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
 import {
   awaitsCatalogue,
-  backupsOf,
-  copiesOf,
-  copyOn,
+  listBackups,
+  listCopies,
+  findCopy,
   copyUsedBy,
   isRestorable,
   serviceOfReplica,
@@ -144,7 +144,7 @@ export function copiesToHold(
     const { Labels = {} } = declaringSpec(view, task)
     const mount = localMountsOf(task)
       .filter(({ isReadOnly, target }) => !isReadOnly && !isDeclaredScratch({ Labels }, target))
-      .find((one) => isSubfolder(one) && copyOn(view, one, nodeId) === undefined)
+      .find((one) => isSubfolder(one) && findCopy(view, one, nodeId) === undefined)
     if (mount !== undefined)
       throw wrongState(
         `Skep cannot stop ${task.serviceAnnotations.name}, which writes to ${mount.source}: name ${mount.target} in its label skep.data or skep.scratch`,
@@ -271,11 +271,11 @@ export function possibleJobs(view: View, copy: LocalVolume): readonly JobName[] 
  */
 export function findBackup(view: View, name: string, replica: string): JobName {
   const key = volumeKey(parseVolumeName(name))
-  const recorded = backupsOf(view, name)
+  const recorded = listBackups(view, name)
   const isOnRecord = recorded.some(({ id }) => replica === '' || id === replica)
   const possible = isOnRecord
     ? []
-    : copiesOf(view, parseVolumeName(name)).flatMap((copy) => possibleJobs(view, copy))
+    : listCopies(view, parseVolumeName(name)).flatMap((copy) => possibleJobs(view, copy))
   const all = [...new Set([...recorded, ...possible])]
   const jobs = all.filter(({ id }) => replica === '' || id === replica)
   const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)

@@ -1,6 +1,6 @@
 // Decides how an application comes up on restored data. `restore-loop.ts` carries that out.
 import { isMissing, isRestorable, serviceOfReplica } from '../../../manager/data/copies.js'
-import { activeMoveOf } from '../../../manager/data/moves.js'
+import { findActiveMove } from '../../../manager/data/moves.js'
 import { serviceState } from '../../../manager/orchestrator/index.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { mustComplete } from '../../../manager/policy/completion.js'
@@ -133,7 +133,7 @@ function awaitsRestore(view: View, { spec }: Service): boolean {
     .by('service', spec.Name)
     .some(
       (copy) =>
-        activeMoveOf(view, copy.source)?.restore !== undefined ||
+        findActiveMove(view, copy.source)?.restore !== undefined ||
         (copy.isUnconfirmed === true && copy.users.some((replica) => isRestorable(view, replica, copy))),
     )
 }

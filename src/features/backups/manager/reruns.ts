@@ -3,7 +3,7 @@ import type { ControlPart } from '../../../manager/control/context.js'
 import { addService } from '../../../manager/control/services/create.js'
 import { deleteService } from '../../../manager/control/services/remove.js'
 import { serviceOfReplica } from '../../../manager/data/copies.js'
-import { isTaskDirty, serviceState, slotsOf } from '../../../manager/orchestrator/index.js'
+import { isTaskDirty, serviceState, listSlots } from '../../../manager/orchestrator/index.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { isAwaited } from '../../../manager/policy/completion.js'
 import { createdClusterMs, type Service, type Task, type VolumeRestore } from '../../../model/objects.js'
@@ -36,7 +36,7 @@ export function endedAfter(task: Task, { atMs, clusterMs }: Snapshot): boolean {
 /** Returns each slot's newest active task, or else its newest task. */
 export function lastTasks(view: View, service: Service): readonly Task[] {
   if (service.isStopped) return []
-  return slotsOf(view, service)
+  return listSlots(view, service)
     .flatMap((tasks) => newestTask(tasks.filter(isActiveTask)) ?? newestTask(tasks) ?? [])
     .filter((task) => !isMarkedForRemoval(task))
 }

@@ -1,4 +1,4 @@
-import { copyOn, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
+import { findCopy, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
 import { askNodes, type Answer } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
@@ -45,7 +45,7 @@ function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) 
   const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || hostnameOf(node) === copy.hostname
   const survivors = answers.filter((answer) => {
     const { hasFiles, marker } = answer.facts ?? {}
-    const record = copyOn(view, copy, answer.node.id)
+    const record = findCopy(view, copy, answer.node.id)
     const isTaken = record !== undefined && record.id !== copy.id && record.users.length > 0
     if (hasFiles !== true || isTaken) return false
     if (marker === undefined) return copy.marker?.id === undefined && mayBeItsHost(answer)

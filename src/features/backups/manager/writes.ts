@@ -4,8 +4,8 @@ import type { WriteArgs } from '../../../manager/control/interface.js'
 import { findNode } from '../../../manager/control/lookup.js'
 import { checkTarget, createMove } from '../../../manager/control/volume-moves.js'
 import {
-  copiesOf,
-  copyOn,
+  listCopies,
+  findCopy,
   copyUsedBy,
   hostnameOfCopy,
   isMissing,
@@ -13,8 +13,8 @@ import {
   serviceOfReplica,
   specOfReplica,
 } from '../../../manager/data/copies.js'
-import { hasReturned, outageOf } from '../../../manager/data/leases.js'
-import { activeMoveOf, mustNotBeMoving } from '../../../manager/data/moves.js'
+import { hasReturned, describeOutage } from '../../../manager/data/leases.js'
+import { findActiveMove, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import { isLeftOut, snapshotPath } from '../../../model/backups/backups.js'
 import { existingCluster } from '../../../model/cluster/cluster-of.js'
@@ -111,14 +111,14 @@ export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): 
 export function createRestore(env: Env, tx: Tx, args: RestoreArgs): { id: string } {
   const { names, as, node, snapshot } = args
   const [first = ''] = names
-  const running = activeMoveOf(tx, as || first)
+  const running = findActiveMove(tx, as || first)
   if (
     running?.restore?.snapshot.id === snapshot.id &&
     (node === '' || findNode(tx, node).id === running.to.nodeId)
   )
     return { id: running.id }
   const move = planRestore(tx, args, tx.clusterMs)
-  const outage = outageOf(tx, move)
+  const outage = describeOutage(tx, move)
   return createMove(tx, { id: newId(env), ...move, ...(outage && { outage }) })
 }
 
@@ -133,7 +133,7 @@ export function planRestore(
     throw errorWithRemedies(
       'InvalidArgument',
     )`"${bad}" is neither a volume's name nor a plain absolute path: set ${option('as')}`
-  if (as !== '' && copiesOf(view, parseVolumeName(as)).some(({ users }) => users.length > 0))
+  if (as !== '' && listCopies(view, parseVolumeName(as)).some(({ users }) => users.length > 0))
     throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
 
   const used = names.flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
@@ -233,7 +233,7 @@ function findOtherReplica(
 ): string | undefined {
   return names.map(parseVolumeName).flatMap((volume) => {
     const sharers = copyUsedBy(view, replica, volumeKey(volume))?.users ?? [replica]
-    const residents = copyOn(view, volume, node.id)?.users ?? []
+    const residents = findCopy(view, volume, node.id)?.users ?? []
     return residents.filter(
       (other) => !sharers.includes(other) && serviceOfReplica(view, other) !== undefined,
     )

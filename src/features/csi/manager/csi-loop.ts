@@ -2,7 +2,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { Volume } from '../../../model/objects.js'
-import { publishStatusOn } from '../../../manager/policy/cluster-volumes.js'
+import { findPublishStatus } from '../../../manager/policy/cluster-volumes.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { csiTimeoutMs } from '../calls.js'
 import {
@@ -79,10 +79,10 @@ export function csiLoop(access: CsiAccess): LoopFactory {
       signal: AbortSignal,
     ): Promise<void> {
       signal.throwIfAborted()
-      const before = publishStatusOn(volume, status?.nodeId)
+      const before = findPublishStatus(volume, status?.nodeId)
       await store.update((tx) => {
         const current = tx.volumes.get(volume.id)
-        if (current !== undefined && publishStatusOn(current, status?.nodeId) === before) write(tx, current)
+        if (current !== undefined && findPublishStatus(current, status?.nodeId) === before) write(tx, current)
       })
     }
 

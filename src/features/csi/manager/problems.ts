@@ -1,4 +1,4 @@
-import { uncertaintyOf } from '../../../manager/policy/cluster-volumes.js'
+import { findUncertainty } from '../../../manager/policy/cluster-volumes.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Remedy, type Problem } from '../../../manager/problems/problem.js'
 import type { NodeRef } from '../../../model/objects.js'
@@ -24,7 +24,7 @@ export function clusterVolumeProblems(view: View): readonly Problem[] {
 export function unconfirmedVolumeProblems(view: View): readonly Problem[] {
   return view.volumes.unsorted().flatMap((volume): Problem | readonly [] => {
     const { Name, Availability } = volume.spec
-    const { text, failed } = uncertaintyOf(view, volume) ?? {}
+    const { text, failed } = findUncertainty(view, volume) ?? {}
     if (text === undefined || (failed === undefined && Availability !== 'pause')) return []
     const remedies: readonly Remedy[] =
       failed === undefined

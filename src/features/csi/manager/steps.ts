@@ -1,7 +1,7 @@
 import { isReleasing } from '../../../model/volumes/cluster-volumes.js'
 import { hasCode } from '../../../model/errors.js'
 import type { UnconfirmedNode, Volume, VolumePublishStatus } from '../../../model/objects.js'
-import { csiVolumeOf, publishStatusOn, setPublishStatus } from '../../../manager/policy/cluster-volumes.js'
+import { toCsiVolume, findPublishStatus, setPublishStatus } from '../../../manager/policy/cluster-volumes.js'
 import { isDead } from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { Callee, CalleeOf } from '../../../wire/rpc/index.js'
@@ -48,7 +48,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
 
 /** Whether the store has a task on this node that needs the volume. */
 export function keeps(volume: Volume, nodeId: string): boolean {
-  const status = publishStatusOn(volume, nodeId)
+  const status = findPublishStatus(volume, nodeId)
   return status !== undefined && !isReleasing(status)
 }
 
@@ -69,7 +69,7 @@ export async function runStep(
   signal: AbortSignal,
 ): Promise<RecordOutcome> {
   const controller = calleeOf(ownNodeId)
-  const volume = csiVolumeOf(view, stored)
+  const volume = toCsiVolume(view, stored)
   const onNode = { volume, pluginNodeId: status?.pluginNodeId ?? '' }
   switch (call) {
     case 'create': {
@@ -110,7 +110,7 @@ async function confirm(
   { nodeId, pluginNodeId: formerId }: UnconfirmedNode,
   signal: AbortSignal,
 ): Promise<RecordOutcome> {
-  const volume = csiVolumeOf(view, stored)
+  const volume = toCsiVolume(view, stored)
   const tasks = view.tasks.by('volume', stored.id).filter((task) => task.nodeId === nodeId && !isDead(task))
   const args = { volume, taskIds: tasks.map(({ id }) => id) }
   const currentId =
@@ -127,7 +127,7 @@ async function confirm(
     await peers.controller.call(csiCalls.detach, on(id), { signal }).catch((error: unknown) => {
       // Most of these nodes never had the volume, and some plugins say so.
       const isUnknown = error instanceof Error && hasCode(error.cause, 'NotFound')
-      if (!isUnknown || publishStatusOn(stored, nodeId) !== undefined) throw error
+      if (!isUnknown || findPublishStatus(stored, nodeId) !== undefined) throw error
     })
   }
   const status =

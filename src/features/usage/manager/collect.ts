@@ -1,5 +1,5 @@
 import { groupBy } from '../../../env/group-by.js'
-import { reservedOn } from '../../../manager/scheduler/index.js'
+import { sumReservations } from '../../../manager/scheduler/index.js'
 import { errorText } from '../../../model/errors.js'
 import { hostnameOf, type Node } from '../../../model/objects.js'
 import { splitIntoRuns, totalOfSeries } from '../../series.js'
@@ -93,7 +93,7 @@ type TaskRow = Usage['tasks'][number]
 
 function nodeRow(view: View, node: Node, report: UsageReport | undefined): Usage['nodes'][number] {
   const { NanoCPUs, MemoryBytes } = node.description?.Resources ?? {}
-  const reserved = reservedOn(view, node.id)
+  const reserved = sumReservations(view, node.id)
   return {
     nodeId: node.id,
     hostname: hostnameOf(node),

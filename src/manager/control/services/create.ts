@@ -44,13 +44,13 @@ export async function createService(
 }
 
 /** Returns the service whose one-off task a spec describes. */
-export function originOf(view: View, { Labels }: ServiceSpec): Service | undefined {
+export function findOriginService(view: View, { Labels }: ServiceSpec): Service | undefined {
   return view.services.by('name', Labels?.[oneOffLabel]?.toLowerCase())[0]
 }
 
 /** A one-off task pulls from its service's repository with that service's login, which no client can read. */
 function inheritedLogin(view: View, spec: ServiceSpec): string {
-  const origin = originOf(view, spec)
+  const origin = findOriginService(view, spec)
   return repositoryOfImage(origin?.spec) === repositoryOfImage(spec) ? (origin?.registryAuth ?? '') : ''
 }
 

@@ -8,10 +8,10 @@ import { argv, inline } from '../../../model/text/shell.js'
 import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { Tx, View } from '../../../store/store.js'
-import { anonymousTargets, lastOwnerIn } from '../../data/anonymous.js'
+import { anonymousTargets, findLastOwner } from '../../data/anonymous.js'
 import { hasDoneItsWork } from '../../orchestrator/completion.js'
 import { planRetry } from '../../orchestrator/index.js'
-import { slotIdOf } from '../../orchestrator/slot.js'
+import { getSlotId } from '../../orchestrator/slot.js'
 import { isPausedNode } from '../../orchestrator/update/slot-update.js'
 import { mustComplete } from '../../policy/completion.js'
 import { forgetResumed } from '../../policy/deployments.js'
@@ -95,7 +95,7 @@ export function restartedWith(view: View, services: readonly Service[]): readonl
 /** A stop promises that data stays, but no task waits for the node of an anonymous volume (`deployments/operate`). */
 function mustReachFiles(view: View, service: Service): void {
   const tasks = view.tasks.by('service', service.id)
-  const owner = lastOwnerIn(tasks)
+  const owner = findLastOwner(tasks)
   const { spec } = (owner && releaseAfter(view, owner)) ?? service
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
   // Named data decides the node by itself, also after a move or a failover.
@@ -135,7 +135,7 @@ function retry(tx: Tx, service: Service, isWanted: (task: Task) => boolean): voi
 }
 
 function restartTask(tx: Tx, task: Task): void {
-  if (isPausedNode(slotIdOf(task), { nodeOf: (id) => tx.nodes.get(id) })) return
+  if (isPausedNode(getSlotId(task), { nodeOf: (id) => tx.nodes.get(id) })) return
   if (isRunning(task)) tx.update('tasks', task.id, { requested: { restart: true } })
   // A crash loop starts afresh, because the user may just have removed its cause.
   else if (task.status.state >= TaskState.Starting || task.restart !== undefined)

@@ -11,7 +11,7 @@ import { hasCompletedBefore } from '../../orchestrator/completion.js'
 import { sameRelease } from '../../orchestrator/dirty.js'
 import { sameValue } from '../../policy/equal.js'
 import { fillingTasks } from '../../orchestrator/slot.js'
-import { serviceState, slotsOf } from '../../orchestrator/status/service-state.js'
+import { serviceState, listSlots } from '../../orchestrator/status/service-state.js'
 import {
   hasFaultPassed,
   heldReleases,
@@ -82,7 +82,7 @@ function noteScaling(tx: Tx, service: Service, { Mode }: ServiceSpec): Patch<Ser
   if (service.updateStatus === undefined) return {}
   const { isScaled: _before, ...status } = service.updateStatus
   // An added slot has no holder.
-  const holders = [undefined, ...slotsOf(tx, service).map(holderOf)]
+  const holders = [undefined, ...listSlots(tx, service).map(holderOf)]
   const isScaled =
     !sameValue(Mode, service.spec.Mode) &&
     holders.every((holder) => releaseOfSlot(service, holder) !== service)
@@ -153,20 +153,20 @@ function asPrevious({ spec, specVersion, registryAuth }: Release): Patch<Service
  * changes the update settings or `skep.*` labels.
  */
 function asksForRetry(before: ServiceSpec, after: ServiceSpec): boolean {
-  const settingsOf = ({ UpdateConfig, RollbackConfig, Labels = {} }: ServiceSpec) => ({
+  const pickSettings = ({ UpdateConfig, RollbackConfig, Labels = {} }: ServiceSpec) => ({
     UpdateConfig,
     RollbackConfig,
     Labels: Object.fromEntries(Object.entries(Labels).filter(([name]) => name.startsWith('skep.'))),
   })
   const isRepeated = sameValue(before.Mode, after.Mode) && sameValue(before.Labels, after.Labels)
-  return isRepeated || !sameValue(settingsOf(before), settingsOf(after))
+  return isRepeated || !sameValue(pickSettings(before), pickSettings(after))
 }
 
 /** Resumes a paused update, and retries its failed slots. @returns the service's changes. */
 export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
   if (!isUnfinished(tx, service, tx.clusterMs))
     return { good: undefined, held: undefined, updateStatus: undefined }
-  for (const task of slotsOf(tx, service).flatMap((tasks) => fillingTasks(service, tasks))) {
+  for (const task of listSlots(tx, service).flatMap((tasks) => fillingTasks(service, tasks))) {
     const { id, restart, specVersion } = task
     if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })
     // An unhealthy task may run on after its verdict.

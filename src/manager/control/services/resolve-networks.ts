@@ -25,7 +25,7 @@ export async function resolveNetworks(context: ControlContext, spec: ServiceSpec
  * write to the leader, it includes this result.
  * @returns network names, keyed by the name or ID in the spec.
  */
-export async function localNetworksIn(
+export async function findLocalNetworks(
   { store, findLocalNetwork }: Pick<ControlContext, 'store' | 'findLocalNetwork'>,
   spec: ServiceSpec,
 ): Promise<Readonly<Record<string, string>>> {

@@ -15,9 +15,9 @@ import {
 } from '../../orchestrator/update/rollback-spec.js'
 import { sameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
-import { currentRevision, keepRevision, revisionsOf } from '../../policy/revisions.js'
+import { currentRevision, keepRevision, listRevisions } from '../../policy/revisions.js'
 import { stopService, withoutEarlierReleases } from '../../policy/stop-service.js'
-import { dataOf, leaveDroppedData } from '../../data/services.js'
+import { listStoredData, leaveDroppedData } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { checkVersion, admitService, type ControlContext } from '../context.js'
 import { checkDataIsKept } from '../../data/check-change.js'
@@ -46,7 +46,7 @@ export async function updateService(context: ControlContext, args: Args): Promis
   const named = (args.spec.Name ?? '') === '' ? { ...args.spec, Name: randomName(context.env) } : args.spec
   const spec = normaliseServiceSpec(await resolveNetworks(context, named))
   const { id } = findService(store.view, args.id)
-  registryAuthOf(findService(store.view, id), args)
+  chooseRegistryAuth(findService(store.view, id), args)
   validateServiceSpec(spec)
   return changeOrPreview(context, args.dryRun, (tx) => {
     const before = tx.services.get(id)?.spec
@@ -95,7 +95,7 @@ export function rollbackService(
 ): ReturnType<Control['rollbackService']> {
   return writeOrPreview(context, args.dryRun, (tx) => {
     const service = findService(tx, args.id)
-    const kept = revisionsOf(tx, service.id)
+    const kept = listRevisions(tx, service.id)
     const current = currentRevision(tx, service).number
     const name = service.spec.Name
     if (args.revision === current) {
@@ -121,7 +121,7 @@ export function rollbackService(
     checkCanReturn(tx, service, spec)
     checkIngressPresent(tx, spec)
     mustAllowOptions(tx, spec, service.spec)
-    const before = [{ spec: service.spec, isRemoved: false, data: dataOf(tx, service) }]
+    const before = [{ spec: service.spec, isRemoved: false, data: listStoredData(tx, service) }]
     checkDataIsKept(tx, { before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     const next = { spec, specVersion, registryAuth: service.registryAuth }
@@ -157,7 +157,7 @@ function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: Revisio
  * Returns the registry credentials to store with the new spec.
  * @throws {SwarmError} Unknown if they must come from a previous spec that does not exist.
  */
-function registryAuthOf(service: Service, args: Args): string | undefined {
+function chooseRegistryAuth(service: Service, args: Args): string | undefined {
   if (args.registryAuth !== undefined && args.registryAuth !== '') return args.registryAuth
   if (args.registryAuthFrom === 'spec') return service.registryAuth
   if (service.previousSpec === undefined) {
@@ -171,7 +171,7 @@ function replacement(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args
     ...updateTo(tx, service, {
       spec,
       specVersion: args.version,
-      registryAuth: registryAuthOf(service, args),
+      registryAuth: chooseRegistryAuth(service, args),
     }),
     // Only the release of a deployment waits for the services that it depends on.
     ...(!sameRelease(spec, service.spec) && { waitsFor: undefined }),

@@ -13,10 +13,10 @@ import { recordHomes } from '../../data/choices.js'
 import {
   checkKeepsProtection,
   guardsText,
-  siteSpecsIn,
+  listSiteSpecs,
   withCommonGuards,
 } from '../../orchestrator/update/rollback-spec.js'
-import { deploymentsOf, isAttempted } from '../../policy/deployments.js'
+import { listDeployments, isAttempted } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
 import { withoutEarlierReleases } from '../../policy/stop-service.js'
 import { leaveDroppedData } from '../../data/services.js'
@@ -38,8 +38,8 @@ type Args = WriteArgs<'deployStack'>
 export function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
   return writeOrPreview(context, args.dryRun, (tx) => {
     const changes = [...applyStack(context, tx, args)]
-    const last = deploymentsOf(tx, args.name).at(-1)
-    const plan = { basis: basisOf(changes), deploymentId: last?.attempt?.id ?? '', changes }
+    const last = listDeployments(tx, args.name).at(-1)
+    const plan = { basis: hashChanges(changes), deploymentId: last?.attempt?.id ?? '', changes }
     if (args.basis !== undefined && args.basis !== plan.basis) {
       throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
     }
@@ -51,7 +51,7 @@ export function deployStack(context: ControlContext, args: Args): Promise<StackP
  * Hashes a deployment's list of changes, to detect whether the stack has changed since a dry run. The hash covers only
  * kinds, names, actions and old specs, because new objects get different IDs in each run.
  */
-function basisOf(changes: readonly StackChange[]): string {
+function hashChanges(changes: readonly StackChange[]): string {
   const known = changes.map(({ kind, name, action, before = null }) => [kind, name, action, before])
   return createHash('sha256').update(JSON.stringify(known)).digest('hex')
 }
@@ -119,7 +119,7 @@ function findStoppedByUser(
   specs: readonly ServiceSpec[],
   lastGood: number | undefined,
 ): readonly string[] {
-  const deployed = deploymentsOf(tx, stack).findLast(isAttempted)?.services ?? []
+  const deployed = listDeployments(tx, stack).findLast(isAttempted)?.services ?? []
   const resumed = stillResumed(tx, stack, lastGood)
   const isOff = (service: Service) => {
     const { Name } = service.spec
@@ -139,7 +139,7 @@ function keepProtections(tx: Tx, stack: string, earlier: readonly ServiceSpec[])
   const twin = (spec: ServiceSpec, all: readonly ServiceSpec[]) =>
     all.find(({ Name }) => Name === spec.Name) ?? {}
   const specs = earlier.map((spec) => withCommonGuards(tx, twin(spec, current), spec))
-  const sites = [...specs, ...siteSpecsIn(tx).filter(({ Labels }) => Labels?.[stackLabel] !== stack)]
+  const sites = [...specs, ...listSiteSpecs(tx).filter(({ Labels }) => Labels?.[stackLabel] !== stack)]
   for (const spec of current) checkKeepsProtection(tx, spec, twin(spec, earlier), sites)
   return specs
 }

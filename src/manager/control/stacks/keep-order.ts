@@ -25,13 +25,13 @@ export function keepOrder<T>(next: T, before: T): T {
 
 function visit(next: unknown, before: unknown, name: string): unknown {
   if (Array.isArray(next) && Array.isArray(before)) {
-    return sets.has(name) && itemsOf(next) === itemsOf(before) ? before : next
+    return sets.has(name) && serializeItems(next) === serializeItems(before) ? before : next
   }
   if (!isObject(next) || !isObject(before)) return next
   return mapValues(next, (value, field) => visit(value, ownValue(before, field), field))
 }
 
-function itemsOf(list: readonly unknown[]): string {
+function serializeItems(list: readonly unknown[]): string {
   const items = list.map((item) => JSON.stringify(item))
   return JSON.stringify(items.sort())
 }

@@ -54,8 +54,8 @@ export function applyNetwork(
 }
 
 function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): void {
-  const before = settingsOf(existing)
-  const changed = Object.entries(settingsOf(desired)).flatMap(([key, value]) =>
+  const before = getImmutableSettings(existing)
+  const changed = Object.entries(getImmutableSettings(desired)).flatMap(([key, value]) =>
     isDeepStrictEqual(value, before[key])
       ? []
       : `${key}: ${JSON.stringify(before[key])} -> ${JSON.stringify(value)}`,
@@ -67,7 +67,7 @@ function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): v
 }
 
 /** Returns a network's immutable settings, under their Compose keys. */
-function settingsOf(spec: NetworkSpec): Readonly<Record<string, unknown>> {
+function getImmutableSettings(spec: NetworkSpec): Readonly<Record<string, unknown>> {
   return {
     driver: spec.Driver,
     driver_opts: spec.Options ?? {},

@@ -51,7 +51,12 @@ export function* dropServices(
     }
     const change = { kind: 'service', name, before, action: 'remove' } as const
     const [note] = specs.flatMap((spec) => {
-      const needed = neededOf(tx, service, spec, tx.services.by('name', spec.Name?.toLowerCase())[0])
+      const needed = findNeededResource(
+        tx,
+        service,
+        spec,
+        tx.services.by('name', spec.Name?.toLowerCase())[0],
+      )
       return needed === undefined ? [] : `removed first, because ${spec.Name} needs its ${needed}`
     })
     const hasRun = cron !== undefined || tx.tasks.by('service', id).some(({ nodeId }) => nodeId !== undefined)
@@ -67,7 +72,7 @@ export function* dropServices(
  * Names a route or other resource of the `old` service that `spec` needs. Ignores those that `existing`, the current
  * version of that service, already shares with it.
  */
-export function neededOf(
+export function findNeededResource(
   view: View,
   old: Pick<Service, 'endpoint'> & { readonly spec: ServiceSpec },
   spec: ServiceSpec,
@@ -76,11 +81,11 @@ export function neededOf(
   const routes = sitePrefixes(old.spec.Labels)
   const route = sitePrefixes(spec.Labels).find((one) => routes.some((other) => isSamePrefix(one, other)))
   if (route !== undefined) return `route ${route.host}${route.path}`
-  const [held, shared] = [claimsOf(view, old), existing ? claimsOf(view, existing) : []]
-  return claimsOf(view, { spec }).find((claim) => held.includes(claim) && !shared.includes(claim))
+  const [held, shared] = [listClaims(view, old), existing ? listClaims(view, existing) : []]
+  return listClaims(view, { spec }).find((claim) => held.includes(claim) && !shared.includes(claim))
 }
 
-function claimsOf(
+function listClaims(
   view: View,
   { spec, endpoint }: Pick<Service, 'endpoint'> & { readonly spec: ServiceSpec },
 ): readonly string[] {

@@ -16,7 +16,7 @@ import { isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../../model/services/update-state.js'
 import type { Tx } from '../../../store/store.js'
 import { planRetry, effectOfSpec } from '../../orchestrator/index.js'
-import { slotsOf } from '../../orchestrator/status/service-state.js'
+import { listSlots } from '../../orchestrator/status/service-state.js'
 import { isLeftBehind } from '../../orchestrator/status/stage.js'
 import { restartRules } from '../../orchestrator/spec.js'
 import { mustComplete } from '../../policy/completion.js'
@@ -74,7 +74,7 @@ export function applyServices(
     const desired = isForced ? { ...service, spec: forced(service.spec) } : service
     const registryAuth = kept.has(service.name)
       ? undefined
-      : ownValue(registryAuths, registryOf(service.spec))
+      : ownValue(registryAuths, getRegistry(service.spec))
     const change = naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
     const compose = composeServices?.find(({ serviceName }) => serviceName === service.name)
     if (!isDeepStrictEqual(compose, service.existing?.compose))
@@ -231,7 +231,7 @@ function checkDependencies(
   if (cycle !== undefined) throw badRequest(`services depend on each other: ${cycle.join(' -> ')}`)
 }
 
-function registryOf({ TaskTemplate: task }: ServiceSpec): string {
+function getRegistry({ TaskTemplate: task }: ServiceSpec): string {
   return parseImageReference(task?.ContainerSpec?.Image ?? '')?.domain ?? ''
 }
 
@@ -324,7 +324,7 @@ function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
   // Each deployment gives a slot all its tries.
   for (const { id, restart } of tx.tasks.by('service', service.id).filter(isActiveTask))
     if (restart?.failures) tx.update('tasks', id, { restart: { ...restart, failures: 0 } })
-  const isUnfinished = isPaused(service) || slotsOf(tx, service).some((own) => isLeftBehind(service, own))
+  const isUnfinished = isPaused(service) || listSlots(tx, service).some((own) => isLeftBehind(service, own))
   if (isUnfinished || isRollback(service)) tx.update('services', service.id, resumeUpdate(tx, service))
   if (service.isStopped) resumeService(tx, service)
   else if (tasks.length === 0)

@@ -91,7 +91,7 @@ export class LogBroker {
   #take(subscription: LogSubscription, nodeId: string, { messages, positions = new Map() }: LogFrame): void {
     const own = new Map<LogSource, boolean>()
     const isOwn = (source: LogSource) => {
-      const known = own.get(source) ?? this.#isOf(nodeId, source, subscription)
+      const known = own.get(source) ?? this.#maySendLogs(nodeId, source, subscription)
       own.set(source, known)
       return known
     }
@@ -117,7 +117,7 @@ export class LogBroker {
    * Whether this node may send logs for the task, which requires that the task is assigned to it. If the task has
    * already been removed from the store, it is enough that the subscription knows it.
    */
-  #isOf(nodeId: string, location: TaskLocation, subscription: LogSubscription): boolean {
+  #maySendLogs(nodeId: string, location: TaskLocation, subscription: LogSubscription): boolean {
     if (location.nodeId !== nodeId) return false
     const task = this.#view.tasks.get(location.taskId)
     if (task === undefined) return subscription.knows(location.taskId)

@@ -36,7 +36,7 @@ export class Claims {
   set(nodeId: string, row: DataPathNode | undefined): ReadonlySet<string> {
     const before = this.#claims.get(nodeId) ?? []
     // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
-    let now = row === undefined || row.simulated === true ? [] : claimsOf(row)
+    let now = row === undefined || row.simulated === true ? [] : listClaims(row)
     // While all nodes send through the tunnel, only the key identifies a node. So they may share the address of a NAT.
     const phase = getEncryptionPhase(clusterOf(this.#view))
     if (phase === 'on' || phase === 'preparing-off') now = now.filter((claim) => claim !== row?.addr)
@@ -49,15 +49,15 @@ export class Claims {
   }
 
   /** Returns the node's first claim that another node owns, if any. */
-  conflictOf(nodeId: string): ClaimConflict | undefined {
+  findConflict(nodeId: string): ClaimConflict | undefined {
     for (const claim of this.#claims.get(nodeId) ?? []) {
-      const owner = this.#ownerOf(claim)
+      const owner = this.#getOwner(claim)
       if (owner !== undefined && owner !== nodeId) return { nodeId, ownerId: owner, claim }
     }
     return undefined
   }
 
-  #ownerOf(claim: string): string | undefined {
+  #getOwner(claim: string): string | undefined {
     const nodes = [...(this.#claimants.get(claim) ?? [])].flatMap((id) => this.#view.nodes.get(id) ?? [])
     return nodes.reduce<Node | undefined>(
       (owner, node) => (owner === undefined || precedes(node, owner, claim) ? node : owner),
@@ -67,7 +67,7 @@ export class Claims {
 }
 
 /** Returns the values that must be unique to a node: its address and public key. */
-export function claimsOf({ addr, publicKey }: Pick<DataPathNode, 'addr' | 'publicKey'>): readonly string[] {
+export function listClaims({ addr, publicKey }: Pick<DataPathNode, 'addr' | 'publicKey'>): readonly string[] {
   return publicKey === undefined ? [addr] : [addr, publicKey]
 }
 

@@ -101,7 +101,7 @@ export class NetworkIndex {
    * Returns the IDs of the networks whose state a node needs. A node in any overlay network also needs ingress, even if
    * no port is published, because nodes probe each other through it.
    */
-  tablesOf(nodeId: string): ReadonlySet<string> {
+  getTableIds(nodeId: string): ReadonlySet<string> {
     const own = this.#networksOfNode.get(nodeId) ?? new Set<string>()
     if (this.#ingressId === undefined || own.has(this.#ingressId)) return own
     return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
@@ -208,7 +208,7 @@ export class NetworkIndex {
       if (this.#isPublishing !== wasPublishing)
         for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
     }
-    this.#setNetworksOf(id, now)
+    this.#setNetworks(id, now)
     // A task's row says how its release differs from the service.
     if (hasChanged && service !== undefined)
       for (const task of this.#view.tasks.by('service', id)) this.setTask(task.id, task)
@@ -235,7 +235,7 @@ export class NetworkIndex {
       if (row !== undefined) this.#joinOrLeave(row.nodeId, table)
       this.#markAffected(networkId)
     }
-    this.#setNetworksOf(id, now)
+    this.#setNetworks(id, now)
     if (hasServed && task !== undefined && needsDrain(task)) this.#effect.draining.push(task)
   }
 
@@ -256,7 +256,7 @@ export class NetworkIndex {
   }
 
   #setRow(id: string, row: DataPathNode | undefined): void {
-    const conflict = this.#claims.conflictOf(id)
+    const conflict = this.#claims.findConflict(id)
     const hasChanged = !isDeepStrictEqual(this.#conflicts.get(id), conflict)
     if (!hasChanged && isDeepStrictEqual(this.#nodes.get(id), row)) return
     if (conflict === undefined) this.#conflicts.delete(id)
@@ -295,7 +295,7 @@ export class NetworkIndex {
     return this.#ingress?.hasServices === true
   }
 
-  #setNetworksOf(id: string, networkIds: readonly string[]): void {
+  #setNetworks(id: string, networkIds: readonly string[]): void {
     if (networkIds.length === 0) this.#networksOf.delete(id)
     else this.#networksOf.set(id, networkIds)
   }

@@ -43,7 +43,7 @@ export class NetworkSet {
     }
     const changes = this.#changes(self) ?? this.#complete()
     this.#revision = this.#index.revision
-    this.#sent = new Set(this.#index.tablesOf(this.#nodeId))
+    this.#sent = new Set(this.#index.getTableIds(this.#nodeId))
     this.#port = this.#index.port
     this.#encryption = this.#index.encryption
     this.#self = self
@@ -54,7 +54,7 @@ export class NetworkSet {
   }
 
   #complete(): TableChanges {
-    const networkIds = this.#index.tablesOf(this.#nodeId)
+    const networkIds = this.#index.getTableIds(this.#nodeId)
     const networks = [...networkIds].flatMap((id) => this.#index.table(id)?.whole() ?? [])
     const nodes = [...this.#index.nodes.values()].filter(({ id }) => this.#needs(id, networkIds))
     const { revision, port, encryption } = this.#index
@@ -75,7 +75,7 @@ export class NetworkSet {
     const since = this.#revision
     if (since === undefined || this.#port !== this.#index.port) return undefined
     if (this.#encryption !== this.#index.encryption) return undefined
-    const networkIds = this.#index.tablesOf(this.#nodeId)
+    const networkIds = this.#index.getTableIds(this.#nodeId)
     const networks: NetworkChange[] = []
     const nodeIds = new Set<string>()
     const include = (ids: Iterable<string>) => {

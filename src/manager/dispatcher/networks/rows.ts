@@ -139,7 +139,7 @@ export function endpointRow(
 
 /** Returns where a task's own release differs from its service's row, so that nodes send it only what it asks for. */
 function releaseDifferences(task: Task, attachment: TaskNetwork, service: Service, row: DataPathService) {
-  const missingAliases = aliasesIn(service, attachment.networkId).filter(
+  const missingAliases = listAliases(service, attachment.networkId).filter(
     (alias) => alias !== service.spec.Name && !attachment.aliases.includes(alias),
   )
   if (row.ports.length === 0) return missingAliases.length > 0 ? { missingAliases } : {}
@@ -173,12 +173,14 @@ function takesOverSoon(task: Task): boolean {
  */
 function endpointNames(task: Task, node: Node | undefined): readonly string[] {
   const containerId = task.status.container?.containerId.match(shortId) ?? []
-  return [...new Set([taskName(task), ...containerId, hostnameOf(task, node)])].filter((name) => name !== '')
+  return [...new Set([taskName(task), ...containerId, getTaskHostname(task, node)])].filter(
+    (name) => name !== '',
+  )
 }
 
 const maxDnsNameLength = 253
 
-function hostnameOf(task: Task, node: Node | undefined): string {
+function getTaskHostname(task: Task, node: Node | undefined): string {
   const Hostname = task.spec.ContainerSpec?.Hostname || keptHostname(task) || ''
   if (!Hostname.includes('{{') || node === undefined) return Hostname
   const { Hostname: hostname = '', Platform: platform = {} } = node.description ?? {}
@@ -189,18 +191,19 @@ function hostnameOf(task: Task, node: Node | undefined): string {
   return expanded.length > maxDnsNameLength ? '' : expanded
 }
 
-const attachmentsOf = (service: Service) => liveReleases(service).flatMap(({ spec }) => joinedNetworks(spec))
+const listAttachments = (service: Service) =>
+  liveReleases(service).flatMap(({ spec }) => joinedNetworks(spec))
 
 /** Returns the aliases that a service's live releases have in a network. */
-function aliasesIn(service: Service, networkId: string): readonly string[] {
-  return attachmentsOf(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
+function listAliases(service: Service, networkId: string): readonly string[] {
+  return listAttachments(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
 }
 
 /** Returns the IDs of the networks that a service is attached to or has a virtual IP in. */
 export function networksOfService(service: Service): ReadonlySet<string> {
   return new Set([
     ...(service.endpoint?.virtualIPs ?? []).map(({ networkId }) => networkId),
-    ...attachmentsOf(service).flatMap(({ Target }) => Target ?? []),
+    ...listAttachments(service).flatMap(({ Target }) => Target ?? []),
   ])
 }
 
@@ -218,7 +221,7 @@ export function serviceRow(
   if (endpoint === undefined) return undefined
   const ports = ingress ? [...endpoint.ports, ...kept].filter(isOfMesh) : []
   if (ingress && ports.length === 0) return undefined
-  const aliases = aliasesIn(service, networkId)
+  const aliases = listAliases(service, networkId)
   const { drainDelayMs: _forManagers, containerName, ...options } = networkLabelsOf(spec.Labels)
   const ownName = ingress ? undefined : containerName
   // The label is a user's text, and every node of the network gets it.

@@ -22,7 +22,7 @@ export const dependencyLoop: LoopFactory = ({ store, newQueue }) => {
   const waiting = new Set(
     view.services.list().flatMap(({ id, waitsFor }) => (waitsFor === undefined ? [] : id)),
   )
-  const isOutdated = (id: string) => waitsFor(view, id, clock.nowMs()) !== view.services.get(id)?.waitsFor
+  const isOutdated = (id: string) => describeWait(view, id, clock.nowMs()) !== view.services.get(id)?.waitsFor
   return {
     name: 'dependencies',
     onChange({ table, id, after }) {
@@ -40,7 +40,7 @@ export const dependencyLoop: LoopFactory = ({ store, newQueue }) => {
 
 function refresh(tx: Tx, id: string): number {
   if (tx.services.get(id)?.waitsFor !== undefined)
-    tx.update('services', id, { waitsFor: waitsFor(tx, id, tx.clusterMs) })
+    tx.update('services', id, { waitsFor: describeWait(tx, id, tx.clusterMs) })
   return 0
 }
 
@@ -49,7 +49,7 @@ function refresh(tx: Tx, id: string): number {
  * migration that was rolled back, stopped or removed lets nobody start.
  * @param nowMs cluster time.
  */
-function waitsFor(view: View, serviceId: string, nowMs: number): string | undefined {
+function describeWait(view: View, serviceId: string, nowMs: number): string | undefined {
   const service = view.services.get(serviceId)
   if (service === undefined || service.isStopped) return service?.waitsFor
   const own = serviceState(view, service, nowMs)
@@ -57,7 +57,7 @@ function waitsFor(view: View, serviceId: string, nowMs: number): string | undefi
   if (isRollback(service) || (isSettled(own) && own.running > 0 && service.cron === undefined))
     return undefined
   const deployment = openDeployment(view, stackOf(service))
-  const unmet = dependenciesOf(view, service, nowMs).filter((dependency) => {
+  const unmet = listDependencies(view, service, nowMs).filter((dependency) => {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
     if (deployment !== undefined && lacksNamedRelease(view, deployment, dependency)) return true
     return other !== undefined && !isMet(view, other, dependency, nowMs)
@@ -74,7 +74,7 @@ export function mayWaitForever(view: View, service: Service, nowMs: number): boo
   if (deployment === undefined) return false
   // A stop supersedes a deployment, but leaves its releases in place.
   if (deployment.attempt.state !== 'superseded') return true
-  return dependenciesOf(view, service, nowMs).some((one) => lacksNamedRelease(view, deployment, one))
+  return listDependencies(view, service, nowMs).some((one) => lacksNamedRelease(view, deployment, one))
 }
 
 function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, required }: Dependency): boolean {
@@ -89,7 +89,7 @@ function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, requi
  * Lists a service's dependencies, plus those of its completed dependencies. A completed migration does not run again,
  * so nothing else would wait for its database.
  */
-function dependenciesOf(view: View, { dependsOn = [] }: Service, nowMs: number): readonly Dependency[] {
+function listDependencies(view: View, { dependsOn = [] }: Service, nowMs: number): readonly Dependency[] {
   const all = new Map(dependsOn.map((one) => [one.dependsOn, one]))
   for (const name of all.keys()) {
     const [other] = view.services.by('name', name.toLowerCase())
@@ -120,8 +120,8 @@ function isMet(view: View, other: Service, { condition, required }: Dependency, 
     return hasReached(view, other, condition === 'started' ? 'started' : 'serving', nowMs)
   if (condition === 'completed') return false
   if (state === 'converged') return true
-  const nodeOf = (id?: string) => view.nodes.get(id)
+  const getNode = (id?: string) => view.nodes.get(id)
   const isReady = (task: Task) =>
-    condition === 'started' ? hasStarted(task, { nodeOf }) : isSeenRunning(task, nodeOf)
+    condition === 'started' ? hasStarted(task, { nodeOf: getNode }) : isSeenRunning(task, getNode)
   return view.tasks.by('service', other.id).some((task) => isLive(task) && isReady(task))
 }

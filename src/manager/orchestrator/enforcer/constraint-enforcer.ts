@@ -3,7 +3,7 @@ import { constraintsIn, nodeMatches } from '../../../model/placement/constraint.
 import { createdClusterMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
 import { isActiveTask, isRunning } from '../../../model/tasks/task-predicates.js'
-import { poolOf, remainingPool, type GenericPool } from '../../policy/generic-resources.js'
+import { buildPool, remainingPool, type GenericPool } from '../../policy/generic-resources.js'
 import { sameValue } from '../../policy/equal.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
@@ -104,7 +104,7 @@ function freeResources({ description }: Node): FreeResources | undefined {
   const resources = description?.Resources
   if (resources === undefined) return undefined
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = resources
-  return { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes, generics: poolOf(GenericResources) }
+  return { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes, generics: buildPool(GenericResources) }
 }
 
 /** Subtracts the task's reservations from `free`. Returns false, and subtracts nothing, if they do not fit. */

@@ -81,14 +81,14 @@ export function finishRun(tx: Tx, view: JobView): void {
   const { id, cron } = view.service
   // Do not finish a global job's run while a node may still reconnect. Wait until it does, or is marked as down.
   if (cron?.run === undefined || view.nodes.some(mayReturn)) return
-  tx.update('services', id, { cron: withEndedRun(cron, outcomeOf(view, cron.run.iteration), tx.nowMs) })
+  tx.update('services', id, { cron: withEndedRun(cron, getRunOutcome(view, cron.run.iteration), tx.nowMs) })
 }
 
 function mayReturn({ status: { state }, description }: Node): boolean {
   return (state === 'unknown' || state === 'disconnected') && description !== undefined
 }
 
-function outcomeOf(view: JobView, iteration: number): RunOutcome {
+function getRunOutcome(view: JobView, iteration: number): RunOutcome {
   const tasks = view.tasks.filter((task) => task.jobIteration === iteration)
   const isGlobal = modeOf(view.service.spec) === 'global-job'
   if (tasks.length === 0)

@@ -7,7 +7,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/store.js'
 import { isInvalidNode, mayChangeEligibility, type NodeOf } from '../node.js'
-import { historyLimit, limitFor } from '../reaper/plan.js'
+import { historyLimit, getHistoryLimit } from '../reaper/plan.js'
 import { judgeTask } from '../update/verdict.js'
 import { TaskWriter } from '../write.js'
 import { finishRun, followSchedule } from './cron.js'
@@ -76,15 +76,15 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
       if (verdict !== undefined) tx.update('tasks', task.id, { verdict })
     }
     const tasks = tx.tasks.by('service', id)
-    const nodeOf: NodeOf = (nodeId) => tx.nodes.get(nodeId)
+    const getNode: NodeOf = (nodeId) => tx.nodes.get(nodeId)
     const nodes = globalJobs.has(id) ? tx.nodes.list() : []
     const view = {
       service,
       tasks,
       nodes,
-      nodeOf,
+      nodeOf: getNode,
       nowMs: tx.clusterMs,
-      historyLimit: limitFor(service, historyLimit(tx)),
+      historyLimit: getHistoryLimit(service, historyLimit(tx)),
     }
     const plan = planJob(view)
     const keepsGood = service.cron !== undefined && service.waitsFor !== undefined

@@ -20,7 +20,7 @@ import { isTaskDirty } from '../dirty.js'
 import { isInvalidNode, type NodeOf } from '../node.js'
 import { isDue, promotionDelayMs } from '../plan-slot.js'
 import { isFinal, movedRestart, nextRestart } from '../restart-policy.js'
-import { groupByNode, groupBySlot, blocksSuccessor, slotIdOf } from '../slot.js'
+import { groupByNode, groupBySlot, blocksSuccessor, getSlotId } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
 
@@ -68,7 +68,7 @@ export function planJob(view: JobView): JobPlan {
   const iteration = view.service.jobStatus?.iteration ?? 0
   const current = view.tasks.filter((task) => task.jobIteration === iteration)
   const old = view.tasks.filter((task) => task.jobIteration !== iteration)
-  const { slots, free } = plannerOf(view.service)(view, current, iteration)
+  const { slots, free } = choosePlanner(view.service)(view, current, iteration)
   // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
   const keeps = modeOf(view.service.spec) === 'replicated-job'
   const stale = old.filter((task) => !isMarkedForRemoval(task) && !(keeps && isDead(task)))
@@ -92,14 +92,14 @@ interface ModePlan {
   readonly free: readonly SlotId[]
 }
 
-function plannerOf({ spec, cron }: Service): typeof planReplicatedJob {
+function choosePlanner({ spec, cron }: Service): typeof planReplicatedJob {
   if (cron !== undefined && cron.run === undefined) return planIdleJob
   return modeOf(spec) === 'global-job' ? planGlobalJob : planReplicatedJob
 }
 
 /** Plans a cron job between runs: creates no tasks, and stops any left over from a run that timed out. */
 function planIdleJob(_view: JobView, tasks: readonly Task[]): ModePlan {
-  const stop = (task: Task): JobSlot => ({ slotId: slotIdOf(task), state: 'given up', shutdown: [task] })
+  const stop = (task: Task): JobSlot => ({ slotId: getSlotId(task), state: 'given up', shutdown: [task] })
   return { slots: tasks.filter(isActiveTask).map(stop), free: [] }
 }
 

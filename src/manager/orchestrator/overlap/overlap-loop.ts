@@ -6,7 +6,7 @@ import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import type { OverlapFacts, TaskMemory } from '../../../wire/calls/overlap-call.js'
 import type { LoopFactory } from '../../loop/loop.js'
-import { predecessorOf } from '../../policy/successors.js'
+import { findPredecessor } from '../../policy/successors.js'
 import { checksOverlap, statusTimeMs } from '../spec.js'
 
 /** Makes an `overlapCall`. */
@@ -46,7 +46,7 @@ export function overlapLoop(ask: AskNode): LoopFactory {
     async function decide(id: string, signal: AbortSignal): Promise<void> {
       const task = store.view.tasks.get(id)
       if (task === undefined || !awaitsVerdict(task)) return
-      const [old, node] = [predecessorOf(store.view, task), store.view.nodes.get(task.nodeId)]
+      const [old, node] = [findPredecessor(store.view, task), store.view.nodes.get(task.nodeId)]
       if (old === undefined || node === undefined) return
       const survey = await askNodes(old, node, signal).catch((error: unknown) => {
         signal.throwIfAborted()

@@ -4,9 +4,9 @@ import type { Service, Task } from '../../../model/objects.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { isSameContainer, lastOwnerIn } from '../../data/anonymous.js'
+import { isSameContainer, findLastOwner } from '../../data/anonymous.js'
 import { holderOf } from '../../policy/holder.js'
-import { firstFailureOf } from '../restart-policy.js'
+import { findFirstFailure } from '../restart-policy.js'
 import { restartRules, statusTimeMs } from '../spec.js'
 
 /** Default number of tasks kept per slot, including the current one. */
@@ -21,7 +21,7 @@ export function historyLimit(view: Pick<View, 'clusters'>): number {
  * Returns the history limit for one service. In a deployed stack, the last ended task stays beside the current one,
  * because `skep deploy` shows why it failed.
  */
-export function limitFor({ compose }: Service, limit: number): number {
+export function getHistoryLimit({ compose }: Service, limit: number): number {
   return limit >= 0 && compose !== undefined ? Math.max(limit, 2) : limit
 }
 
@@ -60,13 +60,13 @@ export function planHistory(
   const { maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
   // Docker keeps a task for each attempt. A deployer must not multiply the size of its history in that way.
   const keepsAttempts = maxAttempts > 0 && service.spec.Labels?.[confinedLabel] === undefined
-  const keep = keepsAttempts && limit >= 0 ? maxAttempts + 1 : limitFor(service, limit)
+  const keep = keepsAttempts && limit >= 0 ? maxAttempts + 1 : getHistoryLimit(service, limit)
   const counted = tasks.filter((task) => !mustStay(task))
   const surplus = counted.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
   const holder = holderOf(tasks)
   // The node deletes anonymous volumes with their last task.
-  const owner = lastOwnerIn(tasks)
+  const owner = findLastOwner(tasks)
   const isAwaited = (task: Task) =>
     task === owner &&
     tasks.some((next) => next !== task && isLive(next) && isSameContainer(next.spec, task.spec))
@@ -74,7 +74,7 @@ export function planHistory(
     .filter((task) => task !== holder && !isAwaited(task) && isOver(task) && !isLive(task))
     .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
   // The first failure of a crash loop stays longer than all but the latest task, which explains the service's state.
-  const first = firstFailureOf(tasks)
+  const first = findFirstFailure(tasks)
   const rank = (task: Task) => (task === over.at(-1) ? 2 : Number(task === first))
   return {
     removeTaskIds: over

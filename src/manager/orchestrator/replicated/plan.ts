@@ -3,18 +3,18 @@ import { clusterOf } from '../../../model/cluster/cluster-of.js'
 import { localMountsIn } from '../../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { placementOf, spreadDescriptors, spreadValue, type Strategy } from '../../policy/placement.js'
+import { getPlacement, spreadDescriptors, spreadValue, type Strategy } from '../../policy/placement.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isMarkedForRemoval, runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
 import { followsData } from '../../data/mounts.js'
 import type { NodeOf } from '../node.js'
 import { fillingTasks } from '../slot.js'
-import { replicasOf } from '../spec.js'
+import { getReplicaCount } from '../spec.js'
 
 /** Reads the inputs of `planReplicated` from the store. @param tasks all tasks of the service. */
 export function replicatedView(view: View, { spec }: Service, tasks: readonly Task[]): ReplicatedView {
-  const { strategy = placementOf(clusterOf(view)?.spec.Labels).strategy } = placementOf(spec.Labels)
+  const { strategy = getPlacement(clusterOf(view)?.spec.Labels).strategy } = getPlacement(spec.Labels)
   const hasLocalData = localMountsIn(spec).length > 0 && tasks.some((task) => followsData(view, task))
   return { nodeOf: (id) => view.nodes.get(id), strategy, hasLocalData }
 }
@@ -61,7 +61,7 @@ export function planReplicated(
   view: ReplicatedView,
 ): ReplicatedPlan {
   const { slots, extra, dead } = divideSlots(service, tasks, view)
-  const createSlots = freeSlots(slots, replicasOf(service.spec) - slots.length)
+  const createSlots = freeSlots(slots, getReplicaCount(service.spec) - slots.length)
   // A slot that is filled again keeps its old tasks as history.
   for (const slot of createSlots) dead.delete(slot)
   const surplus = [...extra.map(({ tasks }) => tasks), ...dead.values()].flat()
@@ -91,7 +91,7 @@ export function divideSlots(
     if (filling.length === 0) dead.set(slot, slotTasks)
     else filled.push({ slot, tasks: slotTasks, filling })
   }
-  const replicas = replicasOf(service.spec)
+  const replicas = getReplicaCount(service.spec)
   const ordered = filled.length > replicas ? inOrderOfKeeping(filled, service, view) : filled
   const slots = ordered.slice(0, replicas).sort((a, b) => a.slot - b.slot)
   return { slots, extra: ordered.slice(replicas), dead }

@@ -15,7 +15,7 @@ export function causeOfTask(view: View, service: Service, task: Task): Deploymen
   const node = view.nodes.get(task.nodeId)
   const { container } = task.status
   return {
-    kind: kindOf(view, service, task),
+    kind: classifyCause(view, service, task),
     serviceName: service.spec.Name,
     text: howItEnded(task, node),
     taskId: task.id,
@@ -26,7 +26,7 @@ export function causeOfTask(view: View, service: Service, task: Task): Deploymen
   }
 }
 
-function kindOf(view: View, service: Service, task: Task): DeploymentCause['kind'] {
+function classifyCause(view: View, service: Service, task: Task): DeploymentCause['kind'] {
   const { failure, err = '' } = task.status
   if (failure === 'image') return registryFailure(err).kind === 'denied' ? 'image-denied' : 'image-missing'
   if (!hasStarted(task)) return 'start-failed'

@@ -18,9 +18,9 @@ import { isAwaited } from '../../policy/completion.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { lastUndoneRevision } from '../../policy/revisions.js'
 import type { View } from '../../../store/store.js'
-import { belongsOn, meetsConstraints } from '../node.js'
+import { hasSlotOnNode, meetsConstraints } from '../node.js'
 import { blocksSuccessor, groupByNode, groupBySlot } from '../slot.js'
-import { replicasOf } from '../spec.js'
+import { getReplicaCount } from '../spec.js'
 import { slotFacts, slotState, waitingReason, type SlotFacts, type SlotState } from './slot-state.js'
 
 /** Service states, ordered from best to worst. */
@@ -115,24 +115,24 @@ function determine(view: View, facts: SlotFacts): ServiceState {
 
 /** Returns the state of each slot that has a task. */
 export function slotStates(view: View, facts: SlotFacts): readonly SlotState[] {
-  return slotsOf(view, facts.service).flatMap((tasks) => slotState(tasks, facts) ?? [])
+  return listSlots(view, facts.service).flatMap((tasks) => slotState(tasks, facts) ?? [])
 }
 
 /** Returns the tasks of each slot. For a job, only those of the current iteration. */
-export function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
+export function listSlots(view: View, service: Service): readonly (readonly Task[])[] {
   const iteration = service.jobStatus?.iteration
   const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)
   if (!isGlobal(service.spec)) return [...groupBySlot(tasks).values()]
   // An ended task on a node that the service has left is only history.
   return [...groupByNode(tasks)]
-    .filter(([nodeId, own]) => own.some(isDesired) || belongsOn(service, view.nodes.get(nodeId)))
+    .filter(([nodeId, own]) => own.some(isDesired) || hasSlotOnNode(service, view.nodes.get(nodeId)))
     .map(([, own]) => own)
 }
 
 function desiredSlots({ spec }: Service, present: number): number {
   switch (modeOf(spec)) {
     case 'replicated':
-      return replicasOf(spec)
+      return getReplicaCount(spec)
     case 'replicated-job': {
       const { MaxConcurrent = 1, TotalCompletions = MaxConcurrent } = spec.Mode?.ReplicatedJob ?? {}
       return TotalCompletions

@@ -72,14 +72,14 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   if (task === undefined) return undefined
   const isOutdated = mustBeReplaced(task, facts)
   if (task.requested?.retry === true)
-    return { state: 'waiting', reason: `${nameOf(task)} starts again`, isOutdated }
+    return { state: 'waiting', reason: `${getSlotName(task)} starts again`, isOutdated }
   if (hasCompleted(task) && !isLive(task)) {
     return facts.isDone(task)
       ? { state: 'done', reason: '', isOutdated }
       : { state: 'exited', reason: exitReason(task, facts), ended: task, isOutdated }
   }
   if (!isDesired(task) && !endedByItself(task)) {
-    const reason = `${nameOf(task)} had to leave its node, and its restart policy does not start it again`
+    const reason = `${getSlotName(task)} had to leave its node, and its restart policy does not start it again`
     return { state: 'exited', reason, ended: task, isOutdated }
   }
   // A running task has an error while its container is paused.
@@ -87,7 +87,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
     return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
   const failed = lastFailure(tasks, task)
   if (running !== undefined && (failed === undefined || hasRecovered(running, failed, facts))) {
-    const blockedReason = blockedReasonOf(running, tasks, facts)
+    const blockedReason = findBlockedReason(running, tasks, facts)
     return { state: 'running', reason: '', isOutdated, ...(blockedReason && { blockedReason }) }
   }
   if (isResting(tasks, task)) return { state: 'resting', reason: '', isOutdated }
@@ -126,7 +126,11 @@ function hasRecovered(running: Task, failed: Task, { service, nowMs }: SlotFacts
 }
 
 /** Says why a running task has not been replaced yet. @param tasks all tasks of its slot. */
-function blockedReasonOf(old: Task, tasks: readonly Task[], facts: SlotContext): SlotState['blockedReason'] {
+function findBlockedReason(
+  old: Task,
+  tasks: readonly Task[],
+  facts: SlotContext,
+): SlotState['blockedReason'] {
   if (!mustBeReplaced(old, facts)) return undefined
   // The good release may have returned after its successor failed.
   const sinceMs = fallbackOf(facts.service)?.untilMs ?? createdClusterMs(old)
@@ -165,24 +169,24 @@ export function mustBeReplaced(task: Task, { service, nodeOf }: SlotContext): bo
 /** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */
 export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
   const { state, message, err = '' } = task.status
-  if (err !== '') return `${nameOf(task)}: ${err}`
+  if (err !== '') return `${getSlotName(task)}: ${err}`
   const node = nodeOf(task.nodeId)
   if (node?.status.state === 'down' || node?.status.state === 'disconnected')
-    return `${nameOf(task)}: node ${hostnameOf(node)} is ${node.status.state}`
+    return `${getSlotName(task)}: node ${hostnameOf(node)} is ${node.status.state}`
   const onNode = node === undefined ? '' : ` on ${hostnameOf(node)}`
   const fault = portFaultOf(task)
-  if (fault !== undefined) return `${nameOf(task)}${onNode} ${fault.text}`
-  if (task.status.portWait !== undefined) return `${nameOf(task)} accepts no connections${onNode}`
+  if (fault !== undefined) return `${getSlotName(task)}${onNode} ${fault.text}`
+  if (task.status.portWait !== undefined) return `${getSlotName(task)} accepts no connections${onNode}`
   const stateName = taskStateName(state)
   // The message repeats the state, unless the node reports its progress with the image or the health check.
   const hasProgress = state === TaskState.Preparing || state === TaskState.Starting
   const progress = hasProgress && message && message !== stateName ? ` (${message})` : ''
-  return `${nameOf(task)} is ${stateName}${onNode}${progress}`
+  return `${getSlotName(task)} is ${stateName}${onNode}${progress}`
 }
 
 /** Describes how a task ended, such as `web.1 exited with code 1 on node-2`. */
 export function endText(ended: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): string {
-  const name = ended.slot === 0 ? ended.serviceAnnotations.name : nameOf(ended)
+  const name = ended.slot === 0 ? ended.serviceAnnotations.name : getSlotName(ended)
   return `${name} ${howItEnded(ended, nodeOf(ended.nodeId))}`
 }
 
@@ -202,6 +206,6 @@ function exitReason(task: Task, facts: SlotFacts): string {
   return `${endText(task, facts)} and is not restarted: start it with 'skep deploy', or ${jobHint}`
 }
 
-function nameOf({ serviceAnnotations, slot, nodeId }: Task): string {
+function getSlotName({ serviceAnnotations, slot, nodeId }: Task): string {
   return `${serviceAnnotations.name}.${slot === 0 ? (nodeId ?? slot) : slot}`
 }

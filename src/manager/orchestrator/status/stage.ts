@@ -20,7 +20,7 @@ import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { countFailures, followsRound, maxFailures } from '../restart-policy.js'
 import { statusTimeMs } from '../spec.js'
-import { serviceState, slotsOf } from './service-state.js'
+import { serviceState, listSlots } from './service-state.js'
 import { slotFacts, isSeenRunning, mustBeReplaced, slotState, type SlotFacts } from './slot-state.js'
 
 /**
@@ -30,7 +30,7 @@ import { slotFacts, isSeenRunning, mustBeReplaced, slotState, type SlotFacts } f
 export function findStage(view: View, service: Service, nowMs: number): ReplicaStage {
   if (runsNoTasks(service)) return 'watched'
   const facts = slotFacts(view, service, nowMs)
-  const slots = slotsOf(view, service).flatMap((tasks) => findSlotStage(view, tasks, facts) ?? [])
+  const slots = listSlots(view, service).flatMap((tasks) => findSlotStage(view, tasks, facts) ?? [])
   const found = new Set(slots)
   const { state, desired } = serviceState(view, service, nowMs)
   if (slots.length < desired || (slots.length === 0 && state === 'pending')) found.add('pending')
@@ -99,7 +99,7 @@ export function hasSlotFailed(tasks: readonly Task[], facts: SlotFacts): boolean
  */
 export function hasGivenUp(view: View, service: Service, nowMs: number): boolean {
   const facts = slotFacts(view, service, nowMs)
-  return slotsOf(view, service).some((tasks) => !tasks.some(isDesired) && hasSlotFailed(tasks, facts))
+  return listSlots(view, service).some((tasks) => !tasks.some(isDesired) && hasSlotFailed(tasks, facts))
 }
 
 /**

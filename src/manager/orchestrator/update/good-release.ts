@@ -29,7 +29,7 @@ import { sameButPlacement } from '../../policy/same-spec.js'
 import { hasUnfinishedUpdate, isTaskDirty } from '../dirty.js'
 import { countFailures, isUnstable, lifetimeMs } from '../restart-policy.js'
 import { fillingTasks } from '../slot.js'
-import { slotsOf } from '../status/service-state.js'
+import { listSlots } from '../status/service-state.js'
 import { isHealthy } from '../status/stage.js'
 
 /**
@@ -137,7 +137,7 @@ export function isUnfinished(view: View, service: Service, nowMs: number, skipsM
   const works = (task: Task) =>
     !isTaskDirty(service, task, view.nodes.get(task.nodeId)) &&
     (isStable(service, task, nowMs, skipsMonitor) || hasDoneItsWork(view, service, task))
-  const tasks = slotsOf(view, service).flatMap((slot) => fillingTasks(service, slot))
+  const tasks = listSlots(view, service).flatMap((slot) => fillingTasks(service, slot))
   return lacksVerdict(service) || tasks.length === 0 || !tasks.every(works)
 }
 

@@ -11,8 +11,8 @@ import { hasRoute, routesOf } from '../../../model/services/sites.js'
 import { canonical, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
 import { stackOf } from '../../../model/stacks/stack.js'
 import type { View } from '../../../store/schema.js'
-import { deploymentsOf, withNames } from '../../policy/deployments.js'
-import { revisionsOf } from '../../policy/revisions.js'
+import { listDeployments, withNames } from '../../policy/deployments.js'
+import { listRevisions } from '../../policy/revisions.js'
 
 type Spec = Service['spec']
 type Labels = Readonly<Record<string, string>>
@@ -30,7 +30,7 @@ interface Edit<T> {
  * @returns the same object if there are no such edits.
  */
 export function withLaterEdits(view: View, service: Service, previous: Spec): Spec {
-  const revisions = revisionsOf(view, service.id)
+  const revisions = listRevisions(view, service.id)
   const start = revisions.findLastIndex(({ specVersion }) => specVersion === service.previousSpecVersion)
   const later = [...revisions.slice(start + 1), service].map(({ spec }) => spec)
   let target = previous
@@ -48,7 +48,7 @@ function hasSameImage(a: Spec, b: Spec): boolean {
 
 function wasDeployed(view: View, spec: Spec): boolean {
   const named = withNames(view, spec)
-  return deploymentsOf(view, stackOf({ spec })).some(
+  return listDeployments(view, stackOf({ spec })).some(
     ({ attempt, services }) =>
       attempt !== undefined && services.some((other) => isDeepStrictEqual(other, named)),
   )
@@ -65,7 +65,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
       { target: select(target) ?? [], before: select(edit.before) ?? [], after: select(edit.after) ?? [] },
       identify,
     )
-  const containerOf = (spec: Spec) => spec.TaskTemplate?.ContainerSpec
+  const getContainerSpec = (spec: Spec) => spec.TaskTemplate?.ContainerSpec
   const Constraints = editConstraints(edit)
   const result = canonical(ServiceSpecSchema, {
     ...target,
@@ -94,16 +94,16 @@ function applyEdit(edit: Edit<Spec>): Spec {
         ...container,
         ...editPrivileges(edit),
         Env: edited(
-          (spec) => containerOf(spec)?.Env,
+          (spec) => getContainerSpec(spec)?.Env,
           (entry) => entry.split('=')[0],
         ),
-        Mounts: edited((spec) => containerOf(spec)?.Mounts, targetOf),
+        Mounts: edited((spec) => getContainerSpec(spec)?.Mounts, targetOf),
         Secrets: edited(
-          (spec) => containerOf(spec)?.Secrets,
+          (spec) => getContainerSpec(spec)?.Secrets,
           ({ File }) => File?.Name,
         ),
         Configs: edited(
-          (spec) => containerOf(spec)?.Configs,
+          (spec) => getContainerSpec(spec)?.Configs,
           ({ File }) => File?.Name,
         ),
       },

@@ -8,9 +8,9 @@ import type { Tx, View } from '../../../store/store.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { openDeployment } from '../../policy/deployments.js'
 import { holderOf } from '../../policy/holder.js'
-import { keepRevision, revisionsOf } from '../../policy/revisions.js'
+import { keepRevision, listRevisions } from '../../policy/revisions.js'
 import { hasNamedRelease } from '../dirty.js'
-import { slotsOf } from '../status/service-state.js'
+import { listSlots } from '../status/service-state.js'
 import { obstacleToSpec } from './rollback-spec.js'
 
 /**
@@ -50,7 +50,7 @@ export function confirmRollback(tx: Tx, service: Service): Service {
 /** Returns the release that an unfinished automatic rollback replaces, unless a user has changed the service since. */
 function findUndoneRelease(view: View, service: Service): Release | undefined {
   if (!isRollingBack(service) && !service.updateStatus?.isUnconfirmed) return undefined
-  const last = revisionsOf(view, service.id).at(-1)
+  const last = listRevisions(view, service.id).at(-1)
   const deployment = openDeployment(view, stackOf(service))
   if (last?.replacedBy !== 'failure' || deployment === undefined) return undefined
   const { spec, specVersion } = last
@@ -73,7 +73,7 @@ function rollForward(
   previousFails: boolean,
 ): Service {
   const { id, spec, specVersion, registryAuth, updateStatus } = service
-  for (const tasks of slotsOf(tx, service)) {
+  for (const tasks of listSlots(tx, service)) {
     const holder = holderOf(tasks)
     if (
       holder === undefined ||

@@ -22,15 +22,15 @@ import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
 import { userName, usersInSecret } from '../../policy/password-secret.js'
 
-const labelOf = (guard: Guard) => `skep.http.${guard}`
-const valueOf = (guard: Guard, { Labels }: ServiceSpec) => Labels?.[labelOf(guard)]
+const getLabelName = (guard: Guard) => `skep.http.${guard}`
+const getLabelValue = (guard: Guard, { Labels }: ServiceSpec) => Labels?.[getLabelName(guard)]
 
 /**
  * Returns the value of a guard's label that admits only clients whom both specs admit. Prefers that of `earlier`.
  * @returns undefined if there is no such value.
  */
 function commonGuard(view: View, guard: Guard, current: ServiceSpec, earlier: ServiceSpec) {
-  const [now, then] = [valueOf(guard, current), valueOf(guard, earlier)]
+  const [now, then] = [getLabelValue(guard, current), getLabelValue(guard, earlier)]
   if (now === undefined || then === undefined || now === then) return now ?? then
   return guard === 'allow' ? commonAddresses(now, then) : commonUsers(view, now, then)
 }
@@ -59,7 +59,9 @@ function commonUsers(view: View, now: string, then: string): string | undefined 
 export function withCommonGuards<S extends ServiceSpec>(view: View, current: ServiceSpec, earlier: S): S {
   const changed = guardsOf(current.Labels).flatMap((guard) => {
     const value = commonGuard(view, guard, current, earlier)
-    return value === undefined || value === valueOf(guard, earlier) ? [] : [[labelOf(guard), value] as const]
+    return value === undefined || value === getLabelValue(guard, earlier)
+      ? []
+      : [[getLabelName(guard), value] as const]
   })
   if (changed.length === 0 || routesOf(earlier.Labels).length === 0) return earlier
   return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
@@ -68,7 +70,7 @@ export function withCommonGuards<S extends ServiceSpec>(view: View, current: Ser
 /** Lists a spec's guards for people, such as `skep.http.allow=192.0.2.7`. */
 export const guardsText = (spec: ServiceSpec): string =>
   guardsOf(spec.Labels)
-    .map((guard) => `${labelOf(guard)}=${valueOf(guard, spec)}`)
+    .map((guard) => `${getLabelName(guard)}=${getLabelValue(guard, spec)}`)
     .join(' and ')
 
 /** Returns the ID of a network that an earlier spec needs but that is gone, or `ingress`. Its tasks would lack it. */
@@ -77,7 +79,7 @@ export function removedNetwork(view: View, earlier: ServiceSpec): string | undef
   return joinedNetworks(earlier).find(({ Target }) => view.networks.get(Target) === undefined)?.Target
 }
 
-export const siteSpecsIn = (view: View): readonly ServiceSpec[] =>
+export const listSiteSpecs = (view: View): readonly ServiceSpec[] =>
   view.services.by('http', 'site').map(({ spec }) => spec)
 
 /**
@@ -89,12 +91,13 @@ export function protectionObstacle(
   view: View,
   current: ServiceSpec,
   earlier: ServiceSpec,
-  sites = siteSpecsIn(view),
+  sites = listSiteSpecs(view),
 ): string | undefined {
   if (!isGuarded(current)) return undefined
   const guards = guardsOf(current.Labels)
   const apart = guards.find((guard) => commonGuard(view, guard, current, earlier) === undefined)
-  if (apart !== undefined) return `${labelOf(apart)} of each version admits clients that the other refuses`
+  if (apart !== undefined)
+    return `${getLabelName(apart)} of each version admits clients that the other refuses`
   const routes = routesOf(current.Labels)
   const published = publishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
@@ -113,7 +116,8 @@ export function protectionObstacle(
         `${path}/`.startsWith(`${one.path}/`) && (matchesHost(one.host, host) || matchesHost(host, one.host)),
     )?.site
     if (heir === undefined) continue
-    if (guards.every((guard) => commonGuard(view, guard, current, heir) === valueOf(guard, heir))) continue
+    if (guards.every((guard) => commonGuard(view, guard, current, heir) === getLabelValue(guard, heir)))
+      continue
     const isOwn = stackOf({ spec: heir }) === stackOf({ spec: current })
     return `${host}${path} would lead to ${isOwn ? heir.Name : foreignService}`
   }
@@ -129,7 +133,7 @@ export function checkKeepsProtection(
 ): void {
   const obstacle = protectionObstacle(view, current, earlier, sites)
   if (obstacle === undefined) return
-  const labels = guardsOf(current.Labels).map(labelOf)
+  const labels = guardsOf(current.Labels).map(getLabelName)
   throw wrongState(
     `a rollback cannot keep the protection of ${current.Name}, because ${obstacle}: deploy the earlier version with the labels that you want, or first remove ${labels.join(' and ')}`,
   )

@@ -15,9 +15,9 @@ import {
   firstFailureMs,
   hasNoSuccessor,
   leavingTasks,
-  needOf,
+  findNeededWork,
   planSlotUpdate,
-  progressOf,
+  getSlotProgress,
   type RolloutSlot,
   type SlotUpdate,
 } from './slot-update.js'
@@ -154,14 +154,14 @@ export class Rollout {
     this.#found = nothingFound()
   }
 
-  /** Scans a batch of slots for those that need an update or a move (see `needOf`). */
+  /** Scans a batch of slots for those that need an update or a move (see `findNeededWork`). */
   scan(view: ScanView, slots: readonly RolloutSlot[]): void {
     const { service } = view
     for (const { slotId, tasks } of slots)
       if (tasks.some(awaitsRestart)) this.#restarting.add(keyOfSlot(service.id, slotId))
     for (const slot of slots) {
       const key = keyOfSlot(service.id, slot.slotId)
-      const need = isAhead(service, slot) ? 'update' : needOf(slot, view)
+      const need = isAhead(service, slot) ? 'update' : findNeededWork(slot, view)
       if (need === 'update') this.#recallFailure(key, slot, view)
       this.#sort(key, slot, view)
       this.#found.slots++
@@ -173,7 +173,7 @@ export class Rollout {
     }
   }
 
-  /** Whether the last `scan` found a slot that needs an update or a move (see `needOf`). */
+  /** Whether the last `scan` found a slot that needs an update or a move (see `findNeededWork`). */
   get isNeeded(): boolean {
     return this.#found.needs > 0
   }
@@ -231,7 +231,7 @@ export class Rollout {
       if (next === undefined) break
       const [key, slotId] = next
       const slot = { slotId, tasks: view.tasksOf(key) }
-      if (needOf(slot, view) === undefined || isPausedNode(slotId, view)) continue
+      if (findNeededWork(slot, view) === undefined || isPausedNode(slotId, view)) continue
       updates.push(planSlotUpdate(slot, view))
       this.#activate(key, slotId, nowMs)
     }
@@ -359,10 +359,10 @@ export class Rollout {
     const isPaced = isUpdating(service) || this.#restarting.size > 0
     // An update that is about to begin has no status yet.
     const mustServe = isPaced || this.#total > 0 || isAhead(service, slot)
-    const progress = progressOf(slot, view, this.#failedAtMs.get(key), { isPaced, mustServe })
+    const progress = getSlotProgress(slot, view, this.#failedAtMs.get(key), { isPaced, mustServe })
     // A node that returns gets the good release, so its slot needs another turn.
     if (progress.kind === 'unplaceable' || progress.kind === 'gone') this.#failedAtMs.delete(key)
-    const own = progress.kind === 'dirty' ? priorityOf(slot, view) : undefined
+    const own = progress.kind === 'dirty' ? getPriority(slot, view) : undefined
     for (const [priority, queue] of this.#queues) {
       if (priority === own) queue.set(key, slotId)
       else queue.delete(key)
@@ -430,7 +430,7 @@ function completed(service: Service, wallMs: number, hasUndecided: boolean): Upd
   }
 }
 
-function priorityOf(slot: RolloutSlot, view: ScanView): Priority {
+function getPriority(slot: RolloutSlot, view: ScanView): Priority {
   const { tasks } = slot
   if (isUnplaceable(tasks)) return 'unplaceable'
   const serving = tasks.filter(servesAsDesired)

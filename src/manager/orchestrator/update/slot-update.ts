@@ -15,7 +15,7 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isRollback, isRollingBack } from '../../../model/services/update-state.js'
-import { candidateOf, holderOf } from '../../policy/holder.js'
+import { findCandidate, holderOf } from '../../policy/holder.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsRound, movedRestart } from '../restart-policy.js'
 import {
@@ -25,9 +25,9 @@ import {
   isLeaving,
   isOutdated,
   isRestarting,
-  moveTargetOf,
-  orderOf,
-  targetOf,
+  getMoveTarget,
+  chooseUpdateOrder,
+  getTargetRelease,
   type SlotContext,
 } from '../slot.js'
 import { statusTimeMs, updateRules } from '../spec.js'
@@ -80,7 +80,7 @@ export function leavingTasks({ slotId, tasks }: RolloutSlot, { nodeOf }: SlotCon
  * - `update`: it has an outdated task.
  * - `move`: its task must leave its node, or restart.
  */
-export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
+export function findNeededWork(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
   const filling = fillingTasks(service, slot.tasks)
   const mustLeave = filling.some((task) => leaves(slot.slotId, task, context))
@@ -100,7 +100,7 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
 }
 
 /** Describes a task to its successor, if it accepts connections or was meant to. */
-function listeningOf(task: Task): Predecessor | undefined {
+function describePredecessor(task: Task): Predecessor | undefined {
   if (!isServing(task)) return mustListen(task) ? task.rollout?.predecessor : undefined
   // The node does not look for the ports of such a task.
   const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !hasDialledPorts(task)
@@ -117,7 +117,7 @@ interface Pace {
 }
 
 /** Returns the progress of a slot's update or move. */
-export function progressOf(
+export function getSlotProgress(
   { slotId, tasks }: RolloutSlot,
   context: SlotContext,
   failedAtMs: number | undefined,
@@ -132,7 +132,7 @@ export function progressOf(
     if (isInvalidNode(node)) return { kind: 'unplaceable' }
   }
   const filling = fillingTasks(service, tasks)
-  const release = targetOf(service, holderOf(tasks))
+  const release = getTargetRelease(service, holderOf(tasks))
   const updated = filling.find(
     (task) => !isOutdated(task, release, context) && !leaves(slotId, task, context),
   )
@@ -165,7 +165,7 @@ export function progressOf(
 /** Gives a slot its candidate, in order to update, move or restart it. `planSlot` does the rest. */
 export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotContext): SlotUpdate {
   const holder = holderOf(tasks)
-  const release = targetOf(context.service, holder)
+  const release = getTargetRelease(context.service, holder)
   const live = tasks.filter(isLive)
   const isCurrent = (task: Task) => !isOutdated(task, release, context)
   if (holder === undefined || live.some((task) => isCurrent(task) && !leaves(slotId, task, context)))
@@ -173,11 +173,11 @@ export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotCont
   // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
   // unless the service has ports or routes. It is then a server, and its node may just be late to notice that it listens.
   const isServer = (release.spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(release.spec.Labels)
-  const [predecessor] = live.flatMap((task) => listeningOf(task) ?? [])
+  const [predecessor] = live.flatMap((task) => describePredecessor(task) ?? [])
   const neverListened = !isServer && live.length > 0 && live.every(isPortless)
-  const nodeId = moveTargetOf(holder, context)
-  const startsFirst = runsAsDesired(holder) && orderOf(holder, context) === 'start-first'
-  const former = candidateOf(live)
+  const nodeId = getMoveTarget(holder, context)
+  const startsFirst = runsAsDesired(holder) && chooseUpdateOrder(holder, context) === 'start-first'
+  const former = findCandidate(live)
   return {
     slotId,
     shutdownTaskIds: former === undefined ? [] : [former.id],

@@ -20,7 +20,7 @@ import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { hasChanged, openDeployment } from '../../policy/deployments.js'
 import { wouldGiveBack } from '../../policy/holder.js'
-import { predecessorOf } from '../../policy/successors.js'
+import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
 import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
@@ -91,7 +91,7 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
   // Docker's updates count an early exit with 0 as a failure, because servers have `on-failure` too.
   const mayExit = task.origin?.fromCompose === true || !isUpdating(service)
   // A task that exits while its predecessor still serves can never replace it.
-  if (isDone) return (mayExit || runsOnlyOnce(task)) && predecessorOf(view, task) === undefined
+  if (isDone) return (mayExit || runsOnlyOnce(task)) && findPredecessor(view, task) === undefined
   if (mayExit && !mustListen(task) && hasEndedRound(task, ranMs)) return true
   if (isMonitored(task)) return task.status.isHealthy === true
   return ranMs !== undefined && ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)

@@ -50,19 +50,19 @@ export function failingFilters(state: NodeInfo, requirements: Requirements): rea
 
 /** Returns a cache key. Requirements with the same key pass the load-independent filters on the same nodes. */
 export function nodeKey(requirements: Requirements): string {
-  return keyOf(nodeFilters, requirements)
+  return buildCacheKey(nodeFilters, requirements)
 }
 
 /** Like `nodeKey`, but covers all filters, including those that depend on a node's load (such as free resources). */
 export function filterKey(requirements: Requirements): string {
-  return keyOf(filters, requirements)
+  return buildCacheKey(filters, requirements)
 }
 
 function passes(filter: Filter, state: NodeInfo, requirements: Requirements): boolean {
   return !filter.appliesTo(requirements) || filter.passes(state, requirements)
 }
 
-function keyOf(some: readonly Filter[], requirements: Requirements): string {
+function buildCacheKey(some: readonly Filter[], requirements: Requirements): string {
   return JSON.stringify(
     some.map((filter) => (filter.appliesTo(requirements) ? filter.key(requirements) : null)),
   )

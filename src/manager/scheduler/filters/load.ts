@@ -56,12 +56,12 @@ export const maxReplicas: Filter = {
   name: 'max replicas',
   dependsOn: 'load',
   appliesTo: ({ maxReplicas: limit, serviceId }) => limit > 0 && serviceId !== undefined,
-  passes: (state, { maxReplicas: limit, serviceId }) => state.activeOf(serviceId) < limit,
+  passes: (state, { maxReplicas: limit, serviceId }) => state.countActive(serviceId) < limit,
   key: ({ maxReplicas: limit, serviceId }) => [limit, serviceId],
   // Docker's exact wording. Unlike other filters' messages, it does not say how many nodes were rejected.
   summary: () => 'max replicas per node limit exceed',
   explain: (state, { maxReplicas: limit, serviceId }) => [
-    `runs ${state.activeOf(serviceId)} of at most ${limit} tasks of the service`,
+    `runs ${state.countActive(serviceId)} of at most ${limit} tasks of the service`,
   ],
 }
 
@@ -84,12 +84,12 @@ export const antiAffinity: Filter = {
   dependsOn: 'load',
   appliesTo: ({ antiAffinity: requirements }) => requirements.length > 0,
   passes: (state, { antiAffinity: requirements }) =>
-    requirements.every(({ services }) => !state.hasAnyOf(services)),
+    requirements.every(({ services }) => !state.runsAnyService(services)),
   key: ({ antiAffinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
   summary: (nodes) => `anti-affinity not satisfied on ${nodes}`,
   explain: (state, { antiAffinity: requirements }) =>
     requirements
-      .filter(({ services }) => state.hasAnyOf(services))
+      .filter(({ services }) => state.runsAnyService(services))
       .map(({ text }) => `runs a task of ${text}`),
 }
 
@@ -102,7 +102,7 @@ export function meetsAffinity(
   { services }: AffinityTarget,
   { serviceId }: Requirements,
 ): boolean {
-  if (state.hasAnyOf(services)) return true
+  if (state.runsAnyService(services)) return true
   if (serviceId === undefined || !services.has(serviceId)) return false
   return ![...services].some((id) => state.neighbours.activeByNode(id).size > 0)
 }

@@ -2,7 +2,7 @@ import { mayComplete } from '../../../model/stacks/compose-service.js'
 import { localMountsIn, type LocalMount } from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import type { Service, Task } from '../../../model/objects.js'
-import { placementOf } from '../../policy/placement.js'
+import { getPlacement } from '../../policy/placement.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import { hasCompleted, isLive, isRunning, runsOnlyOnce } from '../../../model/tasks/task-predicates.js'
@@ -26,7 +26,7 @@ const notNow = (text: string): Obstacle => ({ text, temporary: true })
  * Returns the reason why a service cannot be rebalanced, or undefined if it can. Only replicated services without local
  * data are rebalanced, and only while all replicas are running and no update is in progress.
  */
-export function obstacleOf(
+export function findRebalanceObstacle(
   service: Service,
   tasks: readonly Task[],
   facts: ClusterFacts,
@@ -37,7 +37,7 @@ export function obstacleOf(
   if (isJob(service.spec)) return never('is a job')
   const isDone = !tasks.some(isLive) && tasks.some((task) => hasCompleted(task) && mayComplete(task))
   if (isDone || mustComplete(facts.view, service)) return never('ends when its work is done')
-  const { strategy = facts.defaultStrategy } = placementOf(service.spec.Labels)
+  const { strategy = facts.defaultStrategy } = getPlacement(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')
   const volume = keptOnNode(service.spec, tasks)

@@ -9,7 +9,7 @@ import { branchPath } from '../node-class.js'
 import type { NodeSet } from '../node-set.js'
 import type { NodeInfo } from '../node-info.js'
 import { preferencesMet } from '../ranking.js'
-import { requirementsOf, type Requirements } from '../requirements.js'
+import { getRequirements, type Requirements } from '../requirements.js'
 
 /** A proposal to move one task to another node. */
 export interface Move {
@@ -71,7 +71,7 @@ export class MovePlanner {
     const movable = tasks.filter((task) => this.#isMovable(task))
     const [first] = movable
     if (first === undefined) return undefined
-    const requirements = requirementsOf(first, this.#facts)
+    const requirements = getRequirements(first, this.#facts)
     const view = new ServiceView(this.#nodes, service, requirements)
     const taskOn = new Map(movable.map((task) => [task.nodeId, task]))
     const all = [...this.#nodes.nodes()]
@@ -82,7 +82,7 @@ export class MovePlanner {
     )
     // Within a branch of the spread, only the fullest source and the emptiest target can make the best move.
     const byBranch = (states: readonly NodeInfo[]) => [
-      ...groupBy(states, (state) => JSON.stringify(view.pathOf(state))).values(),
+      ...groupBy(states, (state) => JSON.stringify(view.getPath(state))).values(),
     ]
     const sources = byBranch(givers).map((states) => states.reduce((a, b) => (view.isFuller(b, a) ? b : a)))
     const targets = byBranch(takers).map((states) => states.reduce((a, b) => (view.isFuller(a, b) ? b : a)))
@@ -97,7 +97,7 @@ export class MovePlanner {
     if (best === undefined || task === undefined) return undefined
     this.#moved.add(task.id)
     this.#nodes.assume(task, best.to.node.id, task.assignment?.genericResources ?? [])
-    return moveOf(service, task, best.from, best.to, best.gain.reason)
+    return buildMove(service, task, best.from, best.to, best.gain.reason)
   }
 
   /** Whether each of the service's running tasks has been running, and each ready node ready, for `settleMs`. */
@@ -163,20 +163,20 @@ class ServiceView {
     this.#service = service
     this.#requirements = requirements
     for (const [state, count] of nodes.activeByNode(service.id)) {
-      const path = this.pathOf(state)
+      const path = this.getPath(state)
       for (let length = 1; length <= path.length; length++)
         addTo(this.#branches, branchKey(path, length), count)
     }
   }
 
-  pathOf(state: NodeInfo): readonly string[] {
+  getPath(state: NodeInfo): readonly string[] {
     return branchPath(this.#requirements, state.node)
   }
 
   isFuller(a: NodeInfo, b: NodeInfo): boolean {
     const difference =
-      a.activeOf(this.#service.id) - b.activeOf(this.#service.id) ||
-      this.#loadOf(a) - this.#loadOf(b) ||
+      a.countActive(this.#service.id) - b.countActive(this.#service.id) ||
+      this.#getLoad(a) - this.#getLoad(b) ||
       b.order - a.order
     return difference > 0
   }
@@ -184,7 +184,7 @@ class ServiceView {
   /** Returns the improvement from moving a task between two nodes, or undefined if the move is not worthwhile. */
   gain(from: NodeInfo, to: NodeInfo): Gain | undefined {
     if (preferencesMet(to, this.#requirements) < preferencesMet(from, this.#requirements)) return undefined
-    const paths = [this.pathOf(from), this.pathOf(to)] as const
+    const paths = [this.getPath(from), this.getPath(to)] as const
     const descriptors = this.#requirements.spreadOver
     for (const [at, descriptor] of descriptors.entries()) {
       const [a, b] = paths.map((path) => this.#branches.get(branchKey(path, at + 1)) ?? 0) as [number, number]
@@ -195,7 +195,7 @@ class ServiceView {
       // exactly one more, a move makes no difference here, so go on to the next criterion.
       if (a - b < 1) return undefined
     }
-    const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]
+    const [a, b] = [from.countActive(this.#service.id), to.countActive(this.#service.id)]
     const level = descriptors.length
     if (a - b >= 2) return spreadGain(level, [hostnameOf(from.node), a], [hostnameOf(to.node), b])
     if (a - b < 1) return undefined
@@ -215,7 +215,8 @@ class ServiceView {
     const [a, b] = [from.reservedFraction, to.reservedFraction]
     // Skip the move if the nodes' reserved fractions are nearly equal, or if it would leave the target fuller than the
     // source.
-    if (a - b < minReservedGap || a - this.#fractionOn(from) < b + this.#fractionOn(to)) return undefined
+    if (a - b < minReservedGap || a - this.#getReservedFraction(from) < b + this.#getReservedFraction(to))
+      return undefined
     const percent = (fraction: number) => `${Math.round(fraction * 100)} %`
     return {
       level,
@@ -224,12 +225,12 @@ class ServiceView {
     }
   }
 
-  #loadOf(state: NodeInfo): number {
+  #getLoad(state: NodeInfo): number {
     return this.#requirements.strategy === 'spread' ? state.reservedFraction : state.active
   }
 
   /** Returns the fraction of a node's resources that one task reserves. */
-  #fractionOn({ nanoCpus, memoryBytes }: NodeInfo): number {
+  #getReservedFraction({ nanoCpus, memoryBytes }: NodeInfo): number {
     const part = (requirements: number, total: number) => (requirements === 0 ? 0 : requirements / total)
     return Math.max(
       part(this.#requirements.nanoCpus, nanoCpus.total),
@@ -242,7 +243,7 @@ function branchKey(path: readonly string[], length: number): string {
   return JSON.stringify(path.slice(0, length))
 }
 
-function moveOf(service: Service, task: Task, from: NodeInfo, to: NodeInfo, reason: string): Move {
+function buildMove(service: Service, task: Task, from: NodeInfo, to: NodeInfo, reason: string): Move {
   return {
     serviceId: service.id,
     serviceName: service.spec.Name,

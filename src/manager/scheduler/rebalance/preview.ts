@@ -3,7 +3,7 @@ import { inSlices } from '../../../env/turns.js'
 import type { Service } from '../../../model/objects.js'
 import { ClusterFacts } from '../cluster-facts.js'
 import type { TimedView } from '../../../store/store.js'
-import { obstacleOf, type Obstacle } from './obstacle.js'
+import { findRebalanceObstacle, type Obstacle } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
 import { nodesAsTheyWillBe } from './rebalancer.js'
 
@@ -31,7 +31,7 @@ export async function previewRebalance(
   const obstacles: RebalancePreview['obstacles'][number][] = []
   let open: Service[] = []
   const check = (service: Service) => {
-    const obstacle = obstacleOf(service, view.tasks.by('service', service.id), facts)
+    const obstacle = findRebalanceObstacle(service, view.tasks.by('service', service.id), facts)
     if (obstacle === undefined) open.push(service)
     else obstacles.push({ serviceId: service.id, serviceName: service.spec.Name, ...obstacle })
   }

@@ -11,7 +11,7 @@ import {
   type Service,
   type Task,
 } from '../../../model/objects.js'
-import { placementOf } from '../../policy/placement.js'
+import { getPlacement } from '../../policy/placement.js'
 import { isDead, isLive, runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../../loop/loop.js'
 import type { Work } from '../../loop/work.js'
@@ -19,7 +19,7 @@ import { slotKey } from '../../../store/index-keys.js'
 import type { Change, Store, Tx, View } from '../../../store/store.js'
 import { ClusterFacts } from '../cluster-facts.js'
 import { NodeSet } from '../node-set.js'
-import { obstacleOf } from './obstacle.js'
+import { findRebalanceObstacle } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
 
 /** How long automatic rebalancing waits for tasks and nodes to settle. See `MoveRules.settleMs`. */
@@ -42,7 +42,7 @@ const requestsPerTransaction = 200
  *
  * To move a task, the rebalancer sets its `moveTo`. The orchestrator then starts a replacement on that node, and stops
  * the old task once the new one is running. Only a few tasks move at a time, and only while all of the service's
- * replicas are running: see `obstacleOf` and `MovePlanner`.
+ * replicas are running: see `findRebalanceObstacle` and `MovePlanner`.
  */
 class Rebalancer implements Loop {
   readonly name = 'rebalancer'
@@ -140,7 +140,7 @@ class Rebalancer implements Loop {
 
   #noteMode({ id, spec }: Service): void {
     const cluster = clusterOf(this.#store.view)
-    const { rebalance = placementOf(cluster?.spec.Labels).rebalance } = placementOf(spec.Labels)
+    const { rebalance = getPlacement(cluster?.spec.Labels).rebalance } = getPlacement(spec.Labels)
     if (rebalance === 'auto') this.#automatic.add(id)
     else this.#automatic.delete(id)
   }
@@ -225,7 +225,7 @@ class Rebalancer implements Loop {
   #obstructedForMs(service: Service, facts: ClusterFacts): number | undefined {
     const restMs = (this.#resting.get(service.id) ?? 0) - this.#env.monotonicMs()
     if (restMs > 0) return restMs
-    const obstacle = obstacleOf(service, this.#store.view.tasks.by('service', service.id), facts)
+    const obstacle = findRebalanceObstacle(service, this.#store.view.tasks.by('service', service.id), facts)
     if (obstacle === undefined) return undefined
     const askedMs = service.rebalanceRequestedMs
     const isForgotten = askedMs !== undefined && this.#store.clock.nowMs() - askedMs >= requestTimeoutMs

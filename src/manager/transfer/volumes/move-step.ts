@@ -18,8 +18,8 @@ import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
 import { isCandidate } from '../../../model/tasks/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
-import { copyOn, isMissing, specOfReplica, tasksUsing, serviceOfReplica } from '../../data/copies.js'
-import { hasReturned, isDownOrRemoved, isLeased, outageOf, sourceCopies } from '../../data/leases.js'
+import { findCopy, isMissing, specOfReplica, tasksUsing, serviceOfReplica } from '../../data/copies.js'
+import { hasReturned, isDownOrRemoved, isLeased, describeOutage, sourceCopies } from '../../data/leases.js'
 import type { Tx, View, TimedView } from '../../../store/store.js'
 import {
   abandonMove,
@@ -228,7 +228,7 @@ export class MoveStep {
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context
     const { from, to } = this.#move
-    const replicas = copyOn(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
+    const replicas = findCopy(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
     for (const task of store.view.tasks.by('localVolume', volumeKey(parseVolumeName(name)))) {
       if (task.desiredState > TaskState.Running || !replicas.includes(replicaName(task))) continue
       // The slot goes on with its holder's release, so a candidate need not fit.
@@ -243,7 +243,7 @@ export class MoveStep {
   async #checkPaths(name: string): Promise<void> {
     const { view } = this.#context.store
     const { from, to } = this.#move
-    const replicas = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
+    const replicas = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
     const args = [...new Set(replicas.map((replica) => specOfReplica(view, replica)))]
       .flatMap((spec) => spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [])
       .filter(
@@ -284,7 +284,7 @@ export class MoveStep {
     await this.#write((tx) => {
       if (mayWrite(tx) || hasReturned(tx, this.#move))
         throw new SwarmError('Unavailable', `${from.hostname} has just returned`)
-      const outage = wasGone ? { ...this.#move.outage, ...outageOf(tx, this.#move) } : undefined
+      const outage = wasGone ? { ...this.#move.outage, ...describeOutage(tx, this.#move) } : undefined
       tx.update('volumeMoves', id, { state: restore ? 'installing' : 'copying', outage, error: undefined })
     })
   }
@@ -391,7 +391,7 @@ export class MoveStep {
 }
 
 function ownerOfMove(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
-  const [replica = ''] = copyOn(view, parseVolumeName(name), from.nodeId)?.users ?? []
+  const [replica = ''] = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
   const service = serviceOfReplica(view, replica)
   return (
     restore?.snapshot.repository ?? (service === undefined ? 'unused volumes' : ownerOfService(service.spec))

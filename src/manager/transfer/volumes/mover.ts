@@ -12,13 +12,13 @@ export function volumeMoverLoop(
   return ({ env, store, newQueue }) => {
     const { view } = store
     const moves = newQueue()
-    /** The fingerprint (`basisOf`) that each unfinished move had when its step began, by move ID. */
+    /** The fingerprint (`fingerprintMove`) that each unfinished move had when its step began, by move ID. */
     const bases = new Map<string, string>()
     /** When this leader first saw each unfinished move, in monotonic time. */
     const seenAtMs = new Map<string, number>()
 
     function restartIfChanged(id: string): void {
-      const basis = basisOf(view, id)
+      const basis = fingerprintMove(view, id)
       if (basis === bases.get(id)) return
       moves.forget(id)
       bases.delete(id)
@@ -58,7 +58,7 @@ export function volumeMoverLoop(
  * Returns a fingerprint of an unfinished move's state and the states of its source and target nodes. When it changes,
  * the running step is restarted. Otherwise the step could hang on a connection to a frozen or unplugged node.
  */
-function basisOf({ volumeMoves, nodes }: View, id: string): string | undefined {
+function fingerprintMove({ volumeMoves, nodes }: View, id: string): string | undefined {
   const move = volumeMoves.get(id)
   if (move === undefined || move.isCleanedUp) return undefined
   return [move.state, ...[move.from, move.to].map(({ nodeId }) => nodes.get(nodeId)?.status.state)].join()

@@ -6,7 +6,7 @@ import { createControl } from '../../../../src/manager/control/index.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import { recordImages } from '../../../../src/manager/policy/local-images.js'
-import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
+import { listNodeObstacles } from '../../../../src/manager/scheduler/index.js'
 import { backupLoop } from '../../../../src/features/backups/manager/backup-loop.js'
 import { checkPlan, type DataPlan } from '../../../../src/features/backups/manager/plans.js'
 import { mayStartJob } from '../../../../src/features/backups/manager/concurrency.js'
@@ -87,7 +87,7 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
       tx.update('localVolumes', id, { users: [`${Name}.1`] })
     })
   }
-  const loops = [backupLoop(obstaclesOn, calleeOf, 'a'), volumeMoverLoop(obstaclesOn, calleeOf)]
+  const loops = [backupLoop(listNodeObstacles, calleeOf, 'a'), volumeMoverLoop(listNodeObstacles, calleeOf)]
   const leader = new LoopRunner(env, store, loops)
   leader.start()
   t.after(() => leader.stop())

@@ -4,7 +4,7 @@ import {
   mustAllowExec,
   mustDeploy,
   mustOwnService,
-  userOf,
+  findUser,
 } from '../../../../src/manager/deployer-rules/admission.js'
 import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
@@ -27,11 +27,14 @@ test('a caller is a user only with its current key, and only until it expires', 
     store: { view },
     user,
   } = await Shop.open()
-  assert.equal(userOf(view, { name: 'ci', from: '' }, 0), undefined)
-  assert.equal(userOf(view, caller, user.expiresAtMs - 1), user)
-  assert.throws(() => userOf(view, { ...caller, fingerprint: 'old' }, 0), { code: 'Unauthenticated' })
-  assert.throws(() => userOf(view, { ...caller, name: 'gone' }, 0), { code: 'Unauthenticated' })
-  assert.throws(() => userOf(view, caller, user.expiresAtMs), { code: 'Unauthenticated', message: /expired/ })
+  assert.equal(findUser(view, { name: 'ci', from: '' }, 0), undefined)
+  assert.equal(findUser(view, caller, user.expiresAtMs - 1), user)
+  assert.throws(() => findUser(view, { ...caller, fingerprint: 'old' }, 0), { code: 'Unauthenticated' })
+  assert.throws(() => findUser(view, { ...caller, name: 'gone' }, 0), { code: 'Unauthenticated' })
+  assert.throws(() => findUser(view, caller, user.expiresAtMs), {
+    code: 'Unauthenticated',
+    message: /expired/,
+  })
 })
 
 test('only a deployer deploys, and only its own stacks', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { confineRequest } from '../../../../src/manager/access/requests.js'
 import type { Control, StackSpec } from '../../../../src/manager/control/interface.js'
-import { controlOf } from '../../../../src/manager/forwarding-control.js'
+import { buildControl } from '../../../../src/manager/forwarding-control.js'
 import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { shopService } from '../../../lib/attacks/escapes.js'
@@ -35,7 +35,7 @@ test('a deployer has these writes, and no others', async () => {
     }
     return true
   }
-  const writes = Object.keys(controlOf(() => assert.fail()))
+  const writes = Object.keys(buildControl(() => assert.fail()))
   assert.deepEqual(writes.filter(isOpen).sort(), [
     'createConfig',
     'createNetwork',

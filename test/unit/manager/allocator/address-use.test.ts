@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { addressUseOf, networksShortOfAddresses } from '../../../../src/manager/allocator/address-use.js'
+import { countAddressUse, networksShortOfAddresses } from '../../../../src/manager/allocator/address-use.js'
 import type { Network } from '../../../../src/model/objects.js'
 import type { NetworkSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -40,7 +40,7 @@ function cluster(one: Network, addresses: readonly string[], state: TaskState = 
 }
 
 test('tasks, services, the gateway and both ends of a subnet use addresses', () => {
-  const use = (one: Network, state?: TaskState) => addressUseOf(cluster(one, ['10.0.1.4'], state), one)
+  const use = (one: Network, state?: TaskState) => countAddressUse(cluster(one, ['10.0.1.4'], state), one)
   const { subnet } = small
   assert.deepEqual(use(network()), [{ subnet, inUse: 5, available: 3, availableFraction: 3 / 8 }])
   assert.deepEqual(use(network(), TaskState.Failed), [
@@ -59,19 +59,19 @@ test('tasks, services, the gateway and both ends of a subnet use addresses', () 
 
 test('a subnet with a range has only the range available', () => {
   const one = network({ range: '10.0.1.4/30' })
-  const [use] = addressUseOf(cluster(one, ['10.0.1.4']), one)
+  const [use] = countAddressUse(cluster(one, ['10.0.1.4']), one)
   assert.deepEqual(use, { subnet: small.subnet, inUse: 5, available: 2, availableFraction: 0.5 })
 })
 
 test('both addresses of a /31 can be allocated', () => {
   const one = network({ subnet: '10.0.1.2/31', gateway: '10.0.1.3' })
-  const use = addressUseOf(cluster(one, []), one)
+  const use = countAddressUse(cluster(one, []), one)
   assert.deepEqual(use, [{ subnet: '10.0.1.2/31', inUse: 2, available: 0, availableFraction: 0 }])
 })
 
 test('a gateway at the end of a subnet counts once', () => {
   const one = network({ gateway: '10.0.1.7' })
-  const use = addressUseOf(cluster(one, ['10.0.1.1', '10.0.1.3', '10.0.1.4', '10.0.1.5', '10.0.1.6']), one)
+  const use = countAddressUse(cluster(one, ['10.0.1.1', '10.0.1.3', '10.0.1.4', '10.0.1.5', '10.0.1.6']), one)
   assert.deepEqual(use, [{ subnet: small.subnet, inUse: 8, available: 0, availableFraction: 0 }])
 })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AddressPool } from '../../../../src/manager/allocator/address-pool.js'
-import { defaultPoolsOf } from '../../../../src/manager/allocator/default-pools.js'
+import { getDefaultPools } from '../../../../src/manager/allocator/default-pools.js'
 import { isNodeLocal, NetworkSpaces } from '../../../../src/manager/allocator/network-space.js'
 import { NumberSpace } from '../../../../src/manager/allocator/number-space.js'
 import { PortSpace, type PortsOutcome } from '../../../../src/manager/allocator/port-space.js'
@@ -76,9 +76,9 @@ test('the waiting list returns the objects that wait for a freed resource, oldes
   list.add('c', 'no port', undefined)
   list.add('d', 'no address', 'net')
   list.add('a', 'still none', 'net')
-  assert.deepEqual([list.size, list.reasonOf('a'), list.reasonOf('x')], [4, 'still none', undefined])
+  assert.deepEqual([list.size, list.getReason('a'), list.getReason('x')], [4, 'still none', undefined])
   assert.deepEqual(list.take('net', 2), ['b', 'd'])
-  assert.equal(list.reasonOf('b'), undefined, 'b waits no longer')
+  assert.equal(list.getReason('b'), undefined, 'b waits no longer')
   assert.deepEqual(list.take('net', Infinity), ['a'])
   assert.deepEqual(list.takeAll(), ['c'])
   assert.equal(list.size, 0)
@@ -163,7 +163,7 @@ test('the first and last addresses are allocated only if a subnet has no others'
   assert.deepEqual(all('10.0.0.2/32'), ['10.0.0.2', undefined])
 })
 
-const defaults = defaultPoolsOf(undefined)
+const defaults = getDefaultPools(undefined)
 const withIpam = (id: string, ...Config: IPAMConfig[]) =>
   aNetwork({ id, spec: { Name: id, Driver: 'overlay', IPAM: { Config } } })
 
@@ -247,7 +247,7 @@ test('a network with IPv6 has a subnet of each family, and allocates addresses i
 
 test('networks get /24 subnets of 10.0.0.0/8 unless the swarm has other default pools', () => {
   const four = (pools: readonly string[], subnetSize: number) => {
-    const given = defaultPoolsOf({ id: 'c', defaultAddressPools: pools, subnetSize })[4]
+    const given = getDefaultPools({ id: 'c', defaultAddressPools: pools, subnetSize })[4]
     return [...given.pools.map(formatIpSubnet), given.prefixLength]
   }
   assert.deepEqual(four([], 0), ['10.0.0.0/8', '172.16.0.0/16', 24])
@@ -268,7 +268,7 @@ for (const [what, routes, expected, pools = []] of [
 ] as const)
   test(`a network gets ${expected} if the nodes route ${what}`, () => {
     const nodes = routes.map((route) => ({ dataPath: { addr: '', routedSubnets: [route] } }))
-    const avoiding = defaultPoolsOf({ id: 'c', defaultAddressPools: pools, subnetSize: 0 }, nodes)
+    const avoiding = getDefaultPools({ id: 'c', defaultAddressPools: pools, subnetSize: 0 }, nodes)
     const spaces = new NetworkSpaces()
     const subnetOf = (network: Network) => spaces.allocate(network, avoiding).ipam?.configs[0]?.subnet
     assert.equal(subnetOf(aNetwork({ id: 'a' })), expected)
@@ -277,7 +277,7 @@ for (const [what, routes, expected, pools = []] of [
 
 test('the IPv6 subnets of two swarms differ', () => {
   const prefixes = ['a', 'b'].map((id) =>
-    defaultPoolsOf({ id, defaultAddressPools: [], subnetSize: 0 })[6].pools.map(formatIpSubnet),
+    getDefaultPools({ id, defaultAddressPools: [], subnetSize: 0 })[6].pools.map(formatIpSubnet),
   )
   assert.notDeepEqual(prefixes[0], prefixes[1])
 })

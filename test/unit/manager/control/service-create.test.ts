@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { localNetworksIn } from '../../../../src/manager/control/services/resolve-networks.js'
+import { findLocalNetworks } from '../../../../src/manager/control/services/resolve-networks.js'
 import { Fixture, aSpec } from './fixture.js'
 
 test('a minimal service is stored as Docker shows it', async () => {
@@ -192,6 +192,6 @@ test("a spec's networks that the swarm lacks are looked up on this host", async 
   }
   const networks = (...names: string[]) => names.map((Target) => ({ Target }))
   const spec = aSpec({ Networks: networks('old') }, {}, { Networks: networks('shared', 'bridge', 'gone') })
-  assert.deepEqual(await localNetworksIn(context, spec), { bridge: 'local bridge', old: 'local old' })
-  assert.deepEqual(await localNetworksIn(context, {}), {})
+  assert.deepEqual(await findLocalNetworks(context, spec), { bridge: 'local bridge', old: 'local old' })
+  assert.deepEqual(await findLocalNetworks(context, {}), {})
 })

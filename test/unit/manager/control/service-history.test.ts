@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Service } from '../../../../src/model/objects.js'
-import { currentRevision, revisionLimit, revisionsOf } from '../../../../src/manager/policy/revisions.js'
+import { currentRevision, revisionLimit, listRevisions } from '../../../../src/manager/policy/revisions.js'
 import { Fixture, aSpec, assertRpcFails } from './fixture.js'
 
 const image = (n: number) => aSpec({}, { Image: `busybox:${n}` })
@@ -13,12 +13,12 @@ function imageOf({ spec }: Pick<Service, 'spec'>): string | undefined {
 test('former specs are kept, numbered from 1, with their times and causes', async () => {
   const fixture = new Fixture()
   const { id, createdAtMs } = await fixture.addService(image(1))
-  assert.deepEqual(revisionsOf(fixture.store.view, id), [])
+  assert.deepEqual(listRevisions(fixture.store.view, id), [])
   fixture.env.advance(1000)
   await fixture.update(fixture.service(id), image(2))
   fixture.env.advance(1000)
   await fixture.update(fixture.service(id), image(2), { rollback: 'previous' })
-  const kept = revisionsOf(fixture.store.view, id)
+  const kept = listRevisions(fixture.store.view, id)
   assert.deepEqual(
     kept.map((revision) => [revision.number, imageOf(revision), revision.setAtMs, revision.replacedBy]),
     [
@@ -36,14 +36,14 @@ test('an update that changes nothing creates no revision', async () => {
   const fixture = new Fixture()
   const { id } = await fixture.addService(image(1))
   await fixture.update(fixture.service(id), image(1))
-  assert.deepEqual(revisionsOf(fixture.store.view, id), [])
+  assert.deepEqual(listRevisions(fixture.store.view, id), [])
 })
 
 test('the oldest specs are deleted, and all of them with the service', async () => {
   const fixture = new Fixture()
   const { id } = await fixture.addService(image(1))
   for (let n = 2; n <= revisionLimit + 5; n++) await fixture.update(fixture.service(id), image(n))
-  const numbers = revisionsOf(fixture.store.view, id).map(({ number }) => number)
+  const numbers = listRevisions(fixture.store.view, id).map(({ number }) => number)
   assert.deepEqual(
     numbers,
     Array.from({ length: revisionLimit }, (_, n) => n + 5),
@@ -57,7 +57,7 @@ test('a rollback can go to any kept spec, which becomes the newest', async () =>
   const { id } = await fixture.addService(image(1))
   for (const n of [2, 3, 4]) await fixture.update(fixture.service(id), image(n))
   const before = fixture.service(id)
-  const revision = revisionsOf(fixture.store.view, id)[1]
+  const revision = listRevisions(fixture.store.view, id)[1]
   await fixture.control.rollbackService({ id: 'web', revision: 2 })
   const after = fixture.service(id)
   assert.equal(imageOf(after), 'busybox:2')
@@ -110,5 +110,5 @@ test('a revision shares the former spec instead of copying it', async () => {
   const { id } = await fixture.addService(image(1))
   const first = fixture.service(id).spec
   await fixture.update(fixture.service(id), image(2))
-  assert.equal(revisionsOf(fixture.store.view, id)[0]?.spec, first)
+  assert.equal(listRevisions(fixture.store.view, id)[0]?.spec, first)
 })

@@ -5,8 +5,8 @@ import type { LocalVolume, Service, Task, VolumeMove } from '../../../../src/mod
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
-  copiesOf,
-  copyOn,
+  listCopies,
+  findCopy,
   copyUsedBy,
   ensureCopy,
   holdOn,
@@ -20,7 +20,7 @@ import {
   isNonLocal,
   isUnrecorded,
 } from '../../../../src/manager/data/mounts.js'
-import { abandonMove, activeMoveOf, completeMove, holdVolumes } from '../../../../src/manager/data/moves.js'
+import { abandonMove, findActiveMove, completeMove, holdVolumes } from '../../../../src/manager/data/moves.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -57,7 +57,7 @@ async function aStore({ services = [], tasks = [], copies = {} }: Contents = {})
 test('a volume has one record for each node, with the host name if it is known', async () => {
   const store = await aStore({ copies: { a: { users: ['db.1'] }, b: {} } })
   await store.update((tx) => ensureCopy(tx, data, 'a'))
-  const records = copiesOf(store.view, data).map(({ hostname, users }) => [hostname, users])
+  const records = listCopies(store.view, data).map(({ hostname, users }) => [hostname, users])
   assert.deepEqual(
     new Set(records),
     new Set([
@@ -65,7 +65,7 @@ test('a volume has one record for each node, with the host name if it is known',
       ['b', []],
     ]),
   )
-  assert.equal(copyOn(store.view, { ...data, type: 'bind' }, 'a'), undefined)
+  assert.equal(findCopy(store.view, { ...data, type: 'bind' }, 'a'), undefined)
 })
 
 test('a task uses a volume on its node from its assignment until it ends', async () => {
@@ -91,7 +91,7 @@ test('a copy on a node without a description is named by the node ID', async () 
 test('the ID of a copy is the same in every build', async () => {
   const { view } = await aStore({ copies: { a: {} } })
   // The start of the SHA-256 of `a volume data`.
-  assert.equal(copyOn(view, data, 'a')?.id, '84edc6e87be036d497798125d')
+  assert.equal(findCopy(view, data, 'a')?.id, '84edc6e87be036d497798125d')
 })
 
 test('the volumes of a task need a record once it may have written to them', async () => {
@@ -170,7 +170,7 @@ async function aMove(copies: NonNullable<Contents['copies']>) {
   })
   const move = (): VolumeMove => store.view.volumeMoves.get('m') ?? assert.fail()
   const records = () =>
-    Object.fromEntries(copiesOf(store.view, data).map(({ nodeId, users, hold }) => [nodeId, [users, hold]]))
+    Object.fromEntries(listCopies(store.view, data).map(({ nodeId, users, hold }) => [nodeId, [users, hold]]))
   return { store, move, records }
 }
 
@@ -184,12 +184,12 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
     ['a', 'b', 'c'].map((nodeId) => holdOn(store.view, dbTask(), nodeId)),
     [hold, hold, undefined],
   )
-  assert.deepEqual([activeMoveOf(store.view, 'data')?.state, move().placeholders], ['stopping', []])
-  assert.equal(activeMoveOf(store.view, 'logs'), undefined)
+  assert.deepEqual([findActiveMove(store.view, 'data')?.state, move().placeholders], ['stopping', []])
+  assert.equal(findActiveMove(store.view, 'logs'), undefined)
   await store.update((tx) => completeMove(tx, move(), ['saved']))
   assert.deepEqual(records(), { a: [[], undefined], b: [['db.2', 'db.1'], undefined] })
   assert.deepEqual([move().state, move().setAsideVolumes], ['done', ['saved']])
-  assert.equal(activeMoveOf(store.view, 'data'), undefined)
+  assert.equal(findActiveMove(store.view, 'data'), undefined)
 })
 
 test('a move lifts only its own holds', async () => {
@@ -204,7 +204,7 @@ test('a move lifts only its own holds', async () => {
 
 test('an abandoned move releases the volume, and deletes the unused records that it has created', async () => {
   const failed = await aMove({ a: {} })
-  assert.deepEqual(failed.move().placeholders, [copyOn(failed.store.view, data, 'b')?.id])
+  assert.deepEqual(failed.move().placeholders, [findCopy(failed.store.view, data, 'b')?.id])
   await failed.store.update((tx) => abandonMove(tx, failed.move(), 'disk full'))
   assert.deepEqual(failed.records(), { a: [[], undefined] })
   assert.deepEqual([failed.move().state, failed.move().error], ['failed', 'disk full'])

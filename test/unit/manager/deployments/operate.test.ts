@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { judgeReplicas } from '../../../../src/manager/deployments/service-verdict.js'
-import { worstOf } from '../../../../src/manager/deployments/verdict.js'
+import { pickWorst } from '../../../../src/manager/deployments/verdict.js'
 import type { Dependency } from '../../../../src/model/stacks/dependencies.js'
 import { isRunning, mayRun, stopTimeoutSeconds } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -25,7 +25,8 @@ const runningIds = (stack: Stack, name: string) =>
     .map(({ id }) => id)
 
 const verdictOn = ({ h: { store } }: Stack) =>
-  worstOf(store.view.services.list().map((one) => judgeReplicas(store.view, one, store.clock.nowMs()))).state
+  pickWorst(store.view.services.list().map((one) => judgeReplicas(store.view, one, store.clock.nowMs())))
+    .state
 
 /** Lets a minute pass, and returns the distinct values that `look` has had in a row. */
 async function seen({ h }: Stack, look: () => unknown): Promise<readonly string[]> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { incidentsOf } from '../../../../src/manager/deployments/incidents.js'
+import { listIncidents } from '../../../../src/manager/deployments/incidents.js'
 import { findAttempt } from '../../../../src/manager/policy/deployments.js'
 import type { TaskStatus } from '../../../../src/model/objects.js'
 import { isDesired } from '../../../../src/model/tasks/task-predicates.js'
@@ -120,7 +120,7 @@ for (const [what, error, victim, isReported] of [
     for (const spec of [service('other:1'), service('limited:1', limited)])
       await shop.create({ ...spec, Labels: {} })
     const incidents = () =>
-      incidentsOf(h.store.view, findAttempt(h.store.view, attempt().id) ?? assert.fail()).map(
+      listIncidents(h.store.view, findAttempt(h.store.view, attempt().id) ?? assert.fail()).map(
         (one) => `${one.kind} ${one.serviceName}`,
       )
     await shop.deploy([service('db:1'), service('web:1')])

@@ -10,7 +10,7 @@ import type { DeploymentCheck } from '../../../../src/manager/deployments/check.
 import { deploymentLoop } from '../../../../src/manager/deployments/deployment-loop.js'
 import { hasUndoneItself } from '../../../../src/manager/deployments/service-verdict.js'
 import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
-import { deploymentsOf } from '../../../../src/manager/policy/deployments.js'
+import { listDeployments } from '../../../../src/manager/policy/deployments.js'
 import { findProblems } from '../../../../src/manager/problems/index.js'
 import { leaderFacts } from '../../../../src/manager/problems/problem.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
@@ -71,7 +71,7 @@ export async function openStack(
   const written = async <T>(write: Promise<T>) => (await Promise.all([write, h.run(5)]))[0]
   await written(control().createNetwork({ spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } }))
   const named = (name: string) => h.store.view.services.by('name', name)[0] ?? assert.fail(name)
-  const attempt = () => deploymentsOf(h.store.view, 'shop').at(-1)?.attempt ?? assert.fail('no deployment')
+  const attempt = () => listDeployments(h.store.view, 'shop').at(-1)?.attempt ?? assert.fail('no deployment')
   const history = () => stackHistory(h.store.view, 'shop')
 
   function begin(

@@ -11,7 +11,7 @@ async function start(t: TestContext, isUp: boolean) {
     host.probes++
     return Promise.resolve(host.isUp)
   }
-  const cluster = await Fixture.start({ dispatcher: { probeOf: (id) => (id === 'n1' ? probe : undefined) } })
+  const cluster = await Fixture.start({ dispatcher: { getProbe: (id) => (id === 'n1' ? probe : undefined) } })
   t.after(() => cluster.dispatcher.stop())
   const agent = await cluster.open()
   const state = () => cluster.node()?.status.state

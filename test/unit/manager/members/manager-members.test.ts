@@ -98,14 +98,18 @@ test('the leader decides which managers are reachable', async () => {
   raft.voter('m1', 'n1')
   raft.voter('m2', 'n2', { active: false })
   const expected = { leader: false, reachability: 'unreachable', addr: 'n2:2377', lag: 0 }
-  assert.deepEqual(members.statusOf('n2'), expected)
+  assert.deepEqual(members.getManagerStatus('n2'), expected)
   const reported = members.reachabilities()
   raft.isLeader = false
-  assert.equal(members.statusOf('n2')?.reachability, 'reachable', 'a slow reply of the leader is no alarm')
-  assert.equal(members.statusOf('n1')?.reachability, 'reachable')
+  assert.equal(
+    members.getManagerStatus('n2')?.reachability,
+    'reachable',
+    'a slow reply of the leader is no alarm',
+  )
+  assert.equal(members.getManagerStatus('n1')?.reachability, 'reachable')
   members.learnReachabilities(reported)
-  assert.equal(members.statusOf('n2')?.reachability, 'unreachable')
-  assert.equal(members.statusOf('n9'), undefined)
+  assert.equal(members.getManagerStatus('n2')?.reachability, 'unreachable')
+  assert.equal(members.getManagerStatus('n9'), undefined)
 })
 
 test('without a leader, a manager vouches only for itself', async () => {
@@ -114,6 +118,6 @@ test('without a leader, a manager vouches only for itself', async () => {
   raft.voter('self', 'n1')
   raft.voter('m2', 'n2')
   members.learnReachabilities({ n1: 'unreachable', n2: 'reachable' })
-  assert.equal(members.statusOf('n1')?.reachability, 'reachable')
-  assert.equal(members.statusOf('n2')?.reachability, 'unknown')
+  assert.equal(members.getManagerStatus('n1')?.reachability, 'reachable')
+  assert.equal(members.getManagerStatus('n2')?.reachability, 'unknown')
 })

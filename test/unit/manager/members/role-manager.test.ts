@@ -33,19 +33,19 @@ async function newRoles(
   roles.start()
   t.after(() => roles.stop())
   await env.advanceAsync(100)
-  const roleOf = (id: string) => store.view.nodes.get(id)?.role
-  return { env, raft, store, roleOf }
+  const getRole = (id: string) => store.view.nodes.get(id)?.role
+  return { env, raft, store, getRole }
 }
 
 test('a promoted node is a manager at once', async (t) => {
-  const { roleOf } = await newRoles(t, { n1: ['manager', 'manager'], n2: ['worker', 'manager'] }, (raft) =>
+  const { getRole } = await newRoles(t, { n1: ['manager', 'manager'], n2: ['worker', 'manager'] }, (raft) =>
     raft.voter('m1', 'n1'),
   )
-  assert.equal(roleOf('n2'), 'manager')
+  assert.equal(getRole('n2'), 'manager')
 })
 
 test('a demoted node leaves Raft and then becomes a worker', async (t) => {
-  const { raft, store, roleOf } = await newRoles(
+  const { raft, store, getRole } = await newRoles(
     t,
     { n1: ['manager', 'manager'], n2: ['manager', 'worker'] },
     (fake) => {
@@ -54,12 +54,12 @@ test('a demoted node leaves Raft and then becomes a worker', async (t) => {
     },
   )
   assert.deepEqual(raft.removedIds, ['m2'])
-  assert.equal(roleOf('n2'), 'worker')
+  assert.equal(getRole('n2'), 'worker')
   assert.equal(store.view.nodes.get('n2')?.managerAddr, undefined)
 })
 
 test('a demotion waits until it no longer breaks the quorum', async (t) => {
-  const { env, raft, roleOf } = await newRoles(
+  const { env, raft, getRole } = await newRoles(
     t,
     { n1: ['manager', 'manager'], n2: ['manager', 'worker'], n3: ['manager', 'manager'] },
     (fake) => {
@@ -68,15 +68,15 @@ test('a demotion waits until it no longer breaks the quorum', async (t) => {
       fake.voter('m3', 'n3', { active: false })
     },
   )
-  assert.equal(roleOf('n2'), 'manager')
+  assert.equal(getRole('n2'), 'manager')
   raft.members = raft.members.map((member) => ({ ...member, active: true }))
   await env.advanceAsync(1000)
   assert.deepEqual(raft.removedIds, ['m2'])
-  assert.equal(roleOf('n2'), 'worker')
+  assert.equal(getRole('n2'), 'worker')
 })
 
 test('a demoted leader transfers leadership, and its successor removes it from Raft', async (t) => {
-  const { raft, roleOf } = await newRoles(
+  const { raft, getRole } = await newRoles(
     t,
     { n1: ['manager', 'worker'], n2: ['manager', 'manager'] },
     (fake) => {
@@ -86,7 +86,7 @@ test('a demoted leader transfers leadership, and its successor removes it from R
   )
   assert.equal(raft.transfers, 1)
   assert.deepEqual(raft.removedIds, [])
-  assert.equal(roleOf('n1'), 'manager')
+  assert.equal(getRole('n1'), 'manager')
 })
 
 test('a learner gets its vote when it has caught up', async (t) => {

@@ -6,7 +6,7 @@ import { latestClusterVersion } from '../../../../src/model/cluster/cluster-vers
 import type { Node, Task } from '../../../../src/model/objects.js'
 import type { Mount, Resources, ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { fitsInsteadOf, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { fitsAsReplacement, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { csiVolume } from '../../../lib/fakes/fake-csi-plugin.js'
@@ -36,7 +36,7 @@ async function updated(template: TaskSpec, more: ServiceSpec = {}) {
 function isInTheWayOn(old: Task, desired: Task, node: Node, tasks: readonly Task[], view = emptyTables()) {
   view.nodes.set(node.id, node)
   for (const task of tasks) view.tasks.set(task.id, task)
-  return fitsInsteadOf(timed(view), desired, old)
+  return fitsAsReplacement(timed(view), desired, old)
 }
 
 const fallback = 'update in progress: stop-first on slot 1, where the old task is in the way'

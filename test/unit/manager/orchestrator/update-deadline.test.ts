@@ -6,7 +6,7 @@ import { serviceState } from '../../../../src/manager/orchestrator/index.js'
 import type { PortFault } from '../../../../src/model/objects.js'
 import type { UpdateConfig } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { revisionsOf } from '../../../../src/manager/policy/revisions.js'
+import { listRevisions } from '../../../../src/manager/policy/revisions.js'
 import { Harness, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 
 const minuteMs = 60_000
@@ -54,7 +54,7 @@ test('the deadline rolls an update back, and pauses a rollback that makes no pro
   await h.run(11 * minuteMs)
   assert.equal(state(), 'rollback_started')
   assert.match(message(), /^update rolled back after 10m without progress: web/)
-  assert.equal(revisionsOf(h.store.view, id).at(-1)?.replacedBy, 'failure')
+  assert.equal(listRevisions(h.store.view, id).at(-1)?.replacedBy, 'failure')
   await h.run(10 * minuteMs)
   assert.equal(state(), 'rollback_paused')
   assert.match(message(), /web\.\d accepts no connections on node001$/)

@@ -4,7 +4,7 @@ import type { Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec, UpdateConfig } from '../../../../src/model/spec/index.js'
 import { isOpeningPorts } from '../../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { revisionsOf } from '../../../../src/manager/policy/revisions.js'
+import { listRevisions } from '../../../../src/manager/policy/revisions.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 import { inOrder } from './builders.js'
 
@@ -266,7 +266,7 @@ test('rollback: a failure restores the previous spec, which is then forgotten', 
   assert.equal(service.previousSpec, undefined)
   assert.equal(service.previousSpecVersion, undefined)
   // The revision history still contains the failed spec.
-  const kept = revisionsOf(h.store.view, id)
+  const kept = listRevisions(h.store.view, id)
   assert.deepEqual(
     kept.map(({ spec, replacedBy }) => [spec.TaskTemplate?.ContainerSpec?.Image, replacedBy]),
     [

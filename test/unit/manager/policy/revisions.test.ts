@@ -4,7 +4,7 @@ import {
   currentRevision,
   keepRevision,
   removeRevisions,
-  revisionsOf,
+  listRevisions,
 } from '../../../../src/manager/policy/revisions.js'
 import { aService, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
@@ -21,7 +21,7 @@ test('a service keeps its last ten specs, each with the time at which it was set
     assert.equal(store.view.revisions.size, Math.min(count, 10))
   }
   assert.deepEqual(
-    revisionsOf(store.view, 'web').map(({ number, setAtMs, spec }) => [number, setAtMs, spec]),
+    listRevisions(store.view, 'web').map(({ number, setAtMs, spec }) => [number, setAtMs, spec]),
     [3, 4, 5, 6, 7, 8, 9, 10, 11, 12].map((number) => [number, 1000 * number, service.spec]),
   )
   await store.update((tx) => removeRevisions(tx, 'web'))

@@ -4,7 +4,11 @@ import type { Node, Service, Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { ClusterFacts } from '../../../../src/manager/scheduler/cluster-facts.js'
-import { MovePlanner, obstacleOf, previewRebalance } from '../../../../src/manager/scheduler/index.js'
+import {
+  MovePlanner,
+  findRebalanceObstacle,
+  previewRebalance,
+} from '../../../../src/manager/scheduler/index.js'
 import { NodeSet } from '../../../../src/manager/scheduler/node-set.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aNode, aService, timed } from '../../../lib/fakes/builders.js'
@@ -179,7 +183,7 @@ test('an obstacle has a reason, and says whether it is temporary', () => {
   })
   const obstacle = (spec: Partial<ServiceSpec>, tasks = on('a', 1), fields: Partial<Service> = {}) => {
     const web = service(spec, fields)
-    const { text, temporary } = obstacleOf(web, tasks, factsOf(web)) ?? {}
+    const { text, temporary } = findRebalanceObstacle(web, tasks, factsOf(web)) ?? {}
     return text === undefined ? undefined : `${text}${temporary === true ? ', for now' : ''}`
   }
   const strategy = (name: string) => ({ Labels: { 'skep.placement.strategy': name } })

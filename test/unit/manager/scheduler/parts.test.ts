@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { Failures } from '../../../../src/manager/scheduler/failures.js'
-import { claimGenerics, poolOf, remainingPool } from '../../../../src/manager/policy/generic-resources.js'
+import { claimGenerics, buildPool, remainingPool } from '../../../../src/manager/policy/generic-resources.js'
 import { Heap } from '../../../../src/manager/scheduler/heap.js'
 import { byteText, cpuText } from '../../../../src/model/text/units.js'
-import { reservedOn } from '../../../../src/manager/scheduler/index.js'
+import { sumReservations } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { seededRandom } from '../../../lib/fakes/simulated-env.js'
 import { runningTask } from './fixture.js'
@@ -43,7 +43,7 @@ test('five failures within five minutes count as many, per node and spec version
 test('named generic resources are claimed one by one, and freed when their task is gone', () => {
   const name = (Value: string) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })
   const count = (Value: number) => ({ DiscreteResourceSpec: { Kind: 'ssd', Value } })
-  const pool = poolOf([name('a'), count(2), name('b'), count(1)])
+  const pool = buildPool([name('a'), count(2), name('b'), count(1)])
   assert.deepEqual(
     [...pool],
     [
@@ -84,8 +84,8 @@ test('tasks reserve what they ask for until they have ended', () => {
   const spec = { Resources: { Reservations: { NanoCPUs: 1e9, MemoryBytes: 100 } } }
   for (const id of ['a', 'b']) tables.tasks.set(id, runningTask(id, 'n1', { spec }))
   tables.tasks.set('other', runningTask('other', 'n2', { spec }))
-  assert.deepEqual(reservedOn(tables, 'n1'), { nanoCpus: 2e9, memoryBytes: 200 })
+  assert.deepEqual(sumReservations(tables, 'n1'), { nanoCpus: 2e9, memoryBytes: 200 })
   const status = { state: TaskState.Failed, timestampMs: 0, message: '' }
   tables.tasks.set('a', runningTask('a', 'n1', { spec, status }))
-  assert.deepEqual(reservedOn(tables, 'n1'), { nanoCpus: 1e9, memoryBytes: 100 })
+  assert.deepEqual(sumReservations(tables, 'n1'), { nanoCpus: 1e9, memoryBytes: 100 })
 })

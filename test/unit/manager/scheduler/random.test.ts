@@ -8,7 +8,7 @@ import { failingFilter } from '../../../../src/manager/scheduler/filters/index.j
 import { NodeSet } from '../../../../src/manager/scheduler/node-set.js'
 import type { NodeInfo } from '../../../../src/manager/scheduler/node-info.js'
 import { Planner, type Decision } from '../../../../src/manager/scheduler/planner.js'
-import { requirementsOf } from '../../../../src/manager/scheduler/requirements.js'
+import { getRequirements } from '../../../../src/manager/scheduler/requirements.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aNetwork, aNode, aTask, timed } from '../../../lib/fakes/builders.js'
 import { seededRandom } from '../../../lib/fakes/simulated-env.js'
@@ -178,7 +178,9 @@ function summary(set: NodeSet, tasks: Iterable<Task>): unknown {
     memory: state.freeMemoryBytes,
     generics: [...state.freeGenerics],
     active: state.active,
-    services: [...services].filter((id) => state.activeOf(id) > 0).map((id) => [id, state.activeOf(id)]),
+    services: [...services]
+      .filter((id) => state.countActive(id) > 0)
+      .map((id) => [id, state.countActive(id)]),
     ports: [8000, 8001, 8002].filter((port) => state.usesHostPort(`${port}/tcp`)),
   })
   return Array.from(set.nodes(), row).sort((a, b) => (a.id < b.id ? -1 : 1))
@@ -199,7 +201,7 @@ function checkWaiting(cluster: Cluster, set: NodeSet, context: string): void {
   for (const task of cluster.tasks.values()) {
     const isWaiting = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
     if (!isWaiting) continue
-    const requirements = requirementsOf(task, facts)
+    const requirements = getRequirements(task, facts)
     const candidates =
       task.nodeId === undefined ? [...set.nodes()] : [set.get(task.nodeId)].flatMap((s) => s ?? [])
     const fitting = candidates.filter((state) => failingFilter(state, requirements) === undefined)

@@ -158,7 +158,9 @@ test('affinity: only nodes with a task of the other service, and as soon as ther
   ])
   const [cache = ''] = world.place('cache', 1).filter((_, at, all) => all.length === 3 || at === 0)
   assert.deepEqual(
-    [...world.planner.nodes.nodes()].filter((state) => state.activeOf('web') > 0).map(({ node }) => node.id),
+    [...world.planner.nodes.nodes()]
+      .filter((state) => state.countActive('web') > 0)
+      .map(({ node }) => node.id),
     [cache],
   )
 })

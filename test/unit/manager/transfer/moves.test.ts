@@ -10,8 +10,8 @@ import { SwarmError, wrongState } from '../../../../src/model/errors.js'
 import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
-import { copyOn, ensureCopy } from '../../../../src/manager/data/copies.js'
+import { listNodeObstacles } from '../../../../src/manager/scheduler/index.js'
+import { findCopy, ensureCopy } from '../../../../src/manager/data/copies.js'
 import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { DrainPlanner } from '../../../../src/routes/drain-plan.js'
@@ -29,7 +29,7 @@ async function setUp(t: TestContext) {
   const control = createControl(env, store)
   const folder = mkdtempSync(join(tmpdir(), 'skep-moves-'))
   const [a, b] = [new FolderNode(env, join(folder, 'a')), new FolderNode(env, join(folder, 'b'))]
-  const mover = volumeMoverLoop(obstaclesOn, (nodeId) => (nodeId === 'a' ? a : b).callee)
+  const mover = volumeMoverLoop(listNodeObstacles, (nodeId) => (nodeId === 'a' ? a : b).callee)
   let leader: LoopRunner | undefined
   const changeLeader = async () => {
     await leader?.stop()
@@ -396,7 +396,7 @@ test('a move does not replace the files of another replica, whether it runs or n
 test('a move takes the marker along, and marks the source as an old copy', async (t) => {
   const { store, move } = await setUp(t)
   const marker = { id: 'folder', atMs: 7, hasFiles: true }
-  const copyOf = (nodeId: string) => copyOn(store.view, { type: 'volume', source: 'data' }, nodeId)
+  const copyOf = (nodeId: string) => findCopy(store.view, { type: 'volume', source: 'data' }, nodeId)
   await store.update((tx) => tx.update('localVolumes', copyOf('a')?.id ?? '', { marker }))
   await move()
   assert.deepEqual([copyOf('b')?.marker, copyOf('b')?.oldSinceMs], [marker, undefined])

@@ -93,7 +93,7 @@ async function listen(
       handle(looseCall('other'), whoCalls),
       handle(looseCall('role'), (_request, { caller }) => caller.identity?.role),
     ],
-    roleOf: ({ nodeId, role }) => (nodeId === 'gone' ? undefined : role),
+    getRole: ({ nodeId, role }) => (nodeId === 'gone' ? undefined : role),
   }
   const server = new ClusterServer(clock, aManager.clusterId, own, routes, limits)
   t.after(() => server.close())
@@ -153,7 +153,7 @@ test('a demoted manager keeps its connections for a moment, and loses those that
       ['/relay', { roles: ['manager'], ...route }],
     ]),
     calls: [],
-    roleOf: () => role,
+    getRole: () => role,
   })
   t.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
@@ -390,7 +390,7 @@ test('a removed node loses its connection for calls', async (t) => {
   const server = new ClusterServer(env, aManager.clusterId, node(aManager), {
     sockets: new Map(),
     calls,
-    roleOf: () => role,
+    getRole: () => role,
   })
   t.after(() => server.close())
   const address = await server.listen({ host: '127.0.0.1', port: 0 })
@@ -423,7 +423,7 @@ test("a port without TLS is reported with Go's error text", async (t) => {
 test('a port that is in use is reported, and port 0 is replaced by the bound one', async (t) => {
   const { address } = await listen(t)
   await assert.rejects(tryToListen(env.network, address), /could not listen on 127.0.0.1:\d+ .*EADDRINUSE/)
-  const routes = { sockets: new Map(), calls: [], roleOf: () => undefined }
+  const routes = { sockets: new Map(), calls: [], getRole: () => undefined }
   for (const advertisedPort of [0, 4000]) {
     const server = new ClusterServer(env, aManager.clusterId, node({}), routes)
     t.after(() => server.close())
@@ -458,7 +458,7 @@ async function responding(t: TestContext, name: string, handler: () => Promise<u
   const server = new ClusterServer(env, aManager.clusterId, own, {
     sockets: new Map(),
     calls,
-    roleOf: ({ role }) => role,
+    getRole: ({ role }) => role,
   })
   t.after(() => server.close())
   return server.listen({ host: '127.0.0.1', port: 0 })
