@@ -8,7 +8,7 @@ import { readHiddenData } from './docker-state/raft-data.js'
 import type { HostContext } from './host/context.js'
 import { readJournal } from './host/journal.js'
 import { stageNode } from './host/stage.js'
-import { dockerNodeOf } from './host/steps.js'
+import { getDockerNode } from './host/steps.js'
 import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
 import { lacksReplicas, pathsToExamine } from './plan/homes.js'
@@ -16,7 +16,7 @@ import { idleData } from './plan/idle-data.js'
 import { isEncrypted } from './plan/networks.js'
 import { importObjects } from './plan/objects.js'
 import {
-  hostsOf,
+  listHosts,
   isManager,
   planSwitch,
   planUndo,
@@ -53,7 +53,7 @@ export interface OrderRequest {
 /** Tells the migration's coordinator which node it runs on, and provides an API client for each host. */
 export interface OtherHosts {
   ownNodeId(): Promise<string>
-  callsOf(host: PlannedHost): Promise<HostCalls>
+  getCalls(host: PlannedHost): Promise<HostCalls>
 }
 
 /** The result of the pre-flight checks: a report for the user, and a function that prepares the operation. */
@@ -146,7 +146,7 @@ export class Coordinator {
     const { env } = this.#host
     const order = new Order(env, saved, {
       save: (next) => this.#save(next),
-      callsOf: (host) => this.#peers.callsOf(host),
+      getCalls: (host) => this.#peers.getCalls(host),
     })
     const ended = this.#drive(order).catch((error: unknown) =>
       env.log.warn({ goal: saved.plan.goal, err: error }, 'gave up an order'),
@@ -181,11 +181,11 @@ export class Coordinator {
       throw wrongState('this host is not part of a migration')
     }
     const { plan } = known
-    const nameOf = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+    const getHostName = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
     if (request.goal === 'switch') {
       const command = `skep migrate${plan.goal === 'switch' ? '' : ` --${plan.goal}`}`
       throw wrongState(
-        `a migration has begun: "${command}" on ${nameOf(plan.coordinatorId)} shows and continues it`,
+        `a migration has begun: "${command}" on ${getHostName(plan.coordinatorId)} shows and continues it`,
       )
     }
     if (request.goal === 'undo' && plan.goal === 'finish')
@@ -231,12 +231,12 @@ export class Coordinator {
     const { env, dockerd, folders } = this.#host
     if (skip.length > 0)
       throw wrongState('a new switch cannot skip a host: remove it with "docker node rm --force"')
-    const node = await dockerNodeOf(this.#host)
+    const node = await getDockerNode(this.#host)
     const objects = await readSwarmObjects(dockerd)
     const paths = pathsToExamine(objects)
     const [hidden, responses, plugins] = await Promise.all([
       readHiddenData(env.files, folders.docker, node.keys.dataKeys),
-      this.#ask(hostsOf(objects), 'switch', paths, objects.networks.some(isEncrypted)),
+      this.#ask(listHosts(objects), 'switch', paths, objects.networks.some(isEncrypted)),
       readServices(dockerd, { runtime: ['plugin'] }),
     ])
     const { inventories } = responses
@@ -285,7 +285,7 @@ export class Coordinator {
       try {
         inventories.set(
           host.nodeId,
-          await (await this.#peers.callsOf(host)).inventory({ goal, unlockKeys, paths, tunnelPeers }),
+          await (await this.#peers.getCalls(host)).inventory({ goal, unlockKeys, paths, tunnelPeers }),
         )
       } catch (error) {
         failures.set(host.nodeId, errorText(error))

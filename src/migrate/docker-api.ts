@@ -37,7 +37,7 @@ export function apiAt(socketPath: () => string): DockerApi {
 }
 
 /** Returns a warning if the daemon refuses the request. Throws all other errors, such as a lost connection. */
-export async function warningOf(what: string, request: Promise<unknown>): Promise<readonly string[]> {
+export async function warnIfRefused(what: string, request: Promise<unknown>): Promise<readonly string[]> {
   try {
     await request
     return []

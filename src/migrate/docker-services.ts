@@ -26,7 +26,7 @@ const placementTimeoutMs = 30_000
 /** Docker's API does not show whether the orchestrator has seen an update. It needs a few milliseconds. */
 const orchestratorMs = 1000
 
-const configOf = ({ serviceId }: ServiceHome) => `skep-undo-${serviceId}`
+const getConfigName = ({ serviceId }: ServiceHome) => `skep-undo-${serviceId}`
 const isConflict = (error: unknown) => errorText(error).includes('update out of sequence')
 const normalised = (TaskTemplate: TaskSpec = {}) => normaliseServiceSpec({ TaskTemplate }).TaskTemplate
 
@@ -110,7 +110,7 @@ export class DockerServices {
   /** Deletes the saved specs. */
   async forget(home: ServiceHome): Promise<void> {
     await this.#once('forget', home, async () => {
-      await tolerating([404], this.#dockerd.send('DELETE', `/configs/${configOf(home)}`))
+      await tolerating([404], this.#dockerd.send('DELETE', `/configs/${getConfigName(home)}`))
     })
   }
 
@@ -167,11 +167,14 @@ export class DockerServices {
   async #saveSpecs(home: ServiceHome): Promise<void> {
     const { Spec, PreviousSpec } = await this.#read(home)
     const Data = Buffer.from(JSON.stringify({ Spec, PreviousSpec })).toString('base64')
-    await tolerating([409], this.#dockerd.send('POST', '/configs/create', { Name: configOf(home), Data }))
+    await tolerating(
+      [409],
+      this.#dockerd.send('POST', '/configs/create', { Name: getConfigName(home), Data }),
+    )
   }
 
   async #savedSpecs(home: ServiceHome): Promise<ServiceSpecs> {
-    const config = (await this.#dockerd.send('GET', `/configs/${configOf(home)}`)) as {
+    const config = (await this.#dockerd.send('GET', `/configs/${getConfigName(home)}`)) as {
       readonly Spec: { readonly Data: string }
     }
     return JSON.parse(Buffer.from(config.Spec.Data, 'base64').toString()) as ServiceSpecs

@@ -37,7 +37,7 @@ export type SavedOrder = Spec<typeof OrderSchema>
 
 export interface OrderHost {
   save(order: SavedOrder): Promise<void>
-  callsOf(host: PlannedHost): Promise<HostCalls>
+  getCalls(host: PlannedHost): Promise<HostCalls>
 }
 
 /** One attempt at an action. Resolves with true if the action is complete, or false if it must be called again. */
@@ -150,7 +150,7 @@ export class Order {
   }
 
   hasDone(name: string, host?: PlannedHost): boolean {
-    return this.#saved.done.includes(keyOf(name, host))
+    return this.#saved.done.includes(getStepKey(name, host))
   }
 
   /** Runs `work` for all hosts at once, and waits for all of them. */
@@ -170,7 +170,7 @@ export class Order {
     const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], homes: [] }
     return async (show) => {
       if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
-      const result = await (await this.#host.callsOf(host)).step({ step, plan })
+      const result = await (await this.#host.getCalls(host)).step({ step, plan })
       if (result === null) return false
       await this.warn(result.map((text) => `On ${host.hostname}, ${text}`))
       return true
@@ -185,7 +185,7 @@ export class Order {
     if (this.hasDone(name, host)) return
     await this.until(action, host)
     await this.until(async () => {
-      await this.#amend(({ done }) => ({ done: [...done, keyOf(name, host)] }))
+      await this.#amend(({ done }) => ({ done: [...done, getStepKey(name, host)] }))
       return true
     }, host)
   }
@@ -228,7 +228,8 @@ export class Order {
   }
 }
 
-const keyOf = (name: string, host?: PlannedHost) => (host === undefined ? name : `${name} ${host.nodeId}`)
+const getStepKey = (name: string, host?: PlannedHost) =>
+  host === undefined ? name : `${name} ${host.nodeId}`
 
 /** Adds a timeout to a polled condition: after `timeoutMs` of polling, the wrapper returns true regardless. */
 export function limited(

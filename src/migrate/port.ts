@@ -52,25 +52,25 @@ export const migrationCalls = {
 
 /**
  * Creates the server for the migration port. It refuses clients that lack a manager certificate of this swarm.
- * @param callsOf receives the caller's node ID, and must check that the node is still a manager.
+ * @param getCalls receives the caller's node ID, and must check that the node is still a manager.
  */
 export function migrationServer(
   env: IoEnv,
   credentials: NodeCredentials,
-  callsOf: (callerId: string) => HostCalls,
+  getCalls: (callerId: string) => HostCalls,
 ): ClusterServer {
-  const callsFor = ({ caller }: CallContext) => {
+  const createCalls = ({ caller }: CallContext) => {
     // Nobody forwards these calls, so the caller must be the owner of the connection's certificate.
     if (caller.identity === undefined || caller.isForwarded)
       throw new SwarmError('PermissionDenied', 'only a manager of this swarm can order a migration')
-    return callsOf(caller.identity.nodeId)
+    return getCalls(caller.identity.nodeId)
   }
   const { clusterId } = certificateIdentity(parseCertificate(credentials.certificatePem))
   return new ClusterServer(env, clusterId, credentials, {
     sockets: new Map(),
     calls: [
-      handle(migrationCalls.inventory, (args, context) => callsFor(context).inventory(args)),
-      handle(migrationCalls.step, (args, context) => callsFor(context).step(args)),
+      handle(migrationCalls.inventory, (args, context) => createCalls(context).inventory(args)),
+      handle(migrationCalls.step, (args, context) => createCalls(context).step(args)),
     ],
     getRole: ({ role }) => role,
   })

@@ -171,11 +171,11 @@ async function haveStarted(order: Order, host: PlannedHost, skepd: DockerApi, sh
   const ended = tasks.filter((task) => !isRunning(task) && task.DesiredState !== 'running')
   show(`starting tasks: ${running} of ${counted(tasks.length, 'task')} running`)
   if (running + ended.length < tasks.length) return false
-  const nameOf = (id = '') => order.plan.homes.find(({ serviceId }) => serviceId === id)?.name ?? id
+  const getServiceName = (id = '') => order.plan.homes.find(({ serviceId }) => serviceId === id)?.name ?? id
   await order.warn(
     ended.map(
       ({ ServiceID }) =>
-        `On ${host.hostname}, a task of ${nameOf(ServiceID)} has ended: see "docker service ps --no-trunc ${nameOf(ServiceID)}"`,
+        `On ${host.hostname}, a task of ${getServiceName(ServiceID)} has ended: see "docker service ps --no-trunc ${getServiceName(ServiceID)}"`,
     ),
   )
   return true

@@ -10,7 +10,7 @@ export const migrationSocket = '/run/skep-migrate.sock'
 
 const text = Type.String({ maxLength: 8192 })
 const texts = Type.Array(text)
-const listOf = <P extends TProperties>(fields: P) => Type.Array(Type.Object(fields))
+const arraySchema = <P extends TProperties>(fields: P) => Type.Array(Type.Object(fields))
 
 export const GoalSchema = Type.Enum(['switch', 'undo', 'finish'])
 export type Goal = Spec<typeof GoalSchema>
@@ -133,15 +133,15 @@ export const InventorySchema = Type.Object({
   /** The failed probes of the host's network. */
   networkFaults: texts,
   /** This host's task containers. `imageId` is set if the container's image tag now points to another image. */
-  taskContainers: listOf({ taskId: text, imageId: Type.Optional(ImageId), volumes: anonymousVolumes }),
+  taskContainers: arraySchema({ taskId: text, imageId: Type.Optional(ImageId), volumes: anonymousVolumes }),
   /** The names of the volumes with the driver `local`. */
   volumes: texts,
   /** The requested host paths that have data on a local disk. */
   paths: texts,
   /** The running standalone containers that can start only in a working swarm, with their swarm networks. */
-  attachedContainers: listOf({ name: text, networks: texts }),
+  attachedContainers: arraySchema({ name: text, networks: texts }),
   /** Running standalone containers that will not come back after the migration restarts the engine. */
-  lostContainers: listOf({ name: text, reason: text }),
+  lostContainers: arraySchema({ name: text, reason: text }),
 })
 export type Inventory = Spec<typeof InventorySchema> & { readonly certificatePem: string }
 

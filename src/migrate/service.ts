@@ -42,7 +42,7 @@ export class MigrationService {
     })
     this.coordinator = new Coordinator(host, {
       ownNodeId: () => this.#ownNodeId(),
-      callsOf: (other) => this.#callsOf(other),
+      getCalls: (other) => this.#getCalls(other),
     })
   }
 
@@ -94,13 +94,13 @@ export class MigrationService {
       this.#credentials = typeof credentials !== 'object' && typeof before === 'object' ? before : credentials
       if (typeof credentials !== 'object') return
       if (this.#server === undefined) await this.#listen(credentials)
-      else if (!isDeepStrictEqual(textsOf(before), textsOf(credentials)))
+      else if (!isDeepStrictEqual(listCredentialTexts(before), listCredentialTexts(credentials)))
         this.#server.setCredentials(credentials)
     })
   }
 
   async #listen(credentials: NodeCredentials): Promise<void> {
-    const server = migrationServer(this.#host.env, credentials, (callerId) => this.#callsFor(callerId))
+    const server = migrationServer(this.#host.env, credentials, (callerId) => this.#createCalls(callerId))
     // `::` also accepts IPv4, but fails on a host without IPv6.
     await server
       .listen({ host: '::', port: migrationPort })
@@ -108,7 +108,7 @@ export class MigrationService {
     this.#server = server
   }
 
-  #callsFor(callerId: string): HostCalls {
+  #createCalls(callerId: string): HostCalls {
     return {
       inventory: async (call) => {
         const { unlockKeys } = call
@@ -124,9 +124,9 @@ export class MigrationService {
     }
   }
 
-  async #callsOf({ nodeId, addr }: PlannedHost): Promise<HostCalls> {
+  async #getCalls({ nodeId, addr }: PlannedHost): Promise<HostCalls> {
     const ownId = await this.#ownNodeId()
-    if (nodeId === ownId) return this.#callsFor(ownId)
+    if (nodeId === ownId) return this.#createCalls(ownId)
     return remoteHost(this.#host.env, await this.#ownCredentials(), nodeId, {
       host: addr,
       port: migrationPort,
@@ -168,5 +168,5 @@ export class MigrationService {
   }
 }
 
-const textsOf = (credentials: NodeCredentials | 'locked' | undefined) =>
+const listCredentialTexts = (credentials: NodeCredentials | 'locked' | undefined) =>
   typeof credentials === 'object' ? [credentials.certificatePem, credentials.rootPem] : []

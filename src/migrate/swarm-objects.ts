@@ -132,18 +132,18 @@ export interface SkepSwarm {
   readonly replicaData: readonly ReplicaData[]
 }
 
-const listOf = <S extends TSchema>(schema: S) => new Shape(Type.Array(schema))
+const arrayShape = <S extends TSchema>(schema: S) => new Shape(Type.Array(schema))
 const shapes = {
   swarm: new Shape(SwarmSchema),
   unlockKey: new Shape(Type.Object({ UnlockKey: text })),
   node: new Shape(NodeSchema),
-  nodes: listOf(NodeSchema),
-  services: listOf(ServiceSchema),
-  tasks: listOf(TaskSchema),
+  nodes: arrayShape(NodeSchema),
+  services: arrayShape(ServiceSchema),
+  tasks: arrayShape(TaskSchema),
   network: new Shape(NetworkSchema),
-  networks: listOf(NetworkSchema),
-  secrets: listOf(SecretSchema),
-  configs: listOf(ConfigSchema),
+  networks: arrayShape(NetworkSchema),
+  secrets: arrayShape(SecretSchema),
+  configs: arrayShape(ConfigSchema),
   nodeVolumes: new Shape(
     partial({ volumes: Type.Array(Type.Object({ nodeId: text, users: Type.Array(text) })) }),
   ),
@@ -201,7 +201,7 @@ export async function readReplicaData(skepd: DockerApi): Promise<readonly Replic
     .sort((a, b) => a.slot - b.slot)
 }
 
-export const hostnameOf = ({ ID, Description }: ApiNode): string => Description.Hostname ?? ID
+export const getHostname = ({ ID, Description }: ApiNode): string => Description.Hostname ?? ID
 
 export const isDesired = ({ DesiredState }: ApiTask): boolean => ['ready', 'running'].includes(DesiredState)
 

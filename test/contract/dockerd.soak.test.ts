@@ -8,8 +8,8 @@ import { apiAt } from '../../src/migrate/docker-api.js'
 import { readDockerKeys } from '../../src/migrate/docker-state/node-files.js'
 import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
 import { taskData } from '../../src/migrate/host/containers.js'
-import { obstaclesOf } from '../../src/migrate/plan/obstacles.js'
-import { hostnameOf } from '../../src/migrate/swarm-objects.js'
+import { findObstacles } from '../../src/migrate/plan/obstacles.js'
+import { getHostname } from '../../src/migrate/swarm-objects.js'
 import { DockerCli } from '../lib/clients/docker-cli.js'
 import { dockerVersions, needOf } from '../lib/engines/docker-versions.js'
 import { Dockerd } from '../lib/engines/dockerd.js'
@@ -40,9 +40,9 @@ for (const version of dockerVersions) {
     const keys = readDockerKeys(systemFiles, folder, undefined)
     assert.ok(typeof keys === 'object')
     const [node = assert.fail()] = objects.nodes
-    const inventories = new Map([[node.ID, anInventory({ hostname: hostnameOf(node), ...data })]])
+    const inventories = new Map([[node.ID, anInventory({ hostname: getHostname(node), ...data })]])
     const swarm = { objects, hidden: await readHiddenData(systemFiles, folder, keys.dataKeys), inventories }
-    assert.deepEqual(obstaclesOf(swarm, Date.now()), [])
+    assert.deepEqual(findObstacles(swarm, Date.now()), [])
     assertKeepsTasks(swarm, await takeOver(swarm))
   })
 }

@@ -36,17 +36,17 @@ export async function readHiddenData(
   folder: string,
   keys: readonly Uint8Array[],
 ): Promise<HiddenData> {
-  const pathsIn = (name: string, suffix: string) => {
+  const listPaths = (name: string, suffix: string) => {
     const path = join(folder, 'raft', name)
     const names = files.list(path).filter((file) => file.endsWith(suffix))
     return names.sort().map((file) => join(path, file))
   }
-  const newest = pathsIn('snap-v3-encrypted', '.snap').at(-1)
+  const newest = listPaths('snap-v3-encrypted', '.snap').at(-1)
   const { index, objects } =
     newest === undefined ? { index: 0, objects: [] } : readSnapshot(await buffer(files.stream(newest)), keys)
   const requests: (Uint8Array | undefined)[] = []
-  for (const path of pathsIn('wal-v3-encrypted', '.wal')) {
-    for (const entry of entriesIn(await buffer(files.stream(path)))) {
+  for (const path of listPaths('wal-v3-encrypted', '.wal')) {
+    for (const entry of readEntries(await buffer(files.stream(path)))) {
       const at = (entry.index ?? 0) - index - 1
       if (at > requests.length) throw unknownFormat(`the Raft log has a gap before entry ${entry.index}`)
       // As in Raft, an entry whose index was already read overwrites the old entry and discards all later ones.
@@ -55,7 +55,7 @@ export async function readHiddenData(
     }
   }
   const actions = requests.flatMap((sealed) => decodeMessage('Request', unseal(sealed, keys)).actions ?? [])
-  return latestOf([...objects, ...actions])
+  return pickLatest([...objects, ...actions])
 }
 
 function readSnapshot(file: Buffer, keys: readonly Uint8Array[]) {
@@ -73,7 +73,7 @@ function readSnapshot(file: Buffer, keys: readonly Uint8Array[]) {
  * Yields the Raft entries in a WAL file. Each record has an 8-byte little-endian header with its length, and its
  * padding size in the last byte. The file is zero-filled after the last record.
  */
-function* entriesIn(file: Buffer) {
+function* readEntries(file: Buffer) {
   for (let at = 0; at + 8 <= file.length;) {
     const [start, length, padding] = [at + 8, file.readUInt32LE(at), file.readUInt8(at + 7) & 7]
     if (length === 0 || start + length > file.length) return
@@ -83,10 +83,10 @@ function* entriesIn(file: Buffer) {
   }
 }
 
-function latestOf(versions: readonly StoredObjects[]): HiddenData {
+function pickLatest(versions: readonly StoredObjects[]): HiddenData {
   const cluster = versions.findLast((version) => version.cluster !== undefined)?.cluster
   if (cluster === undefined) throw unknownFormat('the Raft data has no cluster')
-  const loginOf = (spec?: StoredServiceSpec) => spec?.task?.container?.pullOptions?.registryAuth ?? ''
+  const getLogin = (spec?: StoredServiceSpec) => spec?.task?.container?.pullOptions?.registryAuth ?? ''
   const secrets = versions.flatMap(({ secret }) => secret ?? [])
   const services = versions.flatMap(({ service }) => service ?? [])
   return {
@@ -94,7 +94,7 @@ function latestOf(versions: readonly StoredObjects[]): HiddenData {
     logins: new Map(
       services.map(({ id, spec, previousSpec }) => [
         id,
-        { current: loginOf(spec), previous: loginOf(previousSpec) },
+        { current: getLogin(spec), previous: getLogin(previousSpec) },
       ]),
     ),
     rootKeyPem: cluster.rootCa?.key ?? '',

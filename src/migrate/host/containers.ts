@@ -54,7 +54,7 @@ export const listNetworks = (engine: DockerApi): Promise<Static<typeof networksS
 const taskContainers = (engine: DockerApi) => listContainers(engine, { label: [taskIdLabel] })
 
 /** The engine names anonymous volumes with 64 hexadecimal digits. */
-const anonymousVolumesOf = ({ Mounts = [] }: ListedContainer) =>
+const listAnonymousVolumes = ({ Mounts = [] }: ListedContainer) =>
   Mounts.filter(({ Type, Name = '' }) => Type === 'volume' && /^[0-9a-f]{64}$/.test(Name)).map(
     ({ Name = '', Destination = '' }) => ({ name: Name, target: Destination }),
   )
@@ -66,7 +66,7 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
     taskContainers: (await taskContainers(engine)).map((container) => ({
       taskId: container.Labels?.[taskIdLabel] ?? '',
       ...(container.Image === container.ImageID && { imageId: container.ImageID }),
-      volumes: anonymousVolumesOf(container),
+      volumes: listAnonymousVolumes(container),
     })),
     volumes: Volumes.filter(({ Driver }) => Driver === 'local').map(({ Name }) => Name),
   }
@@ -77,10 +77,10 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
  * Skep both delete these volumes along with a task's container, but not while another container mounts them.
  */
 export async function holdVolumes(engine: DockerApi, planId: string): Promise<void> {
-  const owners = (await taskContainers(engine)).filter((one) => anonymousVolumesOf(one).length > 0)
+  const owners = (await taskContainers(engine)).filter((one) => listAnonymousVolumes(one).length > 0)
   const [first] = owners
   if (first === undefined) return
-  const Mounts = owners.flatMap(anonymousVolumesOf).map(({ name }, at) => ({
+  const Mounts = owners.flatMap(listAnonymousVolumes).map(({ name }, at) => ({
     Type: 'volume',
     Source: name,
     Target: `/held/${at}`,

@@ -24,12 +24,12 @@ export async function takeInventory(
   { goal, paths, tunnelPeers }: InventoryCall,
 ): Promise<Inventory> {
   const { settings, keys } = host
-  const phase = phaseOf(host)
+  const phase = detectPhase(host)
   const docker = await keys.docker()
   const checks = { switch: checkSwitch, undo: checkUndo, finish: () => ({ obstacles: [], warnings: [] }) }
   const [findings, containers, wireGuard, networkFaults] = await Promise.all([
     checks[goal](host),
-    containersFor(host, goal, phase),
+    listContainers(host, goal, phase),
     tryEach(() => execute('wg', ['--version'])),
     goal === 'switch' && phase === 'docker' ? faultsBeforeSwitch(host, tunnelPeers) : [],
   ])
@@ -58,7 +58,7 @@ export async function pathsWithData(paths: readonly string[]): Promise<readonly 
   return (await Promise.all(paths.map(hasData))).flat()
 }
 
-function phaseOf({ env, settings, folders }: HostContext): Inventory['phase'] {
+function detectPhase({ env, settings, folders }: HostContext): Inventory['phase'] {
   const journal = readJournal(env.files, settings.folder)
   if (journal === undefined) return 'docker'
   if (!journal.hasStoppedTasks) return 'prepared'
@@ -66,7 +66,7 @@ function phaseOf({ env, settings, folders }: HostContext): Inventory['phase'] {
   return hasSwitched ? 'skep' : 'switching'
 }
 
-async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Inventory['phase']) {
+async function listContainers({ dockerd }: HostContext, goal: Goal, phase: Inventory['phase']) {
   const none = { taskContainers: [], volumes: [], lostContainers: [], attachedContainers: [] }
   if (goal === 'finish') return none
   try {
@@ -86,7 +86,7 @@ async function containersFor({ dockerd }: HostContext, goal: Goal, phase: Invent
 
 async function checkSwitch(host: HostContext): Promise<Findings> {
   const { settings, dockerRoot, folders } = host
-  if (phaseOf(host) !== 'docker') return { obstacles: [], warnings: [] }
+  if (detectPhase(host) !== 'docker') return { obstacles: [], warnings: [] }
   let warnings: readonly string[] = []
   const failures = await tryEach(async () => (warnings = await checkHost()))
   const folder = lstatSync(folders.docker)

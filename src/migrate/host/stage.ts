@@ -74,11 +74,11 @@ export function nodeState(
   plan: MigrationPlan,
   interfaces: readonly NetworkInterface[],
 ): SavedNodeState {
-  const hostOf = (id: string) => plan.hosts.find((host) => host.nodeId === id)
+  const findHost = (id: string) => plan.hosts.find((host) => host.nodeId === id)
   const listenAddr = docker.ListenAddr || `0.0.0.0:${defaultClusterPort}`
   const port = parseHostPort(listenAddr, defaultClusterPort)?.port ?? defaultClusterPort
   const { addr = '', managerAddr = docker.AdvertiseAddr || formatHostPort({ host: addr, port }) } =
-    hostOf(nodeId) ?? {}
+    findHost(nodeId) ?? {}
   const advertised = parseHostPort(managerAddr, port)?.host ?? addr
   return {
     listenAddr,
@@ -89,7 +89,7 @@ export function nodeState(
     // managers see it connect from. If the two differ, set the advertised one explicitly to keep Docker's behaviour.
     dataPathAddr: docker.DataPathAddr || (advertised === addr ? '' : advertised),
     localAddr: docker.LocalAddr || addr,
-    managers: [{ nodeId: plan.coordinatorId, addr: hostOf(plan.coordinatorId)?.managerAddr ?? '' }],
+    managers: [{ nodeId: plan.coordinatorId, addr: findHost(plan.coordinatorId)?.managerAddr ?? '' }],
   }
 }
 

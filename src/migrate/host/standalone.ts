@@ -11,7 +11,7 @@ import { EndpointSchema } from '../../client/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'
 import { userSource } from '../../worker/executor/socket-mounts/sources.js'
-import { warningOf, type DockerApi } from '../docker-api.js'
+import { warnIfRefused, type DockerApi } from '../docker-api.js'
 import type { Inventory } from '../protocol.js'
 import { listContainers, listNetworks } from './containers.js'
 
@@ -78,7 +78,7 @@ const listStandalone = async (engine: DockerApi, status: readonly string[]) =>
     .reverse()
 
 /** Lists a container's endpoints. `request` is set on those that Skep made, whose `key` may not be the network's name. */
-const endpointsOf = ({ NetworkSettings: { Networks = {} } }: Inspected) =>
+const listEndpoints = ({ NetworkSettings: { Networks = {} } }: Inspected) =>
   Object.entries(Networks).map(([key, endpoint]) => {
     const request = endpointRequestOf(endpoint)
     return { key, endpoint, request, network: request?.network ?? key }
@@ -105,7 +105,7 @@ export async function surveyStandalone(engine: DockerApi): Promise<StandaloneSur
     const owners = [NetworkMode, PidMode, IpcMode]
       .flatMap((mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [])
       .map((ownerId) => containers.get(ownerId))
-    const endpoints = endpointsOf(inspected).filter(({ key }) => !isLocal(key))
+    const endpoints = listEndpoints(inspected).filter(({ key }) => !isLocal(key))
     const reasons = {
       'it was started with --rm, so Docker deletes it and its anonymous volumes': AutoRemove === true,
       "it mounts Skep's socket. Create it again afterwards": Mounts.some(
@@ -190,7 +190,7 @@ export async function resumeStandalone(
   if (inspected === undefined) return
   if (restartPolicy !== undefined) await setRestartPolicy(engine, id, restartPolicy)
   const missing = new Map(Object.entries(networks))
-  for (const { key, network, request } of endpointsOf(inspected)) {
+  for (const { key, network, request } of listEndpoints(inspected)) {
     // Docker's swarm cannot use an endpoint that Skep made: it has a fixed address, and the ID of a removed network.
     if (request !== undefined && swarm === engine)
       await engine.send('POST', `/networks/${key}/disconnect`, { Container: id, Force: true })
@@ -217,7 +217,7 @@ export async function resumeInOrder(
   const untilMs = env.monotonicMs() + attachTimeoutMs
   const resume = async (container: Standalone, retries: number): Promise<readonly string[]> => {
     const request = resumeStandalone(engine, swarm, container)
-    const warnings = await warningOf(`container ${container.name} could not be restored`, request)
+    const warnings = await warnIfRefused(`container ${container.name} could not be restored`, request)
     if (warnings.length === 0 || retries === 0) return warnings
     await sleep(env, retryMs)
     return resume(container, env.monotonicMs() > untilMs ? retries - 1 : retries)
@@ -244,7 +244,7 @@ export async function checkStandalone(
     return [
       `container ${name} started, but has exited with code ${ExitCode}: see ${inline(argv('docker logs', name))}`,
     ]
-  const connected = endpointsOf(inspected).filter(({ endpoint }) => endpoint.EndpointID)
+  const connected = listEndpoints(inspected).filter(({ endpoint }) => endpoint.EndpointID)
   return Object.keys(networks)
     .filter((network) => !connected.some((one) => one.network === network))
     .map(

@@ -21,7 +21,7 @@ import {
   tryEach,
 } from '../../systemd/daemons.js'
 import { execute, isActive, systemctl } from '../../systemd/systemd.js'
-import { warningOf, type DockerApi } from '../docker-api.js'
+import { warnIfRefused, type DockerApi } from '../docker-api.js'
 import { readDockerAddresses } from '../docker-state/node-files.js'
 import type { HostStep, MigrationPlan } from '../protocol.js'
 import { setAvailability } from '../swarm-objects.js'
@@ -55,7 +55,7 @@ const dockerdStopMs = 2000
 export const hostSteps: Readonly<Record<HostStep, Step>> = {
   async prepare(host, plan) {
     await begin(host, plan)
-    const node = await dockerNodeOf(host)
+    const node = await getDockerNode(host)
     const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
     // Prepare Skep's state folder. The host that coordinates the migration has already prepared its own.
     if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
@@ -82,7 +82,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     if (host.folders.staged.holdsCertificate) {
       // Stop the daemons again, in case a reboot since the previous step has restarted them.
       await stopDaemons()
-      await installUnits(journalOf(host).socketAccess)
+      await installUnits(requireJournal(host).socketAccess)
       await host.folders.activate()
     }
     await startDaemons()
@@ -95,7 +95,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   'attach-containers': (host, plan) => resumeContainers(host, plan, ({ needsSwarm }) => needsSwarm),
 
   async 'check-containers'(host) {
-    const { started } = journalOf(host)
+    const { started } = requireJournal(host)
     return (await Promise.all(started.map((container) => checkStandalone(host.dockerd, container)))).flat()
   },
 
@@ -141,9 +141,12 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
       await restartDockerd()
       await removeSkepNetworks(dockerd)
     })
-    const { gatewayBridge } = journalOf(host)
+    const { gatewayBridge } = requireJournal(host)
     if (gatewayBridge === undefined) return []
-    return warningOf('docker_gwbridge has lost its settings', restoreGatewayBridge(dockerd, gatewayBridge))
+    return warnIfRefused(
+      'docker_gwbridge has lost its settings',
+      restoreGatewayBridge(dockerd, gatewayBridge),
+    )
   },
 
   async 'start-docker'(host) {
@@ -175,7 +178,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
 }
 
 /** @throws {SwarmError} FailedPrecondition if this host is not in Docker's swarm, or is locked. */
-export async function dockerNodeOf({ env, folders, keys }: HostContext): Promise<DockerNode> {
+export async function getDockerNode({ env, folders, keys }: HostContext): Promise<DockerNode> {
   const addresses = readDockerAddresses(env.files, folders.ofDockerSwarm)
   if (addresses === undefined) throw wrongState("this host is not in Docker's swarm")
   return { keys: await keys.mustOpenDocker(), addresses }
@@ -206,7 +209,10 @@ function canCreateSwarmNetworks(dockerd: DockerApi): Promise<boolean> {
 /** Removes the tasks' containers, and suspends all others. */
 async function stopContainers(host: HostContext, plan: MigrationPlan): Promise<void> {
   const { dockerd } = host
-  const suspended = mergeStandalone(journalOf(host).suspended, (await surveyStandalone(dockerd)).containers)
+  const suspended = mergeStandalone(
+    requireJournal(host).suspended,
+    (await surveyStandalone(dockerd)).containers,
+  )
   await amend(host, { suspended })
   await Promise.all([removeTasks(dockerd, plan.graceSeconds), suspendStandalone(dockerd, suspended)])
 }
@@ -217,7 +223,7 @@ async function resumeContainers(
   isDue: (container: Standalone) => boolean,
 ): Promise<readonly string[]> {
   const { env, dockerd, skepd } = host
-  const { suspended, started } = journalOf(host)
+  const { suspended, started } = requireJournal(host)
   const swarm = goal === 'undo' ? dockerd : skepd
   const { running, warnings } = await resumeInOrder(env, dockerd, swarm, suspended.filter(isDue))
   await amend(host, {
@@ -249,12 +255,12 @@ async function begin(
   await holdVolumes(dockerd, plan.id)
 }
 
-function journalOf({ env, settings }: HostContext): HostJournal {
+function requireJournal({ env, settings }: HostContext): HostJournal {
   const journal = readJournal(env.files, settings.folder)
   if (journal === undefined) throw wrongState(`${journalPath(settings.folder)} is missing`)
   return journal
 }
 
 function amend(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
-  return writeJournal(host.env.files, host.settings.folder, { ...journalOf(host), ...changes })
+  return writeJournal(host.env.files, host.settings.folder, { ...requireJournal(host), ...changes })
 }

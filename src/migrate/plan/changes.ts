@@ -3,13 +3,13 @@ import { normaliseServiceSpec } from '../../manager/control/services/normalise.j
 import { canonical, NodeSpecSchema, SwarmSpecSchema } from '../../model/spec/index.js'
 import { secretVariables } from '../../model/services/template.js'
 import type { ObjectDigest } from '../protocol.js'
-import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
+import { getHostname, type SwarmObjects } from '../swarm-objects.js'
 
 /**
  * Hashes the user-editable state of each object, to detect later changes. An object has the same digest in Docker and
  * in Skep.
  */
-export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
+export function computeDigests(objects: SwarmObjects): readonly ObjectDigest[] {
   const { swarm, unlockKey, nodes, services, networks, secrets, configs } = objects
   const digest = (id: string, title: string, value: unknown) => ({
     id,
@@ -34,7 +34,7 @@ export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
       const Availability = node.Spec.Availability === 'drain' ? 'drain' : ''
       return digest(
         node.ID,
-        `node ${hostnameOf(node)}`,
+        `node ${getHostname(node)}`,
         canonical(NodeSpecSchema, { ...node.Spec, Availability }),
       )
     }),
@@ -52,7 +52,7 @@ export function digestsOf(objects: SwarmObjects): readonly ObjectDigest[] {
 /** Describes each difference, such as `service web was changed`. */
 export function changesSince(before: readonly ObjectDigest[], objects: SwarmObjects): readonly string[] {
   const known = new Map(before.map((object) => [object.id, object]))
-  const changes = digestsOf(objects).flatMap(({ id, title, digest }) => {
+  const changes = computeDigests(objects).flatMap(({ id, title, digest }) => {
     const old = known.get(id)
     known.delete(id)
     if (old === undefined) return `${title} was added`

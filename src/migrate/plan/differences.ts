@@ -4,7 +4,7 @@ import { localMountsIn, type LocalMount } from '../../model/volumes/local-volume
 import { dataMountsIn, isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
-import { anonymousVolumesIn, declaredSpec, runningTasksIn } from './homes.js'
+import { createVolumeLookup, declaredSpec, indexRunningTasks } from './homes.js'
 import { hasIpv6, isEncrypted } from './networks.js'
 
 /** The properties of a service that `rules` checks to predict whether it will behave differently under Skep. */
@@ -76,12 +76,12 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
 ]
 
 /** Lists what will behave differently after the migration to Skep, and which services are affected. */
-export function differencesOf(objects: SwarmObjects, inventories: Inventories): readonly string[] {
-  const [tasksOf, volumesOf] = [runningTasksIn(objects), anonymousVolumesIn(inventories)]
+export function listDifferences(objects: SwarmObjects, inventories: Inventories): readonly string[] {
+  const [tasksOf, volumesOf] = [indexRunningTasks(objects), createVolumeLookup(inventories)]
   const services = objects.services.map((service): ServiceFacts => {
     const { ID, Spec } = service
     const targets = joinedNetworks(Spec).map(({ Target }) => Target)
-    const isOn = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
+    const runsOnNode = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
     const declared = declaredSpec(service, inventories)
     return {
       Spec,
@@ -94,7 +94,7 @@ export function differencesOf(objects: SwarmObjects, inventories: Inventories): 
       hasAnonymousVolumes: tasksOf(service).some((task) => volumesOf(task).length > 0),
       get skipsNodes() {
         return objects.nodes.some(
-          (node) => node.Spec.Availability === 'active' && !objects.tasks.some(isOn(node.ID)),
+          (node) => node.Spec.Availability === 'active' && !objects.tasks.some(runsOnNode(node.ID)),
         )
       },
     }

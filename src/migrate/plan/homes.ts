@@ -25,7 +25,7 @@ const hadContainer = (task: ApiTask) => !isDesired(task) && Boolean(task.Status.
  * Returns a function that finds a task's container. Only the inventory from the task's own host is trusted, so that a
  * compromised worker cannot choose the image and volumes of a task on a manager.
  */
-export function containersIn(inventories: Inventories): (task: ApiTask) => FormerContainer {
+export function createContainerLookup(inventories: Inventories): (task: ApiTask) => FormerContainer {
   const containers = new Map(
     [...inventories].flatMap(([nodeId, { taskContainers }]) =>
       taskContainers.map(({ taskId, ...container }) => [`${nodeId} ${taskId}`, container]),
@@ -35,8 +35,8 @@ export function containersIn(inventories: Inventories): (task: ApiTask) => Forme
 }
 
 /** Returns a function that finds the anonymous volumes of a task's container. */
-export function anonymousVolumesIn(inventories: Inventories): (task: ApiTask) => ServiceHome['volumes'] {
-  const containerOf = containersIn(inventories)
+export function createVolumeLookup(inventories: Inventories): (task: ApiTask) => ServiceHome['volumes'] {
+  const containerOf = createContainerLookup(inventories)
   return (task) =>
     containerOf(task).volumes.filter(
       ({ name }) => !task.Spec.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
@@ -44,7 +44,7 @@ export function anonymousVolumesIn(inventories: Inventories): (task: ApiTask) =>
 }
 
 /** Returns the running tasks of each service, lowest slot first. */
-export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
+export function indexRunningTasks({ tasks }: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
   const byService = groupBy(tasks.filter(isRunning).sort(bySlot), ({ ServiceID }) => ServiceID)
   return ({ ID }) => byService.get(ID) ?? []
 }
@@ -53,8 +53,8 @@ export function runningTasksIn({ tasks }: SwarmObjects): (service: ApiService) =
  * Returns a function that lists a service's running tasks, lowest slot first. If a replica with local data is waiting
  * to restart, the list has its last task that had a container instead, because that task's node holds the data.
  */
-export function placedTasksIn(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
-  const runningOf = runningTasksIn(objects)
+export function indexPlacedTasks(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
+  const runningOf = indexRunningTasks(objects)
   const byService = groupBy(byAge(objects.tasks), ({ ServiceID }) => ServiceID)
   return (service) => {
     const { Mode } = service.Spec
@@ -75,7 +75,7 @@ export function findHomes(
   inventories: Inventories,
   tasksOf: (service: ApiService) => readonly ApiTask[],
 ): readonly ServiceHome[] {
-  const volumesOf = anonymousVolumesIn(inventories)
+  const volumesOf = createVolumeLookup(inventories)
   return objects.services.flatMap((service) => {
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
     const tasks = tasksOf(service)
@@ -106,7 +106,7 @@ export function moveHomes(
   { objects, replicaData }: SkepSwarm,
   inventories: Inventories,
 ): readonly ServiceHome[] {
-  const running = findHomes(objects, inventories, runningTasksIn(objects))
+  const running = findHomes(objects, inventories, indexRunningTasks(objects))
   return atSwitch.map((former) => {
     const current = running.find(
       ({ serviceId, nodeIds }) => serviceId === former.serviceId && nodeIds.length > 0,
@@ -230,7 +230,7 @@ export function unconverged(
  * Docker then chooses the slot numbers and their nodes.
  */
 export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
-  const nameOf = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+  const getHostName = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {
     const home = homes.find(({ serviceId, nodeIds }) => serviceId === ServiceID && nodeIds.length > 0)
     if (home === undefined) return []
@@ -242,8 +242,8 @@ export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTa
     if (nodeId === NodeID || (home.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))
       return []
     const reason =
-      nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${nameOf(nodeId)}`
-    return `Replica ${home.name}.${Slot} runs on ${nameOf(NodeID)}, but ${reason}`
+      nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${getHostName(nodeId)}`
+    return `Replica ${home.name}.${Slot} runs on ${getHostName(NodeID)}, but ${reason}`
   })
 }
 

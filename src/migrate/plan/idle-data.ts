@@ -3,7 +3,7 @@ import { localMountsIn, isTemplate, volumeKey, type VolumeName } from '../../mod
 import { dataMountsIn } from '../../model/volumes/mount-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Inventories } from '../protocol.js'
-import { hostnameOf, type SwarmObjects } from '../swarm-objects.js'
+import { getHostname, type SwarmObjects } from '../swarm-objects.js'
 import { declaredSpec } from './homes.js'
 
 /** A volume or path of a replicated service of which no task has had a container. */
@@ -40,7 +40,7 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
 /** Says for the report where the data of each idle service is, or that nobody can know. */
 export function idleDataTexts(objects: SwarmObjects, inventories: Inventories): readonly string[] {
   return idleData(objects, inventories).flatMap(({ service, volume, nodeIds }) => {
-    const names = objects.nodes.filter(({ ID }) => nodeIds.includes(ID)).map(hostnameOf)
+    const names = objects.nodes.filter(({ ID }) => nodeIds.includes(ID)).map(getHostname)
     if (names.length === 0) return []
     const found = `${service} runs no task, and its ${volumeKey(volume)} is on ${names.sort().join(', ')}`
     return names.length === 1

@@ -12,20 +12,23 @@ import type { ApiNetwork, SwarmObjects } from '../swarm-objects.js'
  */
 export function importNetworks(objects: SwarmObjects): readonly NewObject<Network>[] {
   const listed = objects.networks.map((network, at) => {
-    const spec = networkSpecOf(network, objects)
+    const spec = toNetworkSpec(network, objects)
     const { Driver: name = '', Options: options = {} } = spec
-    if (name !== 'overlay') return { ...headOf(network), spec, driverState: { name, options } }
+    if (name !== 'overlay') return { ...pickCommonFields(network), spec, driverState: { name, options } }
     const configs = (network.IPAM?.Config ?? []).map(({ Subnet = '', IPRange = '', Gateway = '' }) => ({
       subnet: Subnet,
       ...(IPRange !== '' && { range: IPRange }),
       gateway: Gateway,
     }))
     const driverState = { name, options: { ...options, [vxlanIdsOption]: String(firstVxlanId + at) } }
-    return { ...headOf(network), spec, driverState, ipam: { driver: 'default', configs } }
+    return { ...pickCommonFields(network), spec, driverState, ipam: { driver: 'default', configs } }
   })
   const predefined = objects.predefinedNetworks.map((network) => {
     const { Name = '' } = network
-    return { ...headOf(network), spec: { Name, Driver: Name, Labels: { [predefinedNetworkLabel]: 'true' } } }
+    return {
+      ...pickCommonFields(network),
+      spec: { Name, Driver: Name, Labels: { [predefinedNetworkLabel]: 'true' } },
+    }
   })
   return [...listed, ...predefined]
 }
@@ -34,7 +37,7 @@ export function importNetworks(objects: SwarmObjects): readonly NewObject<Networ
  * Returns the network's spec as the user wrote it. Docker's network list mixes in values that the allocator or the
  * engine chose, so this prefers the copy of the spec in a task's network attachment.
  */
-export function networkSpecOf(network: ApiNetwork, { tasks }: SwarmObjects): WithName<NetworkSpec> {
+export function toNetworkSpec(network: ApiNetwork, { tasks }: SwarmObjects): WithName<NetworkSpec> {
   const copy = tasks
     .flatMap(({ NetworksAttachments = [] }) => NetworksAttachments)
     .find(({ Network }) => Network.ID === network.Id)?.Network.Spec
@@ -56,7 +59,7 @@ export function networkSpecOf(network: ApiNetwork, { tasks }: SwarmObjects): Wit
 export const hasIpv6 = ({ IPAM }: ApiNetwork): boolean =>
   (IPAM?.Config ?? []).some(({ Subnet = '' }) => Subnet.includes(':'))
 
-function headOf({ Id, Created }: ApiNetwork) {
+function pickCommonFields({ Id, Created }: ApiNetwork) {
   const createdAtMs = parseTime(Created) ?? 0
   return { id: Id, createdAtMs, updatedAtMs: createdAtMs }
 }

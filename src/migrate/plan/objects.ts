@@ -10,7 +10,7 @@ import type { Inventories } from '../protocol.js'
 import type { ApiNode, SwarmObjects } from '../swarm-objects.js'
 import { declaredSpec } from './homes.js'
 import { importNetworks } from './networks.js'
-import { importService, importTasks, metaOf, revisionsFrom } from './services.js'
+import { importService, importTasks, convertMeta, revisionsFrom } from './services.js'
 
 /** Everything that is read from Docker's swarm before it migrates to Skep. */
 export interface DockerSwarm {
@@ -45,10 +45,13 @@ export function importObjects({ objects, hidden, inventories }: DockerSwarm, now
     nodes: objects.nodes.map((node) => importNode(node, inventories)),
     networks: importNetworks(objects),
     secrets: objects.secrets.map((secret) => ({
-      ...metaOf(secret),
+      ...convertMeta(secret),
       spec: { Name: '', ...secret.Spec, Data: hidden.secrets.get(secret.ID) ?? '' },
     })),
-    configs: objects.configs.map((config) => ({ ...metaOf(config), spec: { Name: '', ...config.Spec } })),
+    configs: objects.configs.map((config) => ({
+      ...convertMeta(config),
+      spec: { Name: '', ...config.Spec },
+    })),
     services,
     revisions: services.flatMap(revisionsFrom),
     tasks: importTasks(objects, services, inventories),
@@ -61,7 +64,7 @@ function importCluster(
   nowMs: number,
 ): NewObject<Cluster> {
   return {
-    ...metaOf(swarm),
+    ...convertMeta(swarm),
     spec: canonical(SwarmSpecSchema, swarm.Spec),
     clusterVersion: latestClusterVersion,
     rootCa: {
@@ -86,15 +89,19 @@ function importNode(node: ApiNode, inventories: Inventories): NewObject<Node> {
   const role = node.Spec.Role === 'manager' ? 'manager' : 'worker'
   const certificatePem = inventories.get(node.ID)?.certificatePem ?? ''
   return {
-    ...metaOf(node),
+    ...convertMeta(node),
     spec: canonical(NodeSpecSchema, node.Spec),
     role,
     description: node.Description,
-    status: { state: 'unknown', message: 'the host has not switched to Skep yet', addr: addressOf(node) },
+    status: {
+      state: 'unknown',
+      message: 'the host has not switched to Skep yet',
+      addr: getNodeAddress(node),
+    },
     certificate: { role, status: 'issued', certificatePem },
   }
 }
 
 /** Returns a node's IP address. Prefers a manager's advertised address, because Docker sometimes reports 0.0.0.0. */
-export const addressOf = ({ ManagerStatus, Status }: ApiNode): string =>
+export const getNodeAddress = ({ ManagerStatus, Status }: ApiNode): string =>
   statusAddress(ManagerStatus?.Addr, Status.Addr ?? '')

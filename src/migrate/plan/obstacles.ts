@@ -10,14 +10,14 @@ import { updateTraits } from '../../model/services/update-state.js'
 import { checkLabels } from '../../model/labels/index.js'
 import type { Inventory, MigrationObstacle } from '../protocol.js'
 import {
-  hostnameOf,
+  getHostname,
   isActive,
   type ApiNetwork,
   type ApiNode,
   type ApiService,
   type ApiTask,
 } from '../swarm-objects.js'
-import { isEncrypted, networkSpecOf } from './networks.js'
+import { isEncrypted, toNetworkSpec } from './networks.js'
 import type { DockerSwarm } from './objects.js'
 
 type Found = readonly MigrationObstacle[]
@@ -27,7 +27,7 @@ export const obstacleIf = (condition: boolean, problem: string, remedy: string):
   condition ? [{ problem, remedy }] : []
 
 /** Finds everything that prevents Skep from taking over this swarm. */
-export function obstaclesOf(swarm: DockerSwarm, nowMs: number): Found {
+export function findObstacles(swarm: DockerSwarm, nowMs: number): Found {
   const { objects, hidden, inventories } = swarm
   const { RootRotationInProgress, TLSInfo, Spec } = objects.swarm
   const needsWireGuard = objects.networks.some(isEncrypted)
@@ -66,7 +66,7 @@ function refusal(what: string, remedy: string, check: () => unknown): Found {
 }
 
 function ofNode(node: ApiNode, inventory: Inventory | undefined, needsWireGuard: boolean): Found {
-  const name = hostnameOf(node)
+  const name = getHostname(node)
   const { Spec, Status, ManagerStatus, Description } = node
   const remove = `remove it with "docker node rm --force ${node.ID}"`
   if (Description.Platform?.OS === 'windows')
@@ -151,7 +151,7 @@ function ofNetwork(network: ApiNetwork, { objects }: DockerSwarm): Found {
   const hasIpv4 = network.IPAM?.Config?.some(({ Subnet = '' }) => Subnet.includes('.')) === true
   return [
     ...refusal(`network ${network.Name}`, remedy, () =>
-      validateNetworkSpec(networkSpecOf(network, objects), false),
+      validateNetworkSpec(toNetworkSpec(network, objects), false),
     ),
     ...obstacleIf(
       // Docker shows no driver for a network whose subnet it could not allocate.

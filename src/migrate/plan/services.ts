@@ -12,7 +12,7 @@ import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
 import { byAge, type ApiService, type ApiTask, type SwarmObjects } from '../swarm-objects.js'
-import { containersIn } from './homes.js'
+import { createContainerLookup } from './homes.js'
 import { hasIpv6 } from './networks.js'
 
 /**
@@ -22,7 +22,11 @@ import { hasIpv6 } from './networks.js'
 const specVersions = { previous: 0, current: 1 }
 
 /** Converts a Docker object's ID and timestamps to Skep's format. */
-export const metaOf = ({ ID, CreatedAt, UpdatedAt }: Pick<ApiTask, 'ID' | 'CreatedAt' | 'UpdatedAt'>) => ({
+export const convertMeta = ({
+  ID,
+  CreatedAt,
+  UpdatedAt,
+}: Pick<ApiTask, 'ID' | 'CreatedAt' | 'UpdatedAt'>) => ({
   id: ID,
   createdAtMs: parseTime(CreatedAt) ?? 0,
   updatedAtMs: parseTime(UpdatedAt) ?? 0,
@@ -34,7 +38,7 @@ export function importService(service: ApiService, { logins }: HiddenData): NewO
   const { Name = '' } = Spec
   const spec = { Name, ...normaliseServiceSpec(Spec) }
   return {
-    ...metaOf(service),
+    ...convertMeta(service),
     spec,
     specVersion: specVersions.current,
     ...(PreviousSpec !== undefined && {
@@ -51,18 +55,23 @@ export function importService(service: ApiService, { logins }: HiddenData): NewO
         addr: Addr,
       })),
     },
-    ...(UpdateStatus?.State !== undefined && { updateStatus: updateStatusOf(UpdateStatus) }),
+    ...(UpdateStatus?.State !== undefined && { updateStatus: convertUpdateStatus(UpdateStatus) }),
     ...(JobStatus !== undefined && {
       jobStatus: {
         iteration: JobStatus.JobIteration?.Index ?? 0,
         lastExecutionMs: parseTime(JobStatus.LastExecution ?? '') ?? 0,
       },
     }),
-    ...scheduleJob(spec, metaOf(service).updatedAtMs),
+    ...scheduleJob(spec, convertMeta(service).updatedAtMs),
   }
 }
 
-function updateStatusOf({ State, StartedAt, CompletedAt, Message }: NonNullable<ApiService['UpdateStatus']>) {
+function convertUpdateStatus({
+  State,
+  StartedAt,
+  CompletedAt,
+  Message,
+}: NonNullable<ApiService['UpdateStatus']>) {
   const [startedAtMs, completedAtMs] = [parseTime(StartedAt ?? ''), parseTime(CompletedAt ?? '')]
   return {
     state: State as UpdateState,
@@ -91,19 +100,19 @@ export function importTasks(
   inventories: Inventories,
 ): readonly NewObject<Task>[] {
   const serviceById = new Map(services.map((service) => [service.id, service]))
-  const containerOf = containersIn(inventories)
+  const containerOf = createContainerLookup(inventories)
   const dualStack = new Set(objects.networks.filter(hasIpv6).map(({ Id }) => Id))
   const kept = objects.tasks.filter(({ DesiredState }) => DesiredState !== 'remove')
   // Global services and global jobs have one slot on each node.
-  const slotOf = ({ ServiceID = '', Slot = 0, NodeID }: ApiTask) => {
+  const getSlot = ({ ServiceID = '', Slot = 0, NodeID }: ApiTask) => {
     const { Global, GlobalJob } = serviceById.get(ServiceID)?.spec.Mode ?? {}
     return `${ServiceID}.${(Global ?? GlobalJob) === undefined ? Slot : NodeID}`
   }
-  return [...groupBy(byAge(kept), slotOf).values()].flatMap((slot) =>
+  return [...groupBy(byAge(kept), getSlot).values()].flatMap((slot) =>
     slot.flatMap((found) => {
       const service = serviceById.get(found.ServiceID ?? '')
       if (service === undefined) return []
-      const task = taskOf(found, service, objects)
+      const task = convertTask(found, service, objects)
       const { state } = task.status
       if (state > TaskState.Running) return found === slot.at(-1) ? withoutAttempts(task) : task
       if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
@@ -124,20 +133,20 @@ export function importTasks(
   )
 }
 
-function taskOf(task: ApiTask, service: NewObject<Service>, { swarm }: SwarmObjects): NewObject<Task> {
+function convertTask(task: ApiTask, service: NewObject<Service>, { swarm }: SwarmObjects): NewObject<Task> {
   const template = service.spec.TaskTemplate ?? {}
   const own = normaliseServiceSpec({ TaskTemplate: task.Spec }).TaskTemplate ?? {}
   const isCurrent = isDeepStrictEqual(own, template)
   const joined = joinedNetworks({ ...service.spec, TaskTemplate: own })
   const logDriver = own.LogDriver ?? swarm.Spec.TaskDefaults?.LogDriver
   return {
-    ...metaOf(task),
+    ...convertMeta(task),
     serviceId: service.id,
     ...(isCurrent ? { spec: template, specVersion: service.specVersion } : { spec: own }),
     slot: task.Slot ?? 0,
     ...(task.NodeID !== undefined && { nodeId: task.NodeID }),
     serviceAnnotations: { name: service.spec.Name, labels: service.spec.Labels ?? {} },
-    status: statusOf(task),
+    status: convertStatus(task),
     desiredState: parseTaskState(task.DesiredState) ?? TaskState.Shutdown,
     networks: (task.NetworksAttachments ?? []).map(({ Network: { ID }, Addresses = [] }) => ({
       networkId: ID,
@@ -152,7 +161,9 @@ function taskOf(task: ApiTask, service: NewObject<Service>, { swarm }: SwarmObje
   }
 }
 
-function statusOf({ Status: { State, Timestamp, Message = '', Err, ContainerStatus } }: ApiTask): TaskStatus {
+function convertStatus({
+  Status: { State, Timestamp, Message = '', Err, ContainerStatus },
+}: ApiTask): TaskStatus {
   const { ContainerID: containerId = '', PID: pid = 0, ExitCode: exitCode = 0 } = ContainerStatus ?? {}
   return {
     state: parseTaskState(State) ?? TaskState.Shutdown,

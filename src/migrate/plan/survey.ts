@@ -10,22 +10,22 @@ import {
   type MigrationReport,
   type PlannedHost,
 } from '../protocol.js'
-import { hostnameOf, isRunning, type SkepSwarm, type SwarmObjects } from '../swarm-objects.js'
-import { changesSince, digestsOf } from './changes.js'
-import { differencesOf } from './differences.js'
+import { getHostname, isRunning, type SkepSwarm, type SwarmObjects } from '../swarm-objects.js'
+import { changesSince, computeDigests } from './changes.js'
+import { listDifferences } from './differences.js'
 import {
-  anonymousVolumesIn,
+  createVolumeLookup,
   findHomes,
   isRenumbered,
   isSpread,
   keepsPreviousSpec,
   moveHomes,
-  placedTasksIn,
-  runningTasksIn,
+  indexPlacedTasks,
+  indexRunningTasks,
 } from './homes.js'
 import { idleDataTexts } from './idle-data.js'
-import { addressOf, type DockerSwarm } from './objects.js'
-import { obstacleIf, obstaclesOf } from './obstacles.js'
+import { getNodeAddress, type DockerSwarm } from './objects.js'
+import { obstacleIf, findObstacles } from './obstacles.js'
 
 /** The reports of the hosts in the migration, and the errors of those that did not respond. */
 export interface HostResponses {
@@ -40,12 +40,12 @@ type PlanContent = Omit<MigrationPlan, 'id' | 'goal' | 'coordinatorId'>
 const unknownChanges =
   "All changes in Skep's swarm. It does not respond, so they cannot be listed. If data has moved since the switch, its service returns to the old copy"
 
-export const hostsOf = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
+export const listHosts = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
   nodes
     .map((node) => ({
       nodeId: node.ID,
-      hostname: hostnameOf(node),
-      addr: addressOf(node),
+      hostname: getHostname(node),
+      addr: getNodeAddress(node),
       ...(node.ManagerStatus?.Addr !== undefined && { managerAddr: node.ManagerStatus.Addr }),
       wasActive: node.Spec.Availability === 'active',
     }))
@@ -53,7 +53,7 @@ export const hostsOf = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
 
 /** Returns the plan with the addresses that its hosts have now in Skep's swarm. */
 export function withCurrentAddresses(plan: MigrationPlan, now: SwarmObjects | undefined): MigrationPlan {
-  const addresses = new Map(now?.nodes.map((node) => [node.ID, addressOf(node)]))
+  const addresses = new Map(now?.nodes.map((node) => [node.ID, getNodeAddress(node)]))
   return {
     ...plan,
     hosts: plan.hosts.map((host) => ({ ...host, addr: addresses.get(host.nodeId) || host.addr })),
@@ -72,7 +72,7 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
   const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.['com.docker.stack.namespace'] ?? []))
   const logins = services.filter(({ ID }) => hidden.logins.get(ID)?.current)
   const managers = nodes.filter(({ ManagerStatus }) => ManagerStatus !== undefined)
-  // Leaves out nodes that are down, because `obstaclesOf` already reports them, with a more useful remedy.
+  // Leaves out nodes that are down, because `findObstacles` already reports them, with a more useful remedy.
   const isReady = ({ nodeId }: PlannedHost) =>
     nodes.some(({ ID, Status }) => ID === nodeId && Status.State === 'ready')
   const ofHosts = reportHosts('switch', { ...responses, hosts: responses.hosts.filter(isReady) })
@@ -87,20 +87,20 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
     ],
     differences: [
       'A copy of /var/lib/docker/swarm no longer saves the swarm, because that folder will be gone. Change such backup jobs to "skep backup file"',
-      ...differencesOf(objects, inventories),
+      ...listDifferences(objects, inventories),
       ...idleDataTexts(objects, inventories),
       ...ofHosts.differences,
     ],
-    obstacles: [...obstaclesOf(swarm, nowMs), ...ofHosts.obstacles],
+    obstacles: [...findObstacles(swarm, nowMs), ...ofHosts.obstacles],
   }
 }
 
 export function planSwitch({ objects, inventories }: DockerSwarm): PlanContent {
   return {
-    hosts: hostsOf(objects),
-    graceSeconds: graceOf(objects),
-    digests: digestsOf(objects),
-    homes: findHomes(objects, inventories, placedTasksIn(objects)),
+    hosts: listHosts(objects),
+    graceSeconds: computeGracePeriod(objects),
+    digests: computeDigests(objects),
+    homes: findHomes(objects, inventories, indexPlacedTasks(objects)),
   }
 }
 
@@ -115,7 +115,7 @@ export function reportUndo(
 ): MigrationReport {
   const now = skep?.objects
   const { homes } = planUndo(plan, skep, responses.inventories)
-  const nameOf = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+  const getHostName = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   const added = (now?.nodes ?? []).filter(({ ID }) => !plan.hosts.some(({ nodeId }) => nodeId === ID))
   const hasSkep = [...responses.inventories.values()].some(({ phase }) => phase === 'skep')
   const ofHosts = reportHosts('undo', responses)
@@ -134,7 +134,7 @@ export function reportUndo(
             isSpread(home) && isRenumbered(home)
               ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
               : ''
-          return `${name} gets a constraint for ${[...new Set(nodeIds)].map(nameOf).join(', ')}${mounts}${numbers}`
+          return `${name} gets a constraint for ${[...new Set(nodeIds)].map(getHostName).join(', ')}${mounts}${numbers}`
         }),
       ...inactiveHosts(responses.hosts, now),
     ],
@@ -149,7 +149,7 @@ export function reportUndo(
     lostContainers: [...ofHosts.lostContainers, ...strandedContainers(plan, responses)],
     obstacles: [
       ...added.map((node) => ({
-        problem: `Node ${hostnameOf(node)} joined after the switch, so Docker does not know it`,
+        problem: `Node ${getHostname(node)} joined after the switch, so Docker does not know it`,
         remedy: 'Move its volumes away, let it leave the swarm, and remove it with "docker node rm"',
       })),
       ...plan.hosts.filter(isManager).flatMap(({ nodeId, hostname, addr }) =>
@@ -175,7 +175,11 @@ export function planUndo(
   inventories: Inventories,
 ): PlanContent {
   if (skep === undefined) return plan
-  return { ...plan, graceSeconds: graceOf(skep.objects), homes: moveHomes(plan.homes, skep, inventories) }
+  return {
+    ...plan,
+    graceSeconds: computeGracePeriod(skep.objects),
+    homes: moveHomes(plan.homes, skep, inventories),
+  }
 }
 
 export function reportFinish(responses: HostResponses): MigrationReport {
@@ -261,7 +265,7 @@ function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: 
  * only by naming it in the service spec, and then all replicas would share it.
  */
 function lostVolumes(now: SwarmObjects, homes: MigrationPlan['homes'], inventories: Inventories) {
-  const [tasksOf, volumesOf] = [runningTasksIn(now), anonymousVolumesIn(inventories)]
+  const [tasksOf, volumesOf] = [indexRunningTasks(now), createVolumeLookup(inventories)]
   return now.services
     .filter(({ ID }) => homes.some(({ serviceId, volumes }) => serviceId === ID && volumes.length === 0))
     .filter((service) => tasksOf(service).some((task) => volumesOf(task).length > 0))
@@ -270,7 +274,7 @@ function lostVolumes(now: SwarmObjects, homes: MigrationPlan['homes'], inventori
     )
 }
 
-function graceOf({ tasks }: SwarmObjects): MigrationPlan['graceSeconds'] {
+function computeGracePeriod({ tasks }: SwarmObjects): MigrationPlan['graceSeconds'] {
   const seconds: Record<string, number> = {}
   for (const { ServiceID = '', Spec } of tasks.filter(isRunning))
     seconds[ServiceID] = Math.max(seconds[ServiceID] ?? 0, stopTimeoutSeconds({ spec: Spec }))

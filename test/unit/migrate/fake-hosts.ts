@@ -102,7 +102,7 @@ export class FakeHosts {
         this.#saved = saved
         this.onMoment(`saved ${saved.done.at(-1)}`)
       },
-      callsOf: ({ nodeId }) =>
+      getCalls: ({ nodeId }) =>
         Promise.resolve({
           inventory: () => assert.fail(),
           step: ({ step, plan }) => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { changesSince, digestsOf } from '../../../src/migrate/plan/changes.js'
-import { differencesOf } from '../../../src/migrate/plan/differences.js'
-import { obstaclesOf } from '../../../src/migrate/plan/obstacles.js'
+import { changesSince, computeDigests } from '../../../src/migrate/plan/changes.js'
+import { listDifferences } from '../../../src/migrate/plan/differences.js'
+import { findObstacles } from '../../../src/migrate/plan/obstacles.js'
 import {
-  hostsOf,
+  listHosts,
   planSwitch,
   reportFinish,
   reportSwitch,
@@ -26,7 +26,7 @@ function changed(change: Cases[string]): RecordedSwarm {
 }
 
 const responsesOf = ({ objects, inventories }: RecordedSwarm, failures = new Map<string, string>()) => ({
-  hosts: hostsOf(objects),
+  hosts: listHosts(objects),
   inventories,
   failures,
 })
@@ -71,7 +71,7 @@ describe('the only obstacle is', () => {
   for (const [text, change] of Object.entries(cases)) {
     it(text, () => {
       const swarm = changed(change)
-      const problems = obstaclesOf(swarm, timeOf(swarm)).map(({ problem }) => problem)
+      const problems = findObstacles(swarm, timeOf(swarm)).map(({ problem }) => problem)
       assert.deepEqual(
         problems.map((problem) => problem.slice(0, text.length)),
         [text],
@@ -82,7 +82,7 @@ describe('the only obstacle is', () => {
 })
 
 describe('a new difference is', () => {
-  const textsOf = ({ objects, inventories }: RecordedSwarm) => differencesOf(objects, inventories)
+  const textsOf = ({ objects, inventories }: RecordedSwarm) => listDifferences(objects, inventories)
   const usual = textsOf(new RecordedSwarm())
   const cases: Cases = {
     "dual: NET_ADMIN: a task cannot be another one's gateway": (swarm) =>
@@ -111,7 +111,7 @@ describe('a new difference is', () => {
 })
 
 describe('the only change is', () => {
-  const digests = digestsOf(new RecordedSwarm().objects)
+  const digests = computeDigests(new RecordedSwarm().objects)
   const cases: Cases = {
     "the swarm's configuration was changed": ({ objects }) => (objects.swarm.Spec.Labels = { a: 'b' }),
     'the root CA was changed': ({ objects }) => (objects.swarm.TLSInfo.TrustRoot = 'other'),
