@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { Duplex } from 'node:stream'
-import { mismatchOf, type Structure } from '../model/validation/structure.js'
+import { findMismatch, type Structure } from '../model/validation/structure.js'
 import { DockerClient } from './client.js'
 import { connectTimeoutMs, DaemonConnection, type DaemonEndpoint } from './connection.js'
 import { forwardedPath, forwardSocket, isSameHost, logIn, sshFailure, startSession } from './ssh.js'
@@ -57,7 +57,7 @@ const nodeInfo: Structure = {
 export async function readNodeInfo(api: DockerClient, signal?: AbortSignal): Promise<NodeInfo> {
   const info = await api.json('GET', '/info?skipEngine=true', { signal })
   const { Swarm } = (info ?? {}) as { readonly Swarm?: unknown }
-  const mismatch = mismatchOf(nodeInfo, Swarm, '/Swarm')
+  const mismatch = findMismatch(nodeInfo, Swarm, '/Swarm')
   if (mismatch !== undefined) throw unexpectedResponse('GET /info', `: ${mismatch}`)
   return Swarm as NodeInfo
 }

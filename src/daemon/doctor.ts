@@ -14,7 +14,7 @@ import { DockerEngine, type HostEngine } from '../worker/engine/index.js'
 import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { packageVersion } from '../env/package-version.js'
-import { clusterOf } from '../model/cluster/cluster-of.js'
+import { getCluster } from '../model/cluster/cluster-of.js'
 import { defaultClusterPort, parseHostPort, type HostPort } from '../node/cluster-port/addresses.js'
 import type { Node } from '../node/node.js'
 import { countManagers, managersIn } from '../routes/manager-count.js'
@@ -151,7 +151,7 @@ async function readQuorum(env: Env, node: Node): Promise<Facts['quorum']> {
 
 function backupTimes(env: Env, node: Node): Facts['backup'] {
   const manager = node.localManager()
-  const cluster = manager && clusterOf(manager.view)
+  const cluster = manager && getCluster(manager.view)
   if (cluster === undefined) return undefined
   const { createdAtMs: swarmCreatedMs, lastBackupMs: lastMs } = cluster
   return { nowMs: env.nowMs(), swarmCreatedMs, ...(lastMs !== undefined && { lastMs }) }

@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { memoize } from '../env/memoize.js'
 import type { Manager } from '../manager/manager.js'
-import { clusterOf } from '../model/cluster/cluster-of.js'
+import { getCluster } from '../model/cluster/cluster-of.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { defaultClusterPort, parseHostPort } from '../node/cluster-port/addresses.js'
 import type { Node } from '../node/node.js'
@@ -35,7 +35,7 @@ export function serveUsers(env: Env, node: Node, hostname: string, port: UserPor
 
 function readSettings(node: Node, hostname: string): UserPortSettings | undefined {
   const view = node.localManager()?.view
-  const { spec, accessCa: ca } = (view && clusterOf(view)) ?? {}
+  const { spec, accessCa: ca } = (view && getCluster(view)) ?? {}
   const listen = readValidLabel(spec?.Labels, 'skep.access.listen')
   if (listen === undefined || ca === undefined) return undefined
   const { host: clusterHost = '0.0.0.0' } =

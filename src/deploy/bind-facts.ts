@@ -1,7 +1,7 @@
 import { call } from '../routes/call.js'
 import type { BindFacts, DeployedService } from '../compose/files/facts.js'
 import { projectPathsLabel } from '../model/volumes/service-data.js'
-import { stackLabel, stackOf } from '../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../model/stacks/stack.js'
 import type { ReadFile } from '../compose/project.js'
 import type { DockerClient } from '../client/client.js'
 
@@ -21,7 +21,7 @@ export async function knownServices(api: DockerClient, stack: string): Promise<K
     call(api, 'GET /skep/v1/service-data'),
     existingServices(api, stack),
   ])
-  const own = services.filter((service) => stackOf(service) === stack)
+  const own = services.filter((service) => getStackName(service) === stack)
   const existing = present.map((service) => ({
     ...service,
     isRemoved: false,

@@ -1,7 +1,7 @@
 // The steps of a deployment that give each service an image that its nodes can get and run.
 import { isDeepStrictEqual } from 'node:util'
 import { isSameTag } from '../model/images/image-reference.js'
-import { imageSourceLabel, localDigestOf, usesLocalImage } from '../model/images/local-images.js'
+import { imageSourceLabel, getLocalDigest, usesLocalImage } from '../model/images/local-images.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { ComposeError } from '../compose/positions.js'
@@ -108,7 +108,7 @@ export const storeBuilds: DeployStep = async ({ services }, { images, options, c
   // Services with the same build have several names for one image.
   const byId = new Map<string, string>()
   for (const name of unsentImages(services)) byId.set((await images.find(name))?.Id ?? name, name)
-  const deployed = new Set(current.map(localDigestOf))
+  const deployed = new Set(current.map(getLocalDigest))
   for (const [id, name] of byId) if (!deployed.has(id)) await images.store(name)
 }
 

@@ -1,6 +1,6 @@
 import { memoize } from '../env/memoize.js'
 import { readValidLabel } from '../model/labels/index.js'
-import { targetOf } from '../model/volumes/local-volumes.js'
+import { getMountTarget } from '../model/volumes/local-volumes.js'
 import { isDeclaredScratch, scratchLabel } from '../model/volumes/mount-kinds.js'
 import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
 import { getMounts } from '../compose/files/binds.js'
@@ -137,7 +137,7 @@ export async function keepVolumes(
   const isMounted = (path: string) =>
     path === 'all' ||
     mountAt(kept, path) !== undefined ||
-    ('paths' in found && found.paths.some((one) => targetOf({ Target: one }) === path))
+    ('paths' in found && found.paths.some((one) => getMountTarget({ Target: one }) === path))
   const warnings =
     'failure' in found
       ? [
@@ -173,7 +173,7 @@ export function afterRemoval(
   )
   // A new mount may be where the next version of a database looks for its files.
   const hasNewMount = getMounts(spec).some(
-    (mount) => mountAt(before.spec, targetOf(mount))?.Source !== mount.Source,
+    (mount) => mountAt(before.spec, getMountTarget(mount))?.Source !== mount.Source,
   )
   const dropped = old.filter(({ target }) => !hasNewMount && mountAt(spec, target) === undefined)
   const reused = old.filter(({ target }) => keptTargets(spec).includes(target))

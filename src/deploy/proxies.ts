@@ -1,5 +1,5 @@
 import type { ServiceSpec } from '../model/spec/index.js'
-import { stackOf } from '../model/stacks/stack.js'
+import { getStackName } from '../model/stacks/stack.js'
 import { getConstraints } from '../compose/files/binds.js'
 import { isDiscoverable, readsSocket } from './one-host.js'
 
@@ -34,8 +34,8 @@ export function proxyWarnings(
 }
 
 function inOneStack(a: ServiceSpec, b: ServiceSpec): boolean {
-  const stack = stackOf({ spec: a })
-  return a === b || (stack !== undefined && stack === stackOf({ spec: b }))
+  const stack = getStackName({ spec: a })
+  return a === b || (stack !== undefined && stack === getStackName({ spec: b }))
 }
 
 function isProxy(spec: ServiceSpec): boolean {

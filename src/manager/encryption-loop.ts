@@ -1,4 +1,4 @@
-import { clusterOf } from '../model/cluster/cluster-of.js'
+import { getCluster } from '../model/cluster/cluster-of.js'
 import {
   getEncryptionPhase,
   isSwitching,
@@ -16,11 +16,12 @@ export const encryptionLoop: LoopFactory = ({ env, store, newQueue }) => {
     name: 'encryption',
     onChange({ table }) {
       if (table === 'clusters') queue.add(wholeCluster)
-      if (table === 'nodes' && isSwitching(getEncryptionPhase(clusterOf(store.view)))) queue.add(wholeCluster)
+      if (table === 'nodes' && isSwitching(getEncryptionPhase(getCluster(store.view))))
+        queue.add(wholeCluster)
     },
     async tick() {
       queue.take()
-      if (chooseNextPhase(store.view) === getEncryptionPhase(clusterOf(store.view))) return
+      if (chooseNextPhase(store.view) === getEncryptionPhase(getCluster(store.view))) return
       const phase = await store.update(advance)
       if (phase !== undefined) env.log.info({ phase }, 'the encryption of the swarm has entered a new phase')
     },
@@ -29,7 +30,7 @@ export const encryptionLoop: LoopFactory = ({ env, store, newQueue }) => {
 
 /** @returns the new phase; undefined if it is unchanged. */
 function advance(tx: Tx): EncryptionPhase | undefined {
-  const cluster = clusterOf(tx)
+  const cluster = getCluster(tx)
   const phase = chooseNextPhase(tx)
   if (cluster === undefined || phase === getEncryptionPhase(cluster)) return undefined
   tx.update('clusters', cluster.id, {
@@ -43,7 +44,7 @@ function advance(tx: Tx): EncryptionPhase | undefined {
  * path yet. Once nodes are switching, they finish first.
  */
 export function chooseNextPhase(view: Pick<View, 'clusters' | 'nodes'>): EncryptionPhase {
-  const cluster = clusterOf(view)
+  const cluster = getCluster(view)
   const phase = getEncryptionPhase(cluster)
   const target = wantsEncryption(cluster) ? 'on' : 'off'
   if (phase === target || listDataPathNodes(view).length < 2) return target

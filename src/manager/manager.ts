@@ -23,10 +23,10 @@ import type { Web } from '../env/web.js'
 import { ChangeFeed } from './events/change-feed.js'
 import type { EventLog } from './events/event-log.js'
 import type { ApiCaller } from '../model/access/access.js'
-import { clusterOf } from '../model/cluster/cluster-of.js'
+import { getCluster } from '../model/cluster/cluster-of.js'
 import { SwarmError } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs/logs.js'
-import { hostnameOf, type Cluster, type Node } from '../model/objects.js'
+import { getHostname, type Cluster, type Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
 import { firstFailureLoop } from './orchestrator/first-failure-loop.js'
 import { overlapLoop } from './orchestrator/overlap/overlap-loop.js'
@@ -269,11 +269,11 @@ export class Manager implements ManagerContext {
 
   /** Warnings for `/info` about problems that need a user's attention. */
   get warnings(): readonly string[] {
-    const cluster = clusterOf(this.view)
+    const cluster = getCluster(this.view)
     if (cluster?.rootCa.rotation === undefined) return []
     const down = unconvergedNodes(this.view).filter(({ status }) => status.state !== 'ready')
     if (down.length === 0) return []
-    const names = down.map(hostnameOf).join(', ')
+    const names = down.map(getHostname).join(', ')
     return [
       `WARNING: the rotation of the root CA waits for nodes that are down: ${names}. It goes on when they are back or removed.`,
     ]
@@ -395,7 +395,7 @@ export class Manager implements ManagerContext {
   }
 
   #cluster(): Cluster {
-    const cluster = clusterOf(this.store.view)
+    const cluster = getCluster(this.store.view)
     if (cluster === undefined) throw noLeaderError('Unknown')
     return cluster
   }
@@ -415,7 +415,7 @@ export class Manager implements ManagerContext {
     }
     this.#loops = new LoopRunner(this.env, this.store, this.#controlLoops())
     const errors = this.#loops.start()
-    this.dispatcher.start(this.#formerLeaderId, errors.sinkOf('dispatcher'))
+    this.dispatcher.start(this.#formerLeaderId, errors.createSink('dispatcher'))
     this.#ready = true
     this.env.log.info({ node: this.nodeId }, 'this manager leads the swarm')
   }

@@ -1,4 +1,4 @@
-import { clusterOf } from '../model/cluster/cluster-of.js'
+import { getCluster } from '../model/cluster/cluster-of.js'
 import {
   appliesLog,
   clusterVersion,
@@ -31,7 +31,7 @@ export const versionLoop: LoopFactory = ({ env, store, newQueue }) => {
  * @returns the new version; undefined if it is unchanged.
  */
 function raiseVersion(tx: Tx): number | undefined {
-  const cluster = clusterOf(tx)
+  const cluster = getCluster(tx)
   const supported = Math.min(latestClusterVersion, ...tx.nodes.list().filter(appliesLog).map(nodeVersion))
   if (cluster === undefined || supported <= clusterVersion(tx)) return undefined
   tx.update('clusters', cluster.id, { clusterVersion: supported })

@@ -2,7 +2,7 @@
 import Type, { type Static, type TProperties, type TSchema } from 'typebox'
 import { filtersQuery, type ListFilters } from '../model/filters.js'
 import { joinedNetworks } from '../model/networks/joined-networks.js'
-import { serviceNameIn, slotIn } from '../model/volumes/local-volumes.js'
+import { parseServiceName, parseSlot } from '../model/volumes/local-volumes.js'
 import { Shape } from '../model/validation/shape.js'
 import {
   ConfigSpecSchema,
@@ -195,8 +195,8 @@ export async function readReplicaData(skepd: DockerApi): Promise<readonly Replic
   const nodeIds = new Map(volumes.flatMap(({ nodeId, users }) => users.map((replica) => [replica, nodeId])))
   return [...nodeIds]
     .flatMap(([replica, nodeId]) => {
-      const slot = slotIn(replica)
-      return slot === undefined ? [] : { service: serviceNameIn(replica), slot, nodeId }
+      const slot = parseSlot(replica)
+      return slot === undefined ? [] : { service: parseServiceName(replica), slot, nodeId }
     })
     .sort((a, b) => a.slot - b.slot)
 }

@@ -60,7 +60,7 @@ export class Filters {
     return this.any(key, (other) => other === value)
   }
 
-  allowsPrefixOf(key: string, text: string): boolean {
+  allowsPrefix(key: string, text: string): boolean {
     return this.any(key, (prefix) => text.startsWith(prefix))
   }
 
@@ -85,7 +85,7 @@ export class Filters {
    */
   flag(key: string): boolean | undefined {
     const values = this.get(key)
-    const flag = booleanOf(values)
+    const flag = parseBooleanFilter(values)
     if (flag !== undefined || values.length === 0) return flag
     throw badRequest(`invalid filter '${key}=[${values.join(' ')}]'`)
   }
@@ -131,7 +131,7 @@ export class Filters {
 }
 
 /** Returns a filter's boolean, or undefined unless it has exactly one value, which is a boolean. */
-export function booleanOf([word = '', another]: readonly string[]): boolean | undefined {
+export function parseBooleanFilter([word = '', another]: readonly string[]): boolean | undefined {
   return another === undefined ? ownValue(booleans, word) : undefined
 }
 

@@ -2,7 +2,7 @@ import type { Static, TSchema } from 'typebox'
 import type { DaemonClient } from '../client/daemon-client.js'
 import type { EngineStream } from '../client/transport.js'
 import type { Shape } from '../model/validation/shape.js'
-import { mismatchOf } from '../model/validation/structure.js'
+import { findMismatch } from '../model/validation/structure.js'
 import type { SendOptions } from '../client/client.js'
 import { replies } from './replies.js'
 import type { AnswerOf, CallArguments, ApiRoute } from './schema/index.js'
@@ -32,7 +32,7 @@ export async function call(api: Api, route: ApiRoute, request: AnyRequest = {}):
 /** Checks a value that has the schema of a route's reply. @throws {Error} if it does not match. */
 export function replyOf<R extends ApiRoute>(route: R, reply: unknown): AnswerOf<R>
 export function replyOf(route: ApiRoute, reply: unknown): unknown {
-  const mismatch = mismatchOf(replies[route] ?? {}, reply)
+  const mismatch = findMismatch(replies[route] ?? {}, reply)
   if (mismatch === undefined) return reply
   throw unexpected(route, `: ${mismatch}`)
 }

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Finding } from '../worker/doctor/index.js'
 import { errorText, SwarmError } from '../model/errors.js'
-import { hostnameOf, type Node } from '../model/objects.js'
+import { getHostname, type Node } from '../model/objects.js'
 import { doctorCall } from '../wire/calls/doctor-call.js'
 import type { SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
@@ -46,12 +46,12 @@ function otherNodes(swarm: SwarmBackend, ownId: string | undefined): readonly No
   return manager.view.nodes
     .list()
     .filter(({ id }) => id !== ownId)
-    .toSorted((a, b) => (hostnameOf(a) < hostnameOf(b) ? -1 : 1))
+    .toSorted((a, b) => (getHostname(a) < getHostname(b) ? -1 : 1))
 }
 
 /** Runs the checks on another node. Never rejects: if the node does not respond, that is reported as a failed check. */
 async function examineRemote(swarm: SwarmBackend, node: Node): Promise<ExaminedNode> {
-  const hostname = hostnameOf(node)
+  const hostname = getHostname(node)
   try {
     const findings = await swarm.calleeOf(node.id).call(doctorCall, null, { purpose: 'skep doctor' })
     return { nodeId: node.id, hostname, findings }

@@ -9,7 +9,7 @@ import { MoveStep } from '../manager/transfer/volumes/move-step.js'
 import { fullVisibility } from '../model/access/visibility.js'
 import { SwarmError, wrongState } from '../model/errors.js'
 import {
-  localMountsOf,
+  listTaskMounts,
   isCurrent,
   isTemplate,
   parseVolumeName,
@@ -18,7 +18,7 @@ import {
 } from '../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import { acceptsTasks } from '../model/nodes/node-absence.js'
-import { hostnameOf, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
+import { getHostname, taskName, type LocalVolume, type Node, type Task } from '../model/objects.js'
 import { argv, inline } from '../model/text/shell.js'
 import {
   isActiveTask,
@@ -122,7 +122,7 @@ export class DrainPlanner {
   async #tryMove(volumes: readonly string[], { replace, ...to }: Target): Promise<string | undefined> {
     const [env, calleeOf] = [this.#env, this.#calleeOf]
     if (calleeOf === undefined) return undefined
-    const from = { nodeId: this.#node.id, hostname: hostnameOf(this.#node) }
+    const from = { nodeId: this.#node.id, hostname: getHostname(this.#node) }
     const meta = { id: newId(env), version: 0, createdAtMs: 0, updatedAtMs: 0 }
     const move = { ...newMove, ...meta, volumes, from, to, replace }
     // The move has no record to update.
@@ -153,14 +153,14 @@ export class DrainPlanner {
       }))
       .sort(
         (a, b) =>
-          a.copies - b.copies || a.tasks - b.tasks || hostnameOf(a.node).localeCompare(hostnameOf(b.node)),
+          a.copies - b.copies || a.tasks - b.tasks || getHostname(a.node).localeCompare(getHostname(b.node)),
       )
       .map(({ node }) => node)
   }
 
   /** @throws {SwarmError} FailedPrecondition unless all replicas of the volumes can run on `node` with all their data. */
   async #checkTarget(volumes: readonly string[], node: Node): Promise<Target> {
-    const [view, hostname] = [this.#view, hostnameOf(node)]
+    const [view, hostname] = [this.#view, getHostname(node)]
     let replace = false
     for (const volume of volumes.map(parseVolumeName)) {
       const there = findCopy(view, volume, node.id)
@@ -222,7 +222,7 @@ export class DrainPlanner {
     // Scratch has no record. But a user who has not declared it may not know that its files stay behind.
     const spec = declaringSpec(this.#view, task)
     const { Labels = {} } = spec
-    const reported = localMountsOf(task)
+    const reported = listTaskMounts(task)
       .filter(
         ({ index, target }) =>
           task.status.data?.localMounts?.includes(index) && !isDeclaredScratch({ Labels }, target),
@@ -233,7 +233,7 @@ export class DrainPlanner {
           (target) => `the anonymous volume at ${target}`,
         ),
       )
-      .map((name) => `${name} is on ${hostnameOf(this.#node)}`)
+      .map((name) => `${name} is on ${getHostname(this.#node)}`)
     if (task.slot === 0 && this.#view.services.get(task.serviceId)?.spec.Mode?.ReplicatedJob === undefined)
       return forecast('stop', ['its service is global', ...reported].join(', '))
     if (runsOnlyOnce(task))
@@ -267,7 +267,7 @@ export class DrainPlanner {
       .by('slot', slotKey(task))
       .filter((other) => isLive(other) && isAssigned(other) && other.nodeId !== task.nodeId)
       .flatMap(({ nodeId }) => this.#view.nodes.get(nodeId) ?? [])
-      .map(hostnameOf)
+      .map(getHostname)
   }
 }
 

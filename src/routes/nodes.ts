@@ -49,8 +49,8 @@ function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] 
   const selected = nodes.filter((node) => {
     const { description, spec } = node
     return (
-      filters.allowsPrefixOf('id', node.id) &&
-      filters.allowsPrefixOf('name', description?.Hostname ?? '') &&
+      filters.allowsPrefix('id', node.id) &&
+      filters.allowsPrefix('name', description?.Hostname ?? '') &&
       (roles.length === 0 || roles.includes(node.role)) &&
       // As in current Docker, every node with a certificate is accepted; none is ever pending.
       (memberships.length === 0 || memberships.includes('accepted')) &&

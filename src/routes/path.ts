@@ -1,12 +1,12 @@
 import type { FastifyInstance } from 'fastify'
 import { fileIdentity } from '../env/file-identity.js'
 import { mapLimit } from '../env/map-limit.js'
-import { constraintsIn, nodeMatches } from '../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../model/placement/constraint.js'
 import { mayHaveData, type DataFacts } from '../model/volumes/data-check.js'
 import { badRequest } from '../model/errors.js'
 import { parseImageReference } from '../model/images/image-reference.js'
 import { parseVolumeName } from '../model/volumes/local-volumes.js'
-import { hostnameOf } from '../model/objects.js'
+import { getHostname } from '../model/objects.js'
 import { volumeCalls } from '../wire/calls/volume-calls.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
@@ -31,13 +31,13 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
     const { image, paths: names } = query
     if (image !== undefined && parseImageReference(image) === undefined)
       throw badRequest(`"${image}" is not the name of an image`)
-    const constraints = constraintsIn({ Constraints: query.constraints })
+    const constraints = parseStoredConstraints({ Constraints: query.constraints })
     const all = view.nodes.list().filter(({ witness }) => witness !== true)
     const fitting = all.filter((node) => nodeMatches(constraints, node))
     // A user may label the node only after the deployment.
     const nodes = fitting.length > 0 ? fitting : all
     const asked = mapLimit(nodes, nodesAtOnce, async (node) => {
-      const named = { nodeId: node.id, hostname: hostnameOf(node) }
+      const named = { nodeId: node.id, hostname: getHostname(node) }
       const facts = await inspectorOf(context.env, access)(node, names.map(parseVolumeName))
       if (facts === undefined) return named
       const where = (test: (data: DataFacts) => boolean) =>

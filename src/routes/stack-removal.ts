@@ -4,7 +4,7 @@ import { stackNotFound } from '../manager/control/lookup.js'
 import { blocksSuccessor } from '../manager/orchestrator/slot.js'
 import { SwarmError } from '../model/errors.js'
 import { fieldGroup } from '../model/field-group.js'
-import { stackLabel, stackOf } from '../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../model/stacks/stack.js'
 import { TaskState } from '../model/tasks/task-state.js'
 import { isSetAsideFrom } from '../model/volumes/volume-move.js'
 import type { View } from '../store/schema.js'
@@ -48,7 +48,9 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       // this name.
       access.restriction?.mustDeploy(stack)
       if (
-        view.removedServices.unsorted().some((one) => stackOf(one) === stack && one.version > earlier.version)
+        view.removedServices
+          .unsorted()
+          .some((one) => getStackName(one) === stack && one.version > earlier.version)
       )
         throw deployedAgain(stack)
     }

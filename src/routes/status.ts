@@ -11,7 +11,7 @@ import { hasCode, notFound } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { dataTargets } from '../model/volumes/service-data.js'
 import type { SiteState } from '../model/services/sites.js'
-import { stackOf } from '../model/stacks/stack.js'
+import { getStackName } from '../model/stacks/stack.js'
 import { hasHealthCheck } from '../model/tasks/task-predicates.js'
 import { formatTime } from '../model/text/time.js'
 import {
@@ -37,7 +37,7 @@ import type { SwarmState } from './schema/types.js'
 import { cronStateOf } from './services/cron.js'
 import { revisionEntries } from './services/history.js'
 import { serve } from './serve.js'
-import { outcomeOf } from '../model/stacks/deployment.js'
+import { toOutcome } from '../model/stacks/deployment.js'
 
 /** Workers never load this code. */
 const loadProblems = () => import('../manager/problems/index.js')
@@ -111,7 +111,7 @@ export function describeServices(
     // Count the verdicts only if the request names a service or stack: it is too slow for a whole swarm.
     const progress = isNamed && {
       stage: findStage(view, service, nowMs),
-      outcome: outcomeOf(judgeService(view, service, nowMs).state),
+      outcome: toOutcome(judgeService(view, service, nowMs).state),
     }
     const dataMounts = isNamed ? dataTargets(service.spec) : []
     const cron = cronStateOf(service, env.nowMs())
@@ -161,7 +161,7 @@ export function problemFacts(
 /** A stack's scope includes its removed services, because they may have left data behind. */
 export function scopeOf(view: View, name: string, services: readonly Service[]): ProblemScope {
   const names = new Set(services.map(({ spec }) => spec.Name))
-  const isStack = services.some((service) => stackOf(service) === name)
+  const isStack = services.some((service) => getStackName(service) === name)
   const wasInStack = (other: string) =>
     isStack && other.startsWith(`${name}_`) && view.services.countBy('name', other.toLowerCase()) === 0
   return { hasService: (other) => names.has(other) || wasInStack(other), hasSwarm: false }
@@ -194,12 +194,12 @@ async function lastKnown(access: RequestAccess): Promise<{ manager: ManagerReade
 export function selectServices(view: View, name: string): readonly Service[] {
   const all = view.services.list()
   if (name === '') return all
-  const stack = all.filter((service) => stackOf(service) === name)
+  const stack = all.filter((service) => getStackName(service) === name)
   return stack.length > 0 ? stack : [findService(view, name)]
 }
 
 function identify(view: View, service: Service) {
-  const stack = stackOf(service)
+  const stack = getStackName(service)
   return {
     serviceId: service.id,
     serviceName: service.spec.Name,

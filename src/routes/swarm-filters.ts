@@ -1,7 +1,7 @@
 import type { HostEngine } from '../worker/engine/interface.js'
 import type { Env } from '../env/env.js'
 import { taskIdLabel } from '../worker/executor/container-config.js'
-import { booleanOf, Filters } from '../model/filters.js'
+import { parseBooleanFilter, Filters } from '../model/filters.js'
 import { parseQuery } from './http/query.js'
 import { localNetworks } from './local-networks.js'
 
@@ -24,7 +24,7 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const [pathname = '', search = ''] = url.split('?')
   const parameters = new URLSearchParams(search)
   const filters = Filters.parse(parseQuery(search))
-  const isTask = booleanOf(filters.get('is-task'))
+  const isTask = parseBooleanFilter(filters.get('is-task'))
   // An invalid `is-task` value is passed on, so that the engine rejects it.
   if (isTask === undefined && !filters.has('network')) return { path: url }
   const all = await withEngineNetworks(env, engine, filters)

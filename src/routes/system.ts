@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
 import { networksShortOfAddresses } from '../manager/allocator/address-use.js'
-import { clusterOf } from '../model/cluster/cluster-of.js'
+import { getCluster } from '../model/cluster/cluster-of.js'
 import type { Backend, DaemonFacts, SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
 import { omitEmpty } from './convert/meta.js'
@@ -151,7 +151,7 @@ function swarmInfo(swarm: SwarmBackend): Json & { readonly Warnings?: readonly s
   const status = swarm.status()
   const manager = status.controlAvailable ? swarm.localManager() : undefined
   const start = nodeInfo(status)
-  const cluster = manager && clusterOf(manager.view)
+  const cluster = manager && getCluster(manager.view)
   if (manager === undefined || cluster === undefined || status.error !== '')
     return { ...start, ...omitEmpty({ Cluster: manager && unknownCluster, Warnings: status.warnings }) }
   const managers = manager.view.nodes.list().filter(({ role }) => role === 'manager').length

@@ -6,7 +6,7 @@ import { SwarmError } from '../model/errors.js'
 import { portText, publishedText, type TakenPort, type WantedPort } from '../model/networks/host-ports.js'
 import { readValidLabel } from '../model/labels/index.js'
 import { publishAddrsOfPorts } from '../model/labels/publish-addr.js'
-import { hostnameOf, type Node } from '../model/objects.js'
+import { getHostname, type Node } from '../model/objects.js'
 import { printable } from '../model/text/printable.js'
 import { isRealNode } from '../model/cluster/simulated-nodes.js'
 import type { ServiceSpec } from '../model/spec/index.js'
@@ -60,7 +60,7 @@ export async function checkPortsAreFree(
     const owner = isContainer
       ? 'a container'
       : (access.restriction === undefined && printable(program)) || 'a program'
-    const text = `port ${portText(port)} is already in use by ${owner} on ${hostnameOf(first.node)}, at ${address}; stop it, or publish another port or address`
+    const text = `port ${portText(port)} is already in use by ${owner} on ${getHostname(first.node)}, at ${address}; stop it, or publish another port or address`
     throw new SwarmError('InvalidArgument', `service ${name}: ${text}`, {
       details: { kind: 'service', name, field: 'EndpointSpec.Ports', text },
     })

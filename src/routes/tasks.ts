@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { byText } from '../env/order.js'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { taskName, type Task } from '../model/objects.js'
-import { releaseOf } from '../model/services/releases.js'
+import { getRelease } from '../model/services/releases.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { runsAsDesired } from '../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../model/tasks/task-state.js'
@@ -89,15 +89,15 @@ function selectTasks(
     const service = view.services.get(task.serviceId)
     if (service === undefined) return false
     // `docker service scale` then waits for the replicas of the release that still runs.
-    if (hidesPause(service)) return releaseOf(service, task) !== service
+    if (hidesPause(service)) return getRelease(service, task) !== service
     return !isTaskDirty(service, task, view.nodes.get(task.nodeId))
   }
   const selected = candidates(view, serviceIds, nodeIds).filter(
     (task) =>
       runtimes.includes(task.spec.Runtime ?? 'container') &&
       (states.length === 0 || states.includes(taskStateName(task.desiredState))) &&
-      filters.allowsPrefixOf('id', task.id) &&
-      filters.allowsPrefixOf('name', filters.has('name') ? taskName(task) : '') &&
+      filters.allowsPrefix('id', task.id) &&
+      filters.allowsPrefix('name', filters.has('name') ? taskName(task) : '') &&
       filters.allowsLabels('label', labelsOf(task)) &&
       (!filters.has('_up-to-date') || isUpToDate(task)),
   )

@@ -1,11 +1,11 @@
 import { isIPv6 } from 'node:net'
 import type { FastifyInstance } from 'fastify'
 import { isNamedAfter, loginCallerName } from '../model/access/access.js'
-import { repositoryOf } from '../model/backups/backups.js'
+import { getRepository } from '../model/backups/backups.js'
 import { existingCluster } from '../model/cluster/cluster-of.js'
 import { readLabel } from '../model/labels/index.js'
 import type { AuditRecord, User } from '../model/objects.js'
-import { stackOf } from '../model/stacks/stack.js'
+import { getStackName } from '../model/stacks/stack.js'
 import { formatTime } from '../model/text/time.js'
 import { oldestFirst } from '../model/access/audit.js'
 import { counted } from '../model/text/units.js'
@@ -155,13 +155,13 @@ function stackContents(
       .map(({ name, hostname }) => `${name} on ${hostname}`),
     backups: view.backups
       .list()
-      .flatMap(({ repository, volumes: saved }) => (repository === repositoryOf('', stack) ? saved : [])),
+      .flatMap(({ repository, volumes: saved }) => (repository === getRepository('', stack) ? saved : [])),
     grants,
     users: view.users.list().flatMap(({ id, stacks }) => (stacks.includes(stack) ? id : [])),
     history: [
       ...some(view.deployments.countBy('stack', stack), 'deployment'),
       ...some(
-        view.removedServices.unsorted().filter((one) => stackOf(one) === stack).length,
+        view.removedServices.unsorted().filter((one) => getStackName(one) === stack).length,
         'removed service',
       ),
       ...some(images.length, 'uploaded image'),

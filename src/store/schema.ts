@@ -1,5 +1,5 @@
 import { publishedText } from '../model/networks/host-ports.js'
-import { localMountsOf, volumeKey } from '../model/volumes/local-volumes.js'
+import { listTaskMounts, volumeKey } from '../model/volumes/local-volumes.js'
 import { commonVolumeKeys } from '../model/volumes/mount-kinds.js'
 import type {
   AuditRecord,
@@ -20,7 +20,7 @@ import type {
 import { liveReleases } from '../model/services/releases.js'
 import { isProxy, isSite } from '../model/services/sites.js'
 import type { ServiceSpec } from '../model/spec/index.js'
-import { stackOf } from '../model/stacks/stack.js'
+import { getStackName } from '../model/stacks/stack.js'
 import { isLive, isServing, isStopping } from '../model/tasks/task-predicates.js'
 import { referencesOf, slotKey } from './index-keys.js'
 import { indexBy, Table, type IndexRule, type ReadTable } from './table.js'
@@ -32,7 +32,8 @@ const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
 /** Indexes a value that is its own key, or list of keys. */
 const byValue = <T>(valueOf: (object: T) => string | readonly string[] | undefined) =>
   indexBy(valueOf, (keys) => keys)
-const byStack = <T extends Parameters<typeof stackOf>[0]>() => byValue((object: T) => stackOf(object))
+const byStack = <T extends Parameters<typeof getStackName>[0]>() =>
+  byValue((object: T) => getStackName(object))
 
 /** Finds a service by the keys of its spec, and by those of its earlier releases. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
@@ -125,7 +126,7 @@ const indexes = {
     /** Finds the tasks that mount a local volume or host path, by `volumeKey`, such as `volume db_data`. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
-      keysOf: (task: Task) => localMountsOf(task).map(volumeKey),
+      keysOf: (task: Task) => listTaskMounts(task).map(volumeKey),
     },
     /** Finds the tasks that a cluster volume is assigned to, by volume ID. */
     volume: indexBy(

@@ -1,5 +1,5 @@
 import { inTime } from '../../env/deadline.js'
-import { labelNamesOf } from '../../model/labels/index.js'
+import { listLabelNames } from '../../model/labels/index.js'
 import type { DaemonClient } from '../../client/daemon-client.js'
 import { call } from '../../routes/call.js'
 import { listServices, projectHere } from '../names/index.js'
@@ -15,7 +15,7 @@ export interface Candidate {
 
 /** How to find the names for each placeholder in a command's usage. */
 const sources = {
-  KEY: () => Promise.resolve(labelNamesOf('swarm').map((value) => ({ value }))),
+  KEY: () => Promise.resolve(listLabelNames('swarm').map((value) => ({ value }))),
   NETWORK: async (api) =>
     (await call(api, 'GET /networks')).flatMap(({ Scope, Name }) =>
       Scope === 'swarm' ? { value: Name } : [],

@@ -3,7 +3,7 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { argv, inline } from '../../model/text/shell.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
 import { readProject, removesOrphans } from '../compose/project.js'
 import {
@@ -98,7 +98,7 @@ async function meansStack(api: DaemonClient, name: string, timeout: string): Pro
   await awaitDaemon(api, parseDurationMs(timeout))
   const services = await listServices(api)
   if (isService) return services.some(({ spec }) => spec.Name === toServiceName(name, name))
-  const stacks = services.flatMap((one) => stackOf(one) ?? [])
+  const stacks = services.flatMap((one) => getStackName(one) ?? [])
   if (here !== undefined && stacks.includes(here) && !stacks.includes(name))
     throw new Error(
       `project ${here} has no service ${name}. To deploy it as a second stack, run ${inline(argv('skep deploy -p', name))}`,

@@ -4,7 +4,7 @@ import { DaemonClient } from '../../client/daemon-client.js'
 import { hasContext } from '../../client/contexts.js'
 import { chosenContext, hasSkepd, usesLocalEngine } from '../../client/endpoint.js'
 import { loadAll, type Loader } from '../../env/loader.js'
-import { variablesOf } from '../../model/backups/backups.js'
+import { toEnvironment } from '../../model/backups/backups.js'
 import { errorText } from '../../model/errors.js'
 import { infoShape, versionShape } from '../../client/responses.js'
 import { formatIp, parseIp } from '../../model/networks/ip.js'
@@ -172,7 +172,7 @@ function readRestoreFiles(
   // The plan holds the key.
   if (flags.format === 'json') throw new Error('--restore prints only text: leave out --format')
   const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
-  variablesOf({ url, credentials })
+  toEnvironment({ url, credentials })
   const context = flags.context ?? chosenContext(process.env) ?? defaultContext
   return { source: { url, credentials, key: readKeyFile(keyFile) }, context }
 }

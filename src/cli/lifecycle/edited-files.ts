@@ -7,7 +7,7 @@ import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { toStack } from '../../compose/stack/stack.js'
 import { errorText } from '../../model/errors.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
-import { isVersionOf, stackOf } from '../../model/stacks/stack.js'
+import { isVersionOf, getStackName } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import { splitBuilds } from '../compose/builds/builds.js'
 import { checkSources } from '../deploy/check-sources.js'
@@ -40,7 +40,7 @@ export async function applyEditedFiles(
 ): Promise<boolean> {
   const stack = projectHere()?.stack
   const services = (stack === undefined ? [] : await expandToServices(api, subjects)).filter(
-    (one) => stackOf(one) === stack && listConfigsAndSecrets(one.spec).length > 0,
+    (one) => getStackName(one) === stack && listConfigsAndSecrets(one.spec).length > 0,
   )
   const project = services.length === 0 ? undefined : projectIfValid(named)
   if (project === undefined) return true

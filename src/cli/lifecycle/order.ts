@@ -1,4 +1,4 @@
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { Api } from '../../routes/call.js'
 import { listServices, type StackOrService } from '../names/index.js'
 import { fetchDeployments } from '../deploy/history.js'
@@ -26,7 +26,7 @@ export async function dependentsFirst<S extends StackOrService>(
 
 async function deployedDependencies(api: Api, names: readonly string[]) {
   const named = (await listServices(api)).filter(({ name }) => names.includes(name))
-  const stacks = new Set(named.flatMap((service) => stackOf(service) ?? []))
+  const stacks = new Set(named.flatMap((service) => getStackName(service) ?? []))
   const histories = await Promise.all([...stacks].map((id) => fetchDeployments(api, id)))
   return histories.flatMap(([latest]) => latest?.stack.dependencies ?? [])
 }

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { modeOf } from '../../model/services/service-mode.js'
+import { getServiceMode } from '../../model/services/service-mode.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { confirm } from '../ask.js'
@@ -41,9 +41,9 @@ async function planUpdate(api: Api, wanted: string, count: number) {
   const { kind, name: id } = await findSubject(api, wanted)
   if (kind === 'stack') throw new Error(`${id} is a stack: name one of its services`)
   const { Spec, Version } = await call(api, 'GET /services/{id}', { id })
-  if (modeOf(Spec) !== 'replicated')
+  if (getServiceMode(Spec) !== 'replicated')
     throw new Error(
-      `service ${id} has the mode ${modeOf(Spec)}, so it cannot scale: change its file, and deploy it`,
+      `service ${id} has the mode ${getServiceMode(Spec)}, so it cannot scale: change its file, and deploy it`,
     )
   const json = { ...Spec, Mode: { Replicated: { Replicas: count } } }
   const { effects } = await call(api, 'POST /skep/v1/services/{id}/plan', { id, json })

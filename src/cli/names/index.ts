@@ -6,7 +6,7 @@ import { nearest } from '../../model/text/nearest.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import { projectFlags } from '../compose/flags.js'
 import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
@@ -89,7 +89,7 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   const [services, stack] = [await listServices(api), projectHere()?.stack]
   const isOwn = (one: KnownService) =>
-    stack !== undefined && stackOf(one) === stack && one.spec.Name === toServiceName(stack, wanted)
+    stack !== undefined && getStackName(one) === stack && one.spec.Name === toServiceName(stack, wanted)
   // The files are read last, because that takes longer than the rest of `skep exec`.
   if (services.some(isOwn) || declarationHere('services', wanted) === undefined)
     return lookUp(services, wanted, 'service')
@@ -126,7 +126,7 @@ export async function findSubject(api: Api, wanted: string): Promise<StackOrServ
 export async function expandToServices(api: Api, subjects: readonly StackOrService[]) {
   return (await listServices(api)).filter((one) =>
     subjects.some(({ kind, name }) =>
-      kind === 'service' ? one.name === name : stackOf(one) === name && !isOneOff(one.spec),
+      kind === 'service' ? one.name === name : getStackName(one) === name && !isOneOff(one.spec),
     ),
   )
 }

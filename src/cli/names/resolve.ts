@@ -1,14 +1,14 @@
 import { posix } from 'node:path'
 import { groupBy } from '../../env/group-by.js'
 import { grantsOfKind, isNamedAfter, parseMountGrant } from '../../model/access/access.js'
-import { localMountsOf, parseVolumeName, replicaOf } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, parseVolumeName, buildReplicaIdentity } from '../../model/volumes/local-volumes.js'
 import { isData } from '../../model/volumes/mount-kinds.js'
 import { nearest } from '../../model/text/nearest.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
 import { parseProjectPaths, projectPathsLabel, type StoredData } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 
 /** Decides what a name on the command line means. All functions are pure. docs/reference/cli.md has the rules for users. */
@@ -67,7 +67,7 @@ export function listNamedObjects(known: readonly KnownService[]): readonly Named
 function listServiceObjects(service: KnownService): readonly NamedObject[] {
   const { spec, data: stored = [] } = service
   const { Name: name = '', Labels = {} } = spec
-  const stack = stackOf(service)
+  const stack = getStackName(service)
   const common = { stack, services: [name] }
   if (isOneOff(spec)) return [{ ...common, kind: 'service', name, data: [] }]
   const paths = Object.entries(parseProjectPaths(Labels[projectPathsLabel]) ?? {})
@@ -79,7 +79,9 @@ function listServiceObjects(service: KnownService): readonly NamedObject[] {
       : paths.find(([, path]) => path === full)?.[0],
   })
   const slots = unique(stored.flatMap((one) => one.slots))
-  const mounts = (slots.length > 0 ? slots : [1]).flatMap((slot) => localMountsOf(replicaOf(service, slot)))
+  const mounts = (slots.length > 0 ? slots : [1]).flatMap((slot) =>
+    listTaskMounts(buildReplicaIdentity(service, slot)),
+  )
   const isRecorded = (target: string) => stored.some((one) => one.target === target && one.nodes.length > 0)
   // The data that a service only reads belongs to another one.
   const data = mounts

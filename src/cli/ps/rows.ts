@@ -1,7 +1,7 @@
 import { hasProcess, newestFirst } from '../../deploy/tasks.js'
 import { groupBy } from '../../env/group-by.js'
 import { publishAddrsOfPorts } from '../../model/labels/publish-addr.js'
-import { networkLabelsOf } from '../../model/networks/network-labels.js'
+import { parseNetworkLabels } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import type { AnswerOf } from '../../routes/schema/index.js'
 import type { SwarmState, TaskResponse } from '../../routes/schema/types.js'
@@ -53,7 +53,7 @@ export function replicaRows({ states, services, nodes, tasks }: Facts, withHisto
         tasksOf.get(serviceId) ?? [],
         ({ Slot, NodeID }) => Slot ?? (Spec?.Mode?.ReplicatedJob ? 0 : NodeID),
       )
-      const addressesOf = publishAddrsOfPorts(networkLabelsOf(Spec?.Labels).publishAddr)
+      const addressesOf = publishAddrsOfPorts(parseNetworkLabels(Spec?.Labels).publishAddr)
       const isIdle = state === 'stopped' || state === 'scheduled'
       const own = [...slots].flatMap(([slot, all]) =>
         (withHistory ? all : currentTasks(all, isIdle)).map((task): Row => {

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { requiredNodes } from '../../model/placement/constraint.js'
-import { isWithin, targetOf } from '../../model/volumes/local-volumes.js'
+import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { ServiceData } from '../../model/volumes/service-data.js'
 import type { ShippedEntry } from '../../model/stacks/shipped-files.js'
@@ -109,7 +109,7 @@ export function isWritable({ mount }: Bind): boolean {
 
 /** Whether a mount ties its service to no node, so that each node has its own files there. */
 export function isScratchBind({ service, mount }: Bind): boolean {
-  return isDeclaredScratch(service, targetOf(mount))
+  return isDeclaredScratch(service, getMountTarget(mount))
 }
 
 /** Whether one path contains the other. */

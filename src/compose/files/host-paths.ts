@@ -1,5 +1,5 @@
 import { isDockerSocket } from '../../model/services/docker-socket.js'
-import { localMountsIn, isWithin } from '../../model/volumes/local-volumes.js'
+import { listSpecMounts, isWithin } from '../../model/volumes/local-volumes.js'
 import type { NodeRef } from '../../model/objects.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -137,5 +137,5 @@ function spreads(spec: ServiceSpec): boolean {
 
 /** Whether a bind mount looks like application data, as opposed to a socket, a system file or a read-only mount. */
 function keepsData({ mount }: Bind): boolean {
-  return localMountsIn({ TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }).length > 0
+  return listSpecMounts({ TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }).length > 0
 }

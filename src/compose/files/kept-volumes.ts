@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { isWithin, targetOf } from '../../model/volumes/local-volumes.js'
+import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch, withDeclared } from '../../model/volumes/mount-kinds.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { shippedTargets } from '../../model/stacks/shipped-files.js'
@@ -24,7 +24,7 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
     .sort()
     .map((Target): Mount => ({ Type: 'volume', Target }))
   const all = [...mounts, ...added]
-  const isKept = (mount: Mount) => isAnonymous(mount) && !isScratch(spec, targetOf(mount))
+  const isKept = (mount: Mount) => isAnonymous(mount) && !isScratch(spec, getMountTarget(mount))
   if (!all.some(isKept)) return spec
   const named = (mount: Mount): Mount => ({
     ...mount,
@@ -34,7 +34,7 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
   const Mounts = [...mounts, ...added.filter(isKept)].map((mount) => (isKept(mount) ? named(mount) : mount))
   const kept = { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
   // With several replicas, anonymous volumes are unlikely to hold a database, so they default to scratch.
-  const scratch = (spec.Mode?.Replicated?.Replicas ?? 1) > 1 ? all.filter(isKept).map(targetOf) : []
+  const scratch = (spec.Mode?.Replicated?.Replicas ?? 1) > 1 ? all.filter(isKept).map(getMountTarget) : []
   return withDeclared(
     kept,
     'scratch',

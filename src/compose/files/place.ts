@@ -1,4 +1,4 @@
-import { isWithin, targetOf } from '../../model/volumes/local-volumes.js'
+import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { withDeclared } from '../../model/volumes/mount-kinds.js'
 import { withPin } from '../../model/placement/pins.js'
 import { mountName, type DataHome } from '../../model/volumes/service-data.js'
@@ -125,7 +125,9 @@ export async function placeBinds(
     ),
     homes: [
       ...decisions.flatMap(({ bind: { service, mount }, nodeId }) =>
-        nodeId === undefined ? [] : { serviceName: service.Name ?? '', target: targetOf(mount), nodeId },
+        nodeId === undefined
+          ? []
+          : { serviceName: service.Name ?? '', target: getMountTarget(mount), nodeId },
       ),
       ...devices.map(({ note: _note, ...home }) => home),
     ],
@@ -302,7 +304,7 @@ function applied(service: ServiceSpec, decisions: readonly BindDecision[]): Serv
  * path.
  */
 function tied(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
-  const read = decisions.flatMap(({ bind, follows }) => (follows ? targetOf(bind.mount) : []))
+  const read = decisions.flatMap(({ bind, follows }) => (follows ? getMountTarget(bind.mount) : []))
   const avoided = decisions.flatMap(({ lacking = [] }) => lacking).map((nodeId) => `node.id!=${nodeId}`)
   return withPin(withDeclared(service, 'data', read), 'missing-path', avoided.sort())
 }

@@ -1,5 +1,5 @@
-import { localMountsIn, type LocalMount } from '../../model/volumes/local-volumes.js'
-import { dataMountsIn, declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
+import { listSpecMounts, type LocalMount } from '../../model/volumes/local-volumes.js'
+import { listDataMounts, declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
 import { protectedMounts } from '../../model/volumes/service-data.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -14,7 +14,7 @@ export function hasData(spec: ServiceSpec): boolean {
  * one copy. Labels in the Compose file take precedence.
  */
 export function withLocalDataLabels(written: ServiceSpec): ServiceSpec {
-  const hasOpenBind = localMountsIn(written).some(
+  const hasOpenBind = listSpecMounts(written).some(
     ({ type, target }) => type === 'bind' && declaredKind(written, target) === undefined,
   )
   const spec = hasOpenBind ? withDeclared(written, 'data', ['all']) : written
@@ -22,10 +22,10 @@ export function withLocalDataLabels(written: ServiceSpec): ServiceSpec {
   // If `max_replicas_per_node` forces the replicas onto several nodes, each node needs its own copy of the volume.
   const mustSpread = (TaskTemplate?.Placement?.MaxReplicas || Infinity) < (Mode?.Replicated?.Replicas ?? 1)
   const labelled = { ...spec, Labels: { 'skep.volume-copies': mustSpread ? 'per-node' : 'one', ...Labels } }
-  return isGlobal(spec) || dataMountsIn(labelled).length === 0 ? spec : labelled
+  return isGlobal(spec) || listDataMounts(labelled).length === 0 ? spec : labelled
 }
 
 /** Returns the local mounts that will be data once the service is deployed. */
 export function deployedDataMounts(spec: ServiceSpec): readonly LocalMount[] {
-  return dataMountsIn(withLocalDataLabels(spec))
+  return listDataMounts(withLocalDataLabels(spec))
 }

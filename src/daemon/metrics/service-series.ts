@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { inSlices } from '../../env/turns.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { serviceState, shownState, unknownState } from '../../manager/orchestrator/index.js'
 import type { ManagerBackend } from '../../routes/backend.js'
 
@@ -20,7 +20,7 @@ export async function serviceSeries(
   const nowMs = manager?.clock.nowMs() ?? 0
   await inSlices(env, manager?.view.services.list() ?? [], (service) => {
     if (manager === undefined) return
-    const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(stackOf(service))}"`
+    const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(getStackName(service))}"`
     const current =
       skipFailing(service.id, () => shownState(service, serviceState(manager.view, service, nowMs))) ??
       unknownState

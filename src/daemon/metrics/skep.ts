@@ -3,11 +3,11 @@ import { inSlices } from '../../env/turns.js'
 import { findProblems } from '../../manager/problems/index.js'
 import type { Problem } from '../../manager/problems/problem.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { nextRunMs } from '../../model/services/cron.js'
 import type { Node } from '../../model/objects.js'
 import { sumReservations } from '../../manager/scheduler/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { countManagers, managersIn } from '../../routes/manager-count.js'
 import { problemFacts } from '../../routes/status.js'
 import { nanosPerCpu, ofNode, type Collector } from './collector.js'
@@ -41,7 +41,7 @@ export const skepMetrics: Collector = (gauge) => {
     const follows = managers.some(({ node, status }) => status.leader && node.id !== nodeId)
     if (manager === undefined || follows) spare.remove()
     else spare.set(countManagers(manager).spare)
-    const cluster = manager && clusterOf(manager.view)
+    const cluster = manager && getCluster(manager.view)
     backup.set((cluster?.lastBackupMs ?? cluster?.createdAtMs ?? 0) / 1000)
     for (const { node, status } of managers) {
       if (status.lag !== undefined) lag.set(getNodeLabels(node), status.lag)
@@ -126,7 +126,7 @@ export const cronMetrics: Collector = (gauge) => {
     for (const service of swarm.localManager()?.view.services.list() ?? []) {
       if (service.cron === undefined) continue
       const { handled, lastRun, lastSuccessMs = service.createdAtMs } = service.cron
-      const labels = { service: service.spec.Name, stack: stackOf(service) ?? '' }
+      const labels = { service: service.spec.Name, stack: getStackName(service) ?? '' }
       next.set(labels, nextRunMs(handled, env.nowMs()) / 1000)
       success.set(labels, lastSuccessMs / 1000)
       if (lastRun !== undefined) last.set({ ...labels, result: lastRun.result }, lastRun.endedAtMs / 1000)

@@ -1,6 +1,6 @@
 import { splitIntoChunks } from '../../env/chunks.js'
 import { inSlices } from '../../env/turns.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { NodeState, Task } from '../../model/objects.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import type { Collector } from './collector.js'
@@ -33,7 +33,7 @@ export const swarmMetrics: Collector = (gauge) => {
     const { nodeId } = swarm.status()
     const manager = swarm.localManager()
     const own = manager?.view.nodes.get(nodeId)
-    const cluster = manager && clusterOf(manager.view)
+    const cluster = manager && getCluster(manager.view)
     if (nodeId !== undefined) info.set({ swarm_id: cluster?.id ?? '', node_id: nodeId }, 1)
     isManager.set(manager === undefined ? 0 : 1)
     leader.set(own !== undefined && manager?.managerStatus(own)?.leader === true ? 1 : 0)

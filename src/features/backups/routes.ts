@@ -20,10 +20,10 @@ import {
   snapshotPath,
   swarmRepository,
   swarmTag,
-  variablesOf,
+  toEnvironment,
 } from '../../model/backups/backups.js'
 import { existingCluster } from '../../model/cluster/cluster-of.js'
-import { secondOf } from '../../model/volumes/data-check.js'
+import { formatSecond } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import { parseVolumeName, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
@@ -32,7 +32,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
 import { formatTime, parseTime } from '../../model/text/time.js'
-import { timetableOf } from '../../model/services/timetable.js'
+import { createTimetable } from '../../model/services/timetable.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson, sendNothing } from '../../routes/http/response.js'
@@ -206,7 +206,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       snapshots: snapshots.map(({ id, timeMs, bytes }) => ({
         id,
         repository,
-        time: secondOf(timeMs),
+        time: formatSecond(timeMs),
         sizeBytes: bytes,
       })),
     })
@@ -225,7 +225,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     return sendJson(reply, {
       volumes,
       hostname: to.hostname,
-      restoredFrom: secondOf(args.snapshot.atMs),
+      restoredFrom: formatSecond(args.snapshot.atMs),
       stops,
       jobs: restore.rerunsJobs ? [] : (restore.jobs ?? []),
       warnings: restoreWarnings(view, plan),
@@ -263,7 +263,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
   const moves = view.volumeMoves.list().toSorted((a, b) => a.createdAtMs - b.createdAtMs)
   const lastRestores = new Map(moves.map(({ id, restore }) => [restore?.replica, id]))
   const nextRun = memoize((schedule: string) =>
-    formatTime(timetableOf({ schedule, timezone: 'UTC' }).after(unixMs)),
+    formatTime(createTimetable({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
   const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
   // The status stays quiet until a backup fails, but this list must not invite anybody to delete the data.
@@ -321,7 +321,7 @@ function parseTarget({
   image,
 }: Spec<typeof BackupTargetSchema>): BackupTarget {
   const target = { url, credentials, key, image: parseImage(image) }
-  variablesOf(target)
+  toEnvironment(target)
   parseUnlockKey(key)
   return target
 }

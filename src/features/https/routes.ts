@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
 import { currentRevision, listRevisions } from '../../manager/policy/revisions.js'
 import { badRequest, notFound } from '../../model/errors.js'
-import { isSite, routesOf, urlOf } from '../../model/services/sites.js'
+import { isSite, parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
 import { formatTime, parseTime } from '../../model/text/time.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson } from '../../routes/http/response.js'
@@ -63,7 +63,7 @@ export function probeRoute(app: FastifyInstance): void {
     const { view, wholeView } = await access.manager()
     const service = findService(view, params.id)
     const { spec } = service
-    const route = routesOf(spec.Labels).find((one) => urlOf(one, spec.Labels) === query.url)
+    const route = parseRoutes(spec.Labels).find((one) => formatSiteUrl(one, spec.Labels) === query.url)
     if (route === undefined)
       throw notFound('site', query.url, `service ${spec.Name} has no route with this URL`)
     // Imported lazily, because workers never need the manager's code.

@@ -66,7 +66,7 @@ export const imageCalls = {
     limits: { ...small, timeoutMs: 20_000, perPeer: 128 },
     streams: { output: true, stallMs: 60_000, chunkBytes: blobChunkBytes },
   }),
-  /** Looks for a pinned image in the engine: by the result of `nameHashOf`, or as a copy with this cache key. */
+  /** Looks for a pinned image in the engine: by the result of `hashImageName`, or as a copy with this cache key. */
   offer: defineNodeCall({
     name: 'offer-image',
     request: Type.Object({ nameHash: Digest, cacheKey: Digest }),

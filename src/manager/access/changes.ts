@@ -6,7 +6,7 @@ import type { Service, User } from '../../model/objects.js'
 import { storedSpecs } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import { findOriginService } from '../control/services/create.js'
 import { checkNoOverlap, stacksOfUsers } from '../control/users.js'
@@ -51,7 +51,9 @@ function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Ch
   const ofServices = changes.filter((change) => change.table === 'services')
   const byId = [...groupBy(ofServices, ({ id }) => id).values()]
   const listSpecs = (services: readonly (Service | undefined)[]) =>
-    services.flatMap((service) => (service !== undefined && stackOf(service) === stack ? service.spec : []))
+    services.flatMap((service) =>
+      service !== undefined && getStackName(service) === stack ? service.spec : [],
+    )
   const before = listSpecs(byId.map((ofService) => ofService[0]?.before))
   const after = listSpecs(byId.map((ofService) => ofService.at(-1)?.after))
   const objection = tooManyTasks({ view: tx, stack }, before, after)
@@ -117,9 +119,9 @@ function checkObject(
 ): void {
   const { spec } = before ?? after ?? { spec: {} }
   const { Name: name = '' } = spec
-  const scope = { view: tx, committed, stack: mustDeploy(user, kind, name, stackOf({ spec })) }
+  const scope = { view: tx, committed, stack: mustDeploy(user, kind, name, getStackName({ spec })) }
   if (after === undefined) return
-  if (stackOf(after) !== scope.stack)
+  if (getStackName(after) !== scope.stack)
     throw refusalError(user.id, {
       kind,
       name,
@@ -160,7 +162,7 @@ export function checkNewStacks(tx: Tx): void {
   if (tx.users.size === 0) return
   for (const change of tx.changes) {
     if (change.table !== 'services') continue
-    const [before, after] = [change.before, change.after].map((service) => service && stackOf(service))
+    const [before, after] = [change.before, change.after].map((service) => service && getStackName(service))
     if (after !== undefined && after !== before) checkNoOverlap(after, stacksOfUsers(tx))
   }
 }

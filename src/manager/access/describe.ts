@@ -1,13 +1,13 @@
 import { tryOr } from '../../env/expected-errors.js'
 import { ownValue } from '../../env/own.js'
-import { serviceNameIn } from '../../model/volumes/local-volumes.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { parseServiceName } from '../../model/volumes/local-volumes.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { AuditAttempt } from '../../store/audit.js'
 import type { View } from '../../store/store.js'
 import type { Control } from '../control/interface.js'
 import { findConfig, findNetwork, findNode, findSecret, findService, findVolume } from '../control/lookup.js'
 
-type Labelled = Parameters<typeof stackOf>[0]['spec'] & { readonly Name?: string }
+type Labelled = Parameters<typeof getStackName>[0]['spec'] & { readonly Name?: string }
 
 /** The arguments of a write that may appear in the audit log. */
 interface Names {
@@ -59,11 +59,11 @@ export function describeWrite(view: View, write: keyof Control, args: unknown): 
   const object =
     (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? given.spec ?? given.options
   const named = typeof stack === 'string' ? stack : undefined
-  const data = write === 'startBackup' ? name : replica && serviceNameIn(replica)
+  const data = write === 'startBackup' ? name : replica && parseServiceName(replica)
   const owned = data ? tryFind(view, 'service', data) : object
   const namesStack =
     write.endsWith('Stack') || (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0)
-  const owner = namesStack ? name : (named ?? (owned && stackOf({ spec: owned })))
+  const owner = namesStack ? name : (named ?? (owned && getStackName({ spec: owned })))
   const words = [
     given.rollback === 'previous' || rollbackTo !== undefined ? 'rollback' : (given.action ?? verb),
     ...nouns,

@@ -2,7 +2,7 @@ import { confined, confinedLabel, isNamedAfter, refusalError } from '../../model
 import { badRequest, SwarmError } from '../../model/errors.js'
 import type { User } from '../../model/objects.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { Control, StackSpec, WriteArgs } from '../control/interface.js'
 import { findConfig, findNetwork, findSecret, findService } from '../control/lookup.js'
@@ -39,7 +39,7 @@ function createConfiners(user: User, whole: View): Confiners {
   const view = restrictedView(user, whole)
   const buildScope = (kind: SpecKind, spec: SecretSpec | ServiceSpec, declared = new Set<string>()) => ({
     view,
-    stack: mustDeploy(user, kind, spec.Name ?? '', stackOf({ spec })),
+    stack: mustDeploy(user, kind, spec.Name ?? '', getStackName({ spec })),
     declared,
   })
   const isNew = (kind: SpecKind, { Name = '' }) => view[`${kind}s`].countBy('name', Name.toLowerCase()) === 0

@@ -3,7 +3,7 @@ import { grantsOfKind, isNamedAfter, type GrantKind } from '../../model/access/a
 import { hidden, type Visibility } from '../../model/access/visibility.js'
 import type { Config, Meta, Service, User } from '../../model/objects.js'
 import type { Driver, ServiceSpec, TaskSpec, WithName } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { ReadTable } from '../../store/table.js'
 import type { SwarmEvent } from '../events/event.js'
@@ -59,7 +59,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     const shown = redact !== undefined && hidesValues ? memoize(redact) : (object: T) => object
     return table(source, (object) => (isVisible(object) ? shown(object) : undefined))
   }
-  const isOwn = (object: Parameters<typeof stackOf>[0]) => visibility.includes(stackOf(object))
+  const isOwn = (object: Parameters<typeof getStackName>[0]) => visibility.includes(getStackName(object))
   const isUsable = (kind: GrantKind) => (object: Pick<Config, 'spec'>) =>
     isOwn(object) || isGranted(view, user, kind, object.spec.Name)
   const withSpec = <T extends { readonly spec: WithName<ServiceSpec> }>(object: T) => ({

@@ -1,4 +1,4 @@
-import { formatIp, isInSubnet, lastValueOf, type IpAddress, type IpSubnet } from '../../model/networks/ip.js'
+import { formatIp, isInSubnet, getLastValue, type IpAddress, type IpSubnet } from '../../model/networks/ip.js'
 
 /**
  * Allocates the addresses of one subnet in sequence. A freed address is therefore reused late, when it is no longer
@@ -15,9 +15,9 @@ export class AddressPool {
   /** @param range the part of the subnet to allocate from. Default: the whole subnet. */
   constructor(subnet: IpSubnet, range: IpSubnet = subnet) {
     this.subnet = subnet
-    const end = lastValueOf(subnet) - subnet.base > 1n ? 1n : 0n
+    const end = getLastValue(subnet) - subnet.base > 1n ? 1n : 0n
     this.#first = larger(range.base, subnet.base + end)
-    this.#last = smaller(lastValueOf(range), lastValueOf(subnet) - end)
+    this.#last = smaller(getLastValue(range), getLastValue(subnet) - end)
     this.#cursor = this.#first
   }
 

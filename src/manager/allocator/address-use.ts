@@ -1,9 +1,9 @@
 import {
   isInSubnet,
-  lastValueOf,
+  getLastValue,
   parseIp,
   parseIpSubnet,
-  sizeOf,
+  countAddresses,
   type IpSubnet,
 } from '../../model/networks/ip.js'
 import type { Network } from '../../model/objects.js'
@@ -38,17 +38,17 @@ export function countAddressUse(view: AddressView, network: Network): readonly S
     if (whole === undefined) return []
     const part = parseIpSubnet(range ?? '') ?? whole
     // The first and last addresses of a subnet are never allocated.
-    const ends = sizeOf(whole) > 2n ? [whole.base, lastValueOf(whole)] : []
+    const ends = countAddresses(whole) > 2n ? [whole.base, getLastValue(whole)] : []
     const count = (area: IpSubnet) => {
       const addresses = [...taken, ...ends.map((value) => ({ family: area.family, value }))]
       return new Set(addresses.filter((one) => isInSubnet(area, one)).map(({ value }) => value)).size
     }
-    const available = Number(sizeOf(part)) - count(part)
+    const available = Number(countAddresses(part)) - count(part)
     return {
       subnet,
       inUse: count(whole),
       available,
-      availableFraction: available / Number(sizeOf(part)),
+      availableFraction: available / Number(countAddresses(part)),
     }
   })
 }
@@ -58,7 +58,7 @@ export function networksShortOfAddresses(view: AddressView): readonly Network[] 
   return view.networks.list().filter((network) => {
     const sizes = (network.ipam?.configs ?? []).flatMap(({ subnet, range }) => {
       const parsed = parseIpSubnet(range ?? subnet)
-      return parsed === undefined ? [] : Number(sizeOf(parsed))
+      return parsed === undefined ? [] : Number(countAddresses(parsed))
     })
     const members = view.tasks.countBy('network', network.id) + listNetworkServices(view, network).length
     // An upper bound on the addresses in use per subnet. The 3 is the gateway plus the first and last addresses.

@@ -12,10 +12,10 @@ import type {
   TaskNetwork,
   VirtualIP,
 } from '../../model/objects.js'
-import { liveReleases, releaseOf } from '../../model/services/releases.js'
+import { liveReleases, getRelease } from '../../model/services/releases.js'
 import { joinsProxyNetwork, proxyNetwork } from '../../model/services/sites.js'
 import type { EndpointSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import type { View } from '../../store/store.js'
@@ -271,7 +271,7 @@ function taskNetworks(
   service: Service | undefined,
   ingressId: string | undefined,
 ): readonly { readonly networkId: string; readonly aliases: readonly string[] }[] {
-  const configs = joinedNetworks({ ...(service && releaseOf(service, task).spec), TaskTemplate: task.spec })
+  const configs = joinedNetworks({ ...(service && getRelease(service, task).spec), TaskTemplate: task.spec })
   const usesIngress = (getEndpoint(task, service)?.ports ?? []).some(isIngress)
   const desired = new Map<string, readonly string[]>()
   if (usesIngress && ingressId !== undefined) desired.set(ingressId, [])
@@ -300,7 +300,8 @@ export function getEndpoint(task: NewObject<Task>, service: Service | undefined)
 
 /** The text becomes the error of the tasks of `service`. */
 function portTaken(service: NewObject<Service>, port: number, holder: Service | undefined): string {
-  const isShown = holder !== undefined && getStackVisibility(stackOf(service)).includes(stackOf(holder))
+  const isShown =
+    holder !== undefined && getStackVisibility(getStackName(service)).includes(getStackName(holder))
   const user = isShown ? `service '${holder.spec.Name}' (${holder.id})` : 'another service'
   return `port '${port}' is already in use by ${user} as an ingress port`
 }

@@ -3,11 +3,11 @@ import type { Env } from '../../env/env.js'
 import { tryOr } from '../../env/expected-errors.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { publishedText } from '../../model/networks/host-ports.js'
 import type { Network, Node, Service, Task, Meta } from '../../model/objects.js'
 import { heldPorts } from '../policy/held-ports.js'
-import { earlierReleases, releaseOf } from '../../model/services/releases.js'
+import { earlierReleases, getRelease } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { isDead, isDesired } from '../../model/tasks/task-predicates.js'
@@ -369,7 +369,7 @@ class Allocator implements Loop {
     tx.update(
       'networks',
       network.id,
-      this.#allocation.allocateNetwork(network, clusterOf(tx), tx.nodes.unsorted()),
+      this.#allocation.allocateNetwork(network, getCluster(tx), tx.nodes.unsorted()),
     )
     this.#retryWaiting(network.id)
     if (network.id === this.#allocation.ingressId) this.#markServices(tx)
@@ -404,7 +404,7 @@ class Allocator implements Loop {
     if (task.serviceId !== undefined && service === undefined) return
     const reason = service && this.#findAllocationError(service.id)
     // A task of an earlier release is not blocked when the newest spec cannot be allocated.
-    if (service !== undefined && reason !== undefined && releaseOf(service, task) === service)
+    if (service !== undefined && reason !== undefined && getRelease(service, task) === service)
       throw new AllocationError(reason, service.id)
     tx.update('tasks', task.id, this.#grant(tx, task, service))
   }

@@ -1,7 +1,7 @@
 import {
   doSubnetsOverlap,
-  lastValueOf,
-  sizeOf,
+  getLastValue,
+  countAddresses,
   subnetAround,
   type IpFamily,
   type IpSubnet,
@@ -56,13 +56,13 @@ export class SubnetSpace {
 function firstGap(pool: IpSubnet, prefixLength: number, used: readonly IpSubnet[]): IpSubnet | undefined {
   const { family, base } = pool
   let candidate = subnetAround({ family, value: base }, prefixLength)
-  const size = sizeOf(candidate)
+  const size = countAddresses(candidate)
   for (const one of used.toSorted((a, b) => Number(a.base - b.base))) {
     if (!doSubnetsOverlap(one, candidate)) continue
     // Skips to the first aligned subnet after the overlapping one.
-    candidate = subnetAround({ family, value: lastValueOf(one) + size }, prefixLength)
+    candidate = subnetAround({ family, value: getLastValue(one) + size }, prefixLength)
   }
-  return candidate.base <= lastValueOf(pool) ? candidate : undefined
+  return candidate.base <= getLastValue(pool) ? candidate : undefined
 }
 
 /** Position of the first subnet that does not start before `base`. */

@@ -20,9 +20,9 @@ import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { requireManagerVersion } from '../../model/cluster/cluster-version.js'
 import { nanosPerMs } from '../../model/text/duration.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../../model/errors.js'
-import { hostnameOf, type Cluster, type Role } from '../../model/objects.js'
+import { getHostname, type Cluster, type Role } from '../../model/objects.js'
 import { inline } from '../../model/text/shell.js'
 import {
   allowSimulatedCommand,
@@ -244,7 +244,7 @@ function checkWitness(view: Pick<View, 'nodes'>, role: Role): void {
   }
   const other = view.nodes.list().find(({ witness }) => witness === true)
   if (other !== undefined) {
-    const name = hostnameOf(other)
+    const name = getHostname(other)
     throw clusterError(
       'FailedPrecondition',
       `this swarm has a witness, ${name}: stop it and remove it with \`docker node rm ${other.id}\` first`,
@@ -257,7 +257,7 @@ function certificateRole({ role, isWitness }: Requester): NodeIdentity['role'] {
 }
 
 function requireCluster(view: Pick<View, 'clusters'>): Cluster {
-  const cluster = clusterOf(view)
+  const cluster = getCluster(view)
   if (cluster === undefined) throw new SwarmError('Unavailable', 'the swarm is not set up yet')
   return cluster
 }

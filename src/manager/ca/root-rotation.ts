@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { memoize } from '../../env/memoize.js'
 import { createJoinToken, parseCertificate, tlsInfo } from '../../ca/index.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { Node, RootCa } from '../../model/objects.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
@@ -31,7 +31,7 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
    */
   function concerns(change: Change): boolean {
     if (change.table !== 'nodes') return change.table === 'clusters'
-    const isRotating = clusterOf(store.view)?.rootCa.rotation !== undefined
+    const isRotating = getCluster(store.view)?.rootCa.rotation !== undefined
     return isRotating || change.before?.description !== change.after?.description
   }
 
@@ -83,7 +83,7 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
     async tick(work) {
       // A node's ID is in the queue if the request to it was not committed.
       for (const key of queue.take()) askedAtMs.delete(key)
-      const cluster = clusterOf(store.view)
+      const cluster = getCluster(store.view)
       if (cluster === undefined) return
       const { rotation, certPem } = cluster.rootCa
       const issuerPem = rotation?.certPem ?? certPem
@@ -107,7 +107,7 @@ function askToRenew(tx: Tx, id: string): void {
 
 /** Returns the nodes whose certificates are not from the cluster's newest issuer, sorted by ID. */
 export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
-  const cluster = clusterOf(view)
+  const cluster = getCluster(view)
   if (cluster === undefined) return []
   const target = clusterTlsInfo(cluster.rootCa)
   return view.nodes.list().filter(({ description }) => {

@@ -3,13 +3,13 @@ import type { Env } from '../../env/env.js'
 import { byText } from '../../env/order.js'
 import { isDisruptive, isDown, type ServiceEffect } from '../../model/stacks/effects.js'
 import { publishedText } from '../../model/networks/host-ports.js'
-import { dataIdOf, isSameData, replicaOf } from '../../model/volumes/local-volumes.js'
+import { getDataId, isSameData, buildReplicaIdentity } from '../../model/volumes/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { dataTargets } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
-import { routesOf, urlOf } from '../../model/services/sites.js'
+import { parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
 import type { Mount } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { type Tx, timedViewOf } from '../../store/store.js'
@@ -41,7 +41,7 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
 
   function listDependents(service: Service): readonly string[] {
     return tx.services
-      .by('stack', stackOf(service))
+      .by('stack', getStackName(service))
       .filter(({ dependsOn = [] }) => dependsOn.some((one) => one.dependsOn === service.spec.Name))
       .filter((one) => runs(getFinalTransition(one)) && tx.tasks.by('service', one.id).some(runsAsDesired))
       .map(({ spec }) => spec.Name)
@@ -132,7 +132,7 @@ function buildSuccessor(env: Env, service: Service, old: Task): Task {
 
 function listAddresses({ spec: { Labels, EndpointSpec } }: Service): readonly string[] {
   return [
-    ...routesOf(Labels).map((route) => urlOf(route, Labels)),
+    ...parseRoutes(Labels).map((route) => formatSiteUrl(route, Labels)),
     ...(EndpointSpec?.Ports ?? []).flatMap((port) =>
       port.PublishedPort ? `port ${publishedText(port)}` : [],
     ),
@@ -147,10 +147,11 @@ function dataEffect(tx: Tx, before: Service, after: Service | undefined, { resta
       .map(({ Target = '' }) => Target)
   const data = dataTargets(before.spec)
   const isData = ({ Target = '', ReadOnly }: Mount) => !ReadOnly && data.includes(Target)
-  const idOf = (mount: Mount) => dataIdOf(mount, replicaOf(before, 1))
+  const idOf = (mount: Mount) => getDataId(mount, buildReplicaIdentity(before, 1))
   const staysMounted = (mount: Mount) =>
     getMounts(after ?? before).some((other) => isSameData(idOf(mount), idOf(other)))
-  const isCommon = (mount: Mount) => isSameData(idOf(mount), dataIdOf(mount, replicaOf(before, 2)))
+  const isCommon = (mount: Mount) =>
+    isSameData(idOf(mount), getDataId(mount, buildReplicaIdentity(before, 2)))
   const multiplies =
     after !== undefined && getReplicaCount(before.spec) <= 1 && getReplicaCount(after.spec) > 1
   const endsTasks = restarted + stopped > 0

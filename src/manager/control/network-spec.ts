@@ -10,7 +10,7 @@ import {
 } from '../../model/networks/ip.js'
 import { checkServiceOrNetworkName } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, vxlanIdsOption } from '../../model/objects.js'
-import { lastVxlanId, reservedSubnetIn } from '../../model/networks/reserved-ranges.js'
+import { lastVxlanId, findReservedSubnet } from '../../model/networks/reserved-ranges.js'
 import {
   canonical,
   NetworkSpecSchema,
@@ -99,7 +99,7 @@ function validateOverlay({ IPAM, Options }: NetworkSpec): void {
   for (const { Subnet = '' } of IPAM?.Config ?? []) {
     const subnet = parseIpSubnet(Subnet)
     // `0.0.0.0/24` asks for any subnet of that size.
-    const reserved = subnet === undefined || subnet.base === 0n ? undefined : reservedSubnetIn(subnet)
+    const reserved = subnet === undefined || subnet.base === 0n ? undefined : findReservedSubnet(subnet)
     if (reserved !== undefined) {
       throw badSpec(
         `ipam configuration: subnet ${Subnet} overlaps with ${formatIpSubnet(reserved)}, which the swarm itself uses between its nodes: choose another subnet`,

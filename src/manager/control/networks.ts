@@ -5,7 +5,7 @@ import { predefinedNetworks } from '../../model/validation/names.js'
 import { predefinedNetworkLabel, type Network, type Service } from '../../model/objects.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { NetworkSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, isLive } from '../../model/tasks/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
 import type { Tx } from '../../store/store.js'
@@ -87,7 +87,7 @@ export function obstacleToRemoval(
   visibility = tx.visibility,
 ): string | undefined {
   const describeService = (service: Service) =>
-    visibility.includes(stackOf(service)) ? `service ${service.id}` : foreignService
+    visibility.includes(getStackName(service)) ? `service ${service.id}` : foreignService
   if (spec.Ingress === true) {
     const service = tx.services.list().find((one) => specsInUse(tx, one).some(needsIngress))
     return service && `ingress network cannot be removed because ${describeService(service)} depends on it`

@@ -1,8 +1,8 @@
 import { parseCertificate } from '../../ca/index.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { nodeVersion, requireManagerVersion } from '../../model/cluster/cluster-version.js'
 import { badRequest, clusterError, type SwarmError } from '../../model/errors.js'
-import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
+import { getHostname, type Cluster, type Node } from '../../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../../model/spec/index.js'
 import { nanosPerMs } from '../../model/text/duration.js'
 import type { Tx } from '../../store/store.js'
@@ -24,7 +24,7 @@ export async function updateNode(context: ControlContext, args: WriteArgs<'updat
     const node = findNode(store.view, args.id)
     const addr = node.dataPath?.advertiseAddr
     if (node.spec.Role === 'worker' && addr !== undefined)
-      await requireReachable(whyUnreachable, `node ${hostnameOf(node)}`, addr)
+      await requireReachable(whyUnreachable, `node ${getHostname(node)}`, addr)
   }
   await store.update((tx) => writeNodeSpec(tx, args, context))
 }
@@ -62,7 +62,7 @@ export function removeNode(
   if (!force && (node.status.state === 'ready' || node.status.state === 'disconnected')) {
     throw clusterError('FailedPrecondition', `node ${id} is not down and can't be removed`)
   }
-  const cluster = clusterOf(tx)
+  const cluster = getCluster(tx)
   if (cluster !== undefined) blacklist(tx, cluster, node)
   for (const task of tx.tasks.by('node', id))
     orphanTask(tx, task.id, 'Task belonged to a node that has been deleted')
@@ -108,7 +108,7 @@ function removalRefused(): SwarmError {
  */
 function checkPromotion(tx: Tx, node: Node): void {
   if (node.description === undefined) return
-  requireManagerVersion(tx, `node ${hostnameOf(node)}`, nodeVersion(node))
+  requireManagerVersion(tx, `node ${getHostname(node)}`, nodeVersion(node))
 }
 
 function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {

@@ -11,7 +11,7 @@ import {
   type SecretSpec,
   type WithName,
 } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
 import { dropEarlierReleases, servicesNeeding } from '../policy/good-release.js'
 import { checkVersion, type ControlContext, type ControlPart } from './context.js'
@@ -110,7 +110,7 @@ export function obstacleToFileRemoval(
 ): string | undefined {
   const others = kind === 'secret' ? parts.flatMap((part) => part.secretUsers?.(tx, Name) ?? []) : []
   const names = [...new Set([...servicesNeeding(tx, kind, id), ...others])].map((one) =>
-    tx.visibility.includes(stackOf(one)) ? one.spec.Name : hidden,
+    tx.visibility.includes(getStackName(one)) ? one.spec.Name : hidden,
   )
   if (names.length > 0)
     return `${kind} '${Name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`

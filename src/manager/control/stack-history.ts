@@ -4,7 +4,7 @@ import type { Attempt, Pruned } from '../../model/stacks/deployment.js'
 import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service, StackSource } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
@@ -230,7 +230,7 @@ function rememberSources(tx: Tx, history: readonly Deployment[]): void {
 function listStackServices(view: Pick<View, 'services'>, stack: string) {
   return view.services
     .list()
-    .filter((service) => stackOf(service) === stack && !isOneOff(service.spec))
+    .filter((service) => getStackName(service) === stack && !isOneOff(service.spec))
     .sort(byText(({ spec }) => spec.Name))
 }
 
@@ -277,7 +277,7 @@ function snapshotStack(view: View, stack: string, pruned: readonly Pruned[]): Co
   return {
     networks: view.networks
       .list()
-      .filter((network) => stackOf(network) === stack && !leaving.has(network.id))
+      .filter((network) => getStackName(network) === stack && !leaving.has(network.id))
       .sort(byText(({ spec }) => spec.Name))
       .map(({ spec }) => spec),
     services: services.map(({ spec }) => withNames(view, spec)),

@@ -5,7 +5,7 @@ import { checkLabels } from '../../model/labels/index.js'
 import { existingCluster } from '../../model/cluster/cluster-of.js'
 import { wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { badRequest, badSpec, wrongState } from '../../model/errors.js'
-import { hostnameOf, type Cluster, type RootCa } from '../../model/objects.js'
+import { getHostname, type Cluster, type RootCa } from '../../model/objects.js'
 import { canonical, SwarmSpecSchema, type SwarmSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
 import type { Tx } from '../../store/store.js'
@@ -66,7 +66,7 @@ function keepEncryption(sent: SwarmSpec, cluster: Cluster): SwarmSpec {
 
 /** @throws {SwarmError} FailedPrecondition if encryption would cut a node off. */
 function requireWireGuard(tx: Tx): void {
-  const names = listNodesWithoutWireGuard(tx).map(hostnameOf).sort()
+  const names = listNodesWithoutWireGuard(tx).map(getHostname).sort()
   if (names.length > 0)
     throw wrongState(`skep.encrypt=on needs WireGuard on ${names.join(', ')}: ${wireGuardRemedy}`)
 }

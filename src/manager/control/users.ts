@@ -19,7 +19,7 @@ import { existingCluster } from '../../model/cluster/cluster-of.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import { readLabel } from '../../model/labels/index.js'
 import type { Cluster, StackAccess } from '../../model/objects.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { oldestFirst } from '../../model/access/audit.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from './context.js'
@@ -128,7 +128,7 @@ function checkStackName(tx: Tx, stack: string): void {
   if (!/^[a-zA-Z\d][\w-]{0,60}$/.test(stack))
     throw badRequest(`invalid stack name "${stack}": use letters, digits, - and _`)
   const existing = [tx.services, tx.removedServices, tx.networks, tx.secrets, tx.configs].flatMap((table) =>
-    table.unsorted().flatMap((object) => stackOf(object) ?? []),
+    table.unsorted().flatMap((object) => getStackName(object) ?? []),
   )
   checkNoOverlap(stack, [...new Set([...existing, ...stacksOfUsers(tx)])])
 }

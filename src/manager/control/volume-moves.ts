@@ -1,22 +1,22 @@
 import { newId } from '../../env/id.js'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   isBelow,
   isCurrent,
   isWithin,
-  localMountsIn,
-  localMountsOf,
+  listSpecMounts,
+  listTaskMounts,
   parseVolumeName,
   replicaName,
-  serviceNameIn,
-  slotIn,
+  parseServiceName,
+  parseSlot,
   volumeKey,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import {
-  hostnameOf,
+  getHostname,
   type LocalVolume,
   type Node,
   type Service,
@@ -57,13 +57,13 @@ export function moveVolume(
   }
   mustNotBeMoving(tx, name)
   const source = chosen ?? nodeOfOnlyCopy(tx, name)
-  if (source.id === target.id) throw wrongState(`volume ${name} is already on ${hostnameOf(target)}`)
+  if (source.id === target.id) throw wrongState(`volume ${name} is already on ${getHostname(target)}`)
   const volumes = checkMove(tx, name, source, target)
   return createMove(tx, {
     id: newId(env),
     volumes,
-    from: { nodeId: source.id, hostname: hostnameOf(source) },
-    to: { nodeId: target.id, hostname: hostnameOf(target) },
+    from: { nodeId: source.id, hostname: getHostname(source) },
+    to: { nodeId: target.id, hostname: getHostname(target) },
     replace,
   })
 }
@@ -93,7 +93,7 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
   checkReady(source)
   checkTarget(view, target)
   if (name.startsWith('/') && findCopy(view, parseVolumeName(name), source.id) === undefined)
-    throw wrongState(`no service has had its data in ${name} on ${hostnameOf(source)}: see 'skep volume ls'`)
+    throw wrongState(`no service has had its data in ${name} on ${getHostname(source)}: see 'skep volume ls'`)
   const volumes = withColocatedVolumes(view, name, source, target)
   for (const volume of volumes) {
     mustNotBeMoving(view, volume)
@@ -108,7 +108,7 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
 function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node): void {
   const paths = volumes.filter((name) => name.startsWith('/'))
   for (const task of paths.length === 0 ? [] : view.tasks.by('node', source.id).filter(mayRun)) {
-    const mount = localMountsOf(task).find(
+    const mount = listTaskMounts(task).find(
       (one) => one.type === 'bind' && !one.isReadOnly && paths.some((path) => isWithin(one.source, path)),
     )
     const follows = (name: string) =>
@@ -168,10 +168,10 @@ function nodeOfOnlyCopy(view: View, name: string): Node {
 }
 
 function checkReady(node: Node): void {
-  if (node.witness === true) throw wrongState(`node ${hostnameOf(node)} is a witness, which has no volumes`)
+  if (node.witness === true) throw wrongState(`node ${getHostname(node)} is a witness, which has no volumes`)
   if (node.status.state !== 'ready')
     throw wrongState(
-      `node ${hostnameOf(node)} is ${node.status.state}: a move needs both nodes, and a restore its target`,
+      `node ${getHostname(node)} is ${node.status.state}: a move needs both nodes, and a restore its target`,
     )
 }
 
@@ -197,7 +197,7 @@ function withColocatedVolumes(view: View, name: string, source: Node, target: No
         if (!restoredNamePattern.test(copy.source)) {
           throw errorWithRemedies(
             'FailedPrecondition',
-          )`${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${hostnameOf(target)}, and ${otherStep('tell Skep to use that copy', argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`
+          )`${replica} also uses ${volumeKey(copy)}, which Skep cannot move: scale the service to 0, copy the files to ${getHostname(target)}, and ${otherStep('tell Skep to use that copy', argv('skep volume use', copy.source, nodeArgument(view, target), { '--from': nodeArgument(view, copy) }))}`
         }
         names.add(copy.source)
       }
@@ -230,16 +230,19 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   ]
   const isMerged = (replica: string) =>
     getPlacement(serviceOfReplica(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
-    arriving.some((other) => serviceNameIn(other) === serviceNameIn(replica))
+    arriving.some((other) => parseServiceName(other) === parseServiceName(replica))
   // A copy that no replica has used replaces the target's files only because the user has named both.
   const resident = residents.find(
     (replica) =>
-      arriving.length > 0 && (slotIn(replica) ?? 0) > 0 && !arriving.includes(replica) && !isMerged(replica),
+      arriving.length > 0 &&
+      (parseSlot(replica) ?? 0) > 0 &&
+      !arriving.includes(replica) &&
+      !isMerged(replica),
   )
   if (resident === undefined) return
   throw errorWithRemedies(
     'FailedPrecondition',
-  )`${resident} has its own data in volume ${name} on ${hostnameOf(target)}: choose another node. If that data is no longer needed, ${otherStep('tell Skep to forget it', argv('skep volume forget', name, { '--node': nodeArgument(view, target) }))}`
+  )`${resident} has its own data in volume ${name} on ${getHostname(target)}: choose another node. If that data is no longer needed, ${otherStep('tell Skep to forget it', argv('skep volume forget', name, { '--node': nodeArgument(view, target) }))}`
 }
 
 /**
@@ -254,7 +257,7 @@ function checkServices(view: View, name: string, source: Node, target: Node): vo
     const spec = specOfReplica(view, replica)
     const obstacle = spec && findMoveObstacle(spec, volume, target)
     if (obstacle !== undefined) {
-      throw wrongState(`service ${serviceNameIn(replica)} cannot follow volume ${name}: ${obstacle}`)
+      throw wrongState(`service ${parseServiceName(replica)} cannot follow volume ${name}: ${obstacle}`)
     }
   }
 }
@@ -263,14 +266,14 @@ function findMoveObstacle(spec: Service['spec'], volume: VolumeName, target: Nod
   if (spec.Mode?.Global !== undefined || spec.Mode?.GlobalJob !== undefined) {
     return 'it is global, so each node has its own volume'
   }
-  const scratch = localMountsIn(spec).find(
+  const scratch = listSpecMounts(spec).find(
     (mount) => volumeKey(mount) === volumeKey(volume) && isDeclaredScratch(spec, mount.target),
   )
   if (scratch !== undefined) return `its label skep.scratch covers ${scratch.target}`
   const unmet = spec.TaskTemplate?.Placement?.Constraints?.find(
-    (constraint) => !nodeMatches(constraintsIn({ Constraints: [constraint] }), target),
+    (constraint) => !nodeMatches(parseStoredConstraints({ Constraints: [constraint] }), target),
   )
-  return unmet && `${hostnameOf(target)} does not meet its constraint ${unmet}. Remove the constraint first`
+  return unmet && `${getHostname(target)} does not meet its constraint ${unmet}. Remove the constraint first`
 }
 
 function removeOldMoves(tx: Tx): void {

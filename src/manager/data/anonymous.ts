@@ -1,6 +1,6 @@
 // A task gets the anonymous volumes of the task that it replaces, unless an update has changed the container.
 import { isDeepStrictEqual } from 'node:util'
-import { targetOf } from '../../model/volumes/local-volumes.js'
+import { getMountTarget } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { AnonymousVolume, Task, TaskAssignment } from '../../model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
@@ -12,7 +12,7 @@ import { mustComplete } from '../policy/completion.js'
 /** Returns the anonymous volumes of a task's container, including those for its image's `VOLUME`. */
 export function listAnonymousVolumes(task: Task): readonly AnonymousVolume[] {
   const isNamed = (target: string) =>
-    task.spec.ContainerSpec?.Mounts?.some((mount) => mount.Source && targetOf(mount) === target)
+    task.spec.ContainerSpec?.Mounts?.some((mount) => mount.Source && getMountTarget(mount) === target)
   return task.status.container?.volumes?.filter(({ target }) => !isNamed(target)) ?? []
 }
 
@@ -27,7 +27,7 @@ function listAnonymousData(spec: ServiceSpec, task: Task): readonly AnonymousVol
 export function anonymousTargets(spec: ServiceSpec, tasks: readonly Task[]): readonly string[] {
   const declared = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
     .filter(({ Type, Source }) => Type === 'volume' && !Source)
-    .map(targetOf)
+    .map(getMountTarget)
     .filter((target) => !isDeclaredScratch(spec, target))
   const isSingle = (spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1
   const owner = isSingle ? findLastOwner(tasks) : undefined

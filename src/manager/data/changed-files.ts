@@ -1,8 +1,8 @@
 // Knows whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
 import { imageKey } from '../../model/images/image-reference.js'
 import {
-  localMountsOf,
-  serviceNameIn,
+  listTaskMounts,
+  parseServiceName,
   volumeKey,
   type LocalMount,
 } from '../../model/volumes/local-volumes.js'
@@ -10,7 +10,7 @@ import { createdClusterMs, type LocalVolume, type Service, type Task } from '../
 import { dataTargets, writableMounts } from '../../model/volumes/service-data.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Mount, TaskSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { isDead, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
@@ -28,7 +28,7 @@ const identifyImage = (spec: TaskSpec | undefined) => imageKey(spec?.ContainerSp
 export function hasNewImage(view: View, task: Task): boolean {
   const service = view.services.get(task.serviceId)
   if (service === undefined || isRollback(service)) return false
-  if (openDeployment(view, stackOf(service)) === undefined) return false
+  if (openDeployment(view, getStackName(service)) === undefined) return false
   return identifyImage(task.spec) !== identifyImage(service.previousSpec?.TaskTemplate)
 }
 
@@ -37,7 +37,7 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
   const files = task.status.data?.files
   if (files === undefined || task.nodeId === undefined || !hasRun(task)) return
   const atMs = createdClusterMs(task)
-  for (const mount of localMountsOf(task)) {
+  for (const mount of listTaskMounts(task)) {
     const state = files.find(({ index }) => index === mount.index)?.state ?? 'unchanged'
     const copy = findCopy(tx, mount, task.nodeId)
     if (state === 'unchanged' || copy === undefined || atMs <= (copy.lastChange?.atMs ?? -1)) continue
@@ -58,7 +58,7 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
 export function findChangedFiles(view: View, service: Service, previous: Spec): string | undefined {
   if (writableMounts(previous).length === 0) return undefined
   const oldImage = identifyImage(previous.TaskTemplate)
-  const stack = stackOf(service)
+  const stack = getStackName(service)
   const sinceMs = service.good?.untilMs ?? openDeployment(view, stack)?.attempt.startedAtMs
   if (sinceMs === undefined || oldImage === identifyImage(service.spec.TaskTemplate)) return undefined
   const risk = `${inline(argv('skep rollback', stack ?? previous.Name))} would start the old image on those files, and it may crash or destroy data`
@@ -97,7 +97,7 @@ function wouldStartWithData(view: View, old: Service, copy: LocalVolume): boolea
     task.serviceId === old.id && identifyImage(task.spec) === identifyImage(old.spec.TaskTemplate)
   if (tasksUsing(view, copy, copy.nodeId).filter(isOld).some(runsAsDesired)) return false
   return copy.users.some(
-    (replica) => serviceNameIn(replica) === old.spec.Name && mountsCopy(old, replica, copy),
+    (replica) => parseServiceName(replica) === old.spec.Name && mountsCopy(old, replica, copy),
   )
 }
 
@@ -108,7 +108,7 @@ function listRemoteMounts(task: Task): readonly Mount[] {
     if (Type !== 'volume' && Type !== 'cluster')
       return task.status.data?.shareMounts?.includes(index) === true
     const isThis = (mount: LocalMount) => mount.index === index
-    return !localMountsOf(task).some(isThis) || nonLocalMounts(task).some(isThis)
+    return !listTaskMounts(task).some(isThis) || nonLocalMounts(task).some(isThis)
   }
   const mounts = task.spec.ContainerSpec?.Mounts ?? []
   return mounts.filter((mount, index) => writable.includes(mount) && isRemote(mount, index))

@@ -1,5 +1,10 @@
 import { wrongState } from '../../model/errors.js'
-import { dataIdOf, isSameData, replicaOf, targetOf } from '../../model/volumes/local-volumes.js'
+import {
+  getDataId,
+  isSameData,
+  buildReplicaIdentity,
+  getMountTarget,
+} from '../../model/volumes/local-volumes.js'
 import { isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import {
   mountAt,
@@ -66,7 +71,8 @@ export function returningMounts(view: View, spec: ServiceSpec): readonly string[
   return view.localVolumes.by('service', spec.Name).flatMap((copy) =>
     droppedMounts(view, copy).flatMap(({ serviceName, target, slot, subpath }) => {
       const mount = serviceName === spec.Name && mountAt(spec, target)
-      const isBack = mount && isSameData(dataIdOf(mount, replicaOf({ spec }, slot)), { ...copy, subpath })
+      const isBack =
+        mount && isSameData(getDataId(mount, buildReplicaIdentity({ spec }, slot)), { ...copy, subpath })
       return isBack ? mountName(spec, target) : []
     }),
   )
@@ -121,7 +127,7 @@ function describeSeparation(
   const successor = change.created.find(
     (other) =>
       !change.before.some((known) => known.spec.Name === other.Name) &&
-      protectedMounts(other).some((mount) => targetOf(mount) === data.target),
+      protectedMounts(other).some((mount) => getMountTarget(mount) === data.target),
   )
   if (successor !== undefined) return `the new service ${successor.Name} ${instead(successor)}`
   const isStillMounted = change.after.some((other) =>
@@ -161,7 +167,10 @@ function hasSameData(
   const old = mountAt(spec, data.target)
   if (old === undefined || mount === undefined) return false
   return (data.slots.length > 0 ? data.slots : [1]).every((slot) =>
-    isSameData(dataIdOf(old, replicaOf({ spec }, slot)), dataIdOf(mount, replicaOf({ spec: other }, slot))),
+    isSameData(
+      getDataId(old, buildReplicaIdentity({ spec }, slot)),
+      getDataId(mount, buildReplicaIdentity({ spec: other }, slot)),
+    ),
   )
 }
 

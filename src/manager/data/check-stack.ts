@@ -1,10 +1,10 @@
 import { groupBy } from '../../env/group-by.js'
-import { dataMountsIn, scratchLabel } from '../../model/volumes/mount-kinds.js'
+import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataHome } from '../../model/volumes/service-data.js'
 import { copiesNeededBy, isNewTo, findTwins, wantsOneCopy } from './homes.js'
 import { askNodes, summarizeSearch, type Answer } from './search.js'
 import { waitText } from './waits.js'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
 import { wrongState } from '../../model/errors.js'
 import {
@@ -15,7 +15,7 @@ import {
   type LocalMount,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import { hostnameOf, type Node } from '../../model/objects.js'
+import { getHostname, type Node } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import {
@@ -58,7 +58,7 @@ export async function checkStackData(
   inspect: InspectData,
 ): Promise<readonly string[]> {
   const uses = services.flatMap((spec) =>
-    dataMountsIn(spec)
+    listDataMounts(spec)
       .filter((mount) => !isTemplate(mount) && !readsPath(mount))
       .map((mount): Use => ({
         spec,
@@ -104,7 +104,7 @@ function judgeKnown(
     // The record of a running task may be newer than the answer.
     const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
     if (facts === undefined || marker === undefined || hold !== undefined || isInUse) return []
-    return mismatchText(volume, hostnameOf(node), facts, { marker }) ?? []
+    return mismatchText(volume, getHostname(node), facts, { marker }) ?? []
   })
   const twins = uses
     .filter(({ isFirstStart }) => isFirstStart)
@@ -120,19 +120,19 @@ function judgeKnown(
 function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all: readonly Answer[]): Verdict {
   const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
   const suits = ({ spec, homeId }: Use, node: Node) =>
-    (homeId ?? node.id) === node.id && nodeMatches(constraintsIn(spec.TaskTemplate?.Placement), node)
+    (homeId ?? node.id) === node.id && nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
   const answers = all.filter(
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )
   const holdersAmong = (some: readonly Answer[]) =>
     summarizeSearch(view, volume, some).holders.flatMap(({ node, facts }) =>
-      mayHaveData(facts) ? hostnameOf(node) : [],
+      mayHaveData(facts) ? getHostname(node) : [],
     )
   const [hostnames, excluded] = [
     holdersAmong(answers),
     holdersAmong(all.filter((one) => !answers.includes(one))),
   ]
-  const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? hostnameOf(node) : []))
+  const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? getHostname(node) : []))
   const [mustKnow, ...others] = volume.type === 'volume' ? uses : oneCopy
   const inUse = answers.filter(({ node }) =>
     tasksUsing(view, volume, node.id).some(
@@ -169,7 +169,7 @@ function writers(uses: readonly Use[], answers: readonly Answer[]): readonly str
   return answers.flatMap(({ node, facts }) =>
     use === undefined || facts?.writer === undefined
       ? []
-      : orScratch(writerText(use.mount, hostnameOf(node), facts.writer), use),
+      : orScratch(writerText(use.mount, getHostname(node), facts.writer), use),
   )
 }
 

@@ -4,12 +4,12 @@ import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
   isChosen,
   isCurrent,
-  localMountsOf,
+  listTaskMounts,
   parseVolumeName,
   readsPath,
-  replicaOf,
-  serviceNameIn,
-  slotIn,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
   replicaName,
   volumeKey,
   volumeOnNode,
@@ -122,7 +122,7 @@ export function switchTo(
 
 /** Whether two replicas belong to one service, and each should have its own copy of a volume. */
 function keepApart(view: View, a: string, b: string): boolean {
-  if (a === b || serviceNameIn(a) !== serviceNameIn(b) || slotIn(a) === undefined) return false
+  if (a === b || parseServiceName(a) !== parseServiceName(b) || parseSlot(a) === undefined) return false
   return !wantsOneCopy(serviceOfReplica(view, a)?.spec ?? {})
 }
 
@@ -200,11 +200,12 @@ export function recordHomes(tx: Tx, services: readonly Service[], homes: readonl
     )
     const slots =
       own.length === 0 ? 0 : Math.min(maxPlacedSlots, service.spec.Mode?.Replicated?.Replicas || 1)
-    return Array.from({ length: slots }, (_, at) => replicaOf(service, at + 1)).flatMap((replica) =>
-      localMountsOf(replica).flatMap((mount) => {
-        const nodeId = own.find(({ target }) => target === mount.target)?.nodeId
-        return nodeId !== undefined && isData(service.spec, mount) ? { replica, mount, nodeId } : []
-      }),
+    return Array.from({ length: slots }, (_, at) => buildReplicaIdentity(service, at + 1)).flatMap(
+      (replica) =>
+        listTaskMounts(replica).flatMap((mount) => {
+          const nodeId = own.find(({ target }) => target === mount.target)?.nodeId
+          return nodeId !== undefined && isData(service.spec, mount) ? { replica, mount, nodeId } : []
+        }),
     )
   })
   // Writers come first, because a reader needs a record of its own only if nobody writes to its files.

@@ -1,17 +1,17 @@
 import { getTaskVisibility, taskNameFor } from '../../model/access/visibility.js'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { fieldGroup } from '../../model/field-group.js'
 import {
   isCurrent,
-  localMountsOf,
+  listTaskMounts,
   readsPath,
   replicaName,
-  serviceNameIn,
+  parseServiceName,
   volumeKey,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import {
-  hostnameOf,
+  getHostname,
   type Copy,
   type DataWait,
   type LocalVolume,
@@ -104,13 +104,13 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const homes = homesOf(view, task)
   // A hold also concerns scratch, because a move or a backup of another service's data must have no writer.
   const held = firstHold(
-    localMountsOf(task).flatMap((mount) => {
+    listTaskMounts(task).flatMap((mount) => {
       const own = homes.find(({ volume }) => volume.index === mount.index)?.own
       return own ?? copiesInReach(view, mount)
     }),
   )
   if (held !== undefined) return wait({ kind: 'held', ...held })
-  const leased = localMountsOf(task)
+  const leased = listTaskMounts(task)
     .flatMap((mount) => leasesLeftBy(view, replicaName(task), mount))
     .find(({ id }) => !homes.some(({ own }) => own?.id === id))
   if (leased !== undefined) return wait({ kind: 'leased', copy: copyName(view, leased) })
@@ -201,7 +201,7 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
   const hostnames = task.data.unsearchedNodes
     .flatMap((id) => view.nodes.get(id) ?? [])
     .filter(mayAnswer)
-    .map(hostnameOf)
+    .map(getHostname)
   return hostnames.length === 0
     ? undefined
     : wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
@@ -214,7 +214,7 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
     const { volume, key } = home
     const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
     // A task without a copy conflicts with a twin only if its constraints allow the twin's node.
-    const constraints = constraintsIn(task.spec.Placement)
+    const constraints = parseStoredConstraints(task.spec.Placement)
     const isInReach = ({ nodeId }: Task) => {
       const node = view.nodes.get(nodeId)
       return nodes.length > 0
@@ -350,7 +350,7 @@ function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): Re
 function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext): readonly string[] {
   const { view } = context
   const copies = listCopies(view, volume)
-  const isSibling = (replica: string) => serviceNameIn(replica) === task.serviceAnnotations.name
+  const isSibling = (replica: string) => parseServiceName(replica) === task.serviceAnnotations.name
   const busy = nodesOfSiblings(task, key, context)
   const untaken = copies.filter(
     (copy) => isCurrent(copy) && copy.users.length === 0 && !busy.has(copy.nodeId) && takesTasks(view, copy),

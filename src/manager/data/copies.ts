@@ -1,21 +1,21 @@
 import { createHash } from 'node:crypto'
 import { isLeftOut } from '../../model/backups/backups.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { DataFacts } from '../../model/volumes/data-check.js'
 import {
   isChosen,
-  localMountsOf,
+  listTaskMounts,
   overlaps,
   readsPath,
   replicaName,
-  serviceNameIn,
+  parseServiceName,
   volumeKey,
   type LocalMount,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import {
-  hostnameOf,
+  getHostname,
   type BackupJob,
   type Copy,
   type LocalVolume,
@@ -137,12 +137,12 @@ export function handOver(
 export function isOnHost(view: View, { nodeId, hostname }: LocalVolume, node: Node | undefined): boolean {
   if (node === undefined) return false
   const own = view.nodes.get(nodeId)
-  return own === undefined ? hostname === hostnameOf(node) : own.id === node.id || hasRejoinedAs(own, node)
+  return own === undefined ? hostname === getHostname(node) : own.id === node.id || hasRejoinedAs(own, node)
 }
 
 /** Whether a down node's host has joined again as a new node. */
 export function hasRejoined(view: View, old: Node): boolean {
-  return view.nodes.by('name', hostnameOf(old).toLowerCase()).some((node) => hasRejoinedAs(old, node))
+  return view.nodes.by('name', getHostname(old).toLowerCase()).some((node) => hasRejoinedAs(old, node))
 }
 
 /** A clone may have a host's name and its files, but not also its address. */
@@ -151,7 +151,7 @@ function hasRejoinedAs(old: Node, node: Node): boolean {
     old.status.state === 'down' &&
     node.createdAtMs > old.createdAtMs &&
     node.status.addr === old.status.addr &&
-    hostnameOf(node) === hostnameOf(old)
+    getHostname(node) === getHostname(old)
   )
 }
 
@@ -162,7 +162,7 @@ export function withoutMounts(
 ): Pick<LocalVolume, 'users' | 'mountedBy'> {
   const kept = mountedBy.filter((mount) => !mounts.includes(mount))
   const has = (list: typeof mounts, replica: string) =>
-    list.some(({ serviceName }) => serviceName === serviceNameIn(replica))
+    list.some(({ serviceName }) => serviceName === parseServiceName(replica))
   return { mountedBy: kept, users: users.filter((replica) => has(kept, replica) || !has(mounts, replica)) }
 }
 
@@ -183,13 +183,13 @@ export function readyNodeWithHostname(view: View, { hostname }: Copy): Node | un
 
 /** Returns the service of a replica such as `db.1`, unless it was removed. */
 export function serviceOfReplica(view: View, replica: string): Service | undefined {
-  return view.services.by('name', serviceNameIn(replica).toLowerCase())[0]
+  return view.services.by('name', parseServiceName(replica).toLowerCase())[0]
 }
 
 /** Keeps the markers that a task's node has reported, if they are newer than the recorded ones. */
 export function recordMarkers(tx: Tx, task: Task): void {
   if (task.nodeId === undefined) return
-  for (const mount of localMountsOf(task)) {
+  for (const mount of listTaskMounts(task)) {
     const copy = findCopy(tx, mount, task.nodeId)
     const marker = task.status.data?.markers?.find(({ index }) => index === mount.index)?.marker
     if (
@@ -217,13 +217,13 @@ export function replaceTasks(
 ): void {
   const usesCopy = (task: Task) =>
     copy.users.includes(replicaName(task)) ||
-    localMountsOf(task).some(
+    listTaskMounts(task).some(
       (mount) =>
         volumeKey(mount) === volumeKey(copy) &&
         task.data?.expected?.some(({ index }) => index === mount.index),
     )
   for (const task of tx.tasks.by('node', copy.nodeId).filter(mayRun).filter(usesCopy)) {
-    if (!concerns(task) || !localMountsOf(task).some((mount) => exposes(mount, copy))) continue
+    if (!concerns(task) || !listTaskMounts(task).some((mount) => exposes(mount, copy))) continue
     if (isDesired(task)) interruptTask(tx, task, reason)
     // A late report of this task must not bring the record back.
     tx.update('tasks', task.id, { data: { isRecorded: true } })
@@ -249,7 +249,7 @@ export function copiesInReach(view: View, volume: VolumeName): readonly LocalVol
 
 /** Returns a hold that keeps the task away from one of its volumes on this node. */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): HeldVolume | undefined {
-  return firstHold(localMountsOf(task).flatMap((mount) => findCopy(view, mount, nodeId) ?? []))
+  return firstHold(listTaskMounts(task).flatMap((mount) => findCopy(view, mount, nodeId) ?? []))
 }
 
 function copyId(volume: VolumeName, nodeId: string): string {
@@ -279,7 +279,7 @@ export function isRestorable(view: View, replica: string, volume: VolumeName): b
 
 /** Whether a copy is missing, and the backup target has not yet said what it has of it. */
 export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
-  return clusterOf(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
+  return getCluster(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
 }
 
 /** Returns the remedy that restores a copy, such as `restore its last backup`. Undefined if it has no backup. */

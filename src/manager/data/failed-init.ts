@@ -1,5 +1,5 @@
 // Remembers the data that a failed first start has left half written. See DESIGN.md.
-import { localMountsOf, replicaName } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, replicaName } from '../../model/volumes/local-volumes.js'
 import type { MountMarker, Task } from '../../model/objects.js'
 import { isDead, isOpeningPorts, isPortless, runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { Tx } from '../../store/store.js'
@@ -13,7 +13,7 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
   if (before !== undefined && isDead(before)) return
   const replica = replicaName(task)
   for (const { index, init } of task.status.data?.markers ?? []) {
-    const mount = init && localMountsOf(task).find((one) => one.index === index)
+    const mount = init && listTaskMounts(task).find((one) => one.index === index)
     const copy = mount && findCopy(tx, mount, task.nodeId ?? '')
     if (!copy?.users.includes(replica)) continue
     if (init === 'failed') tx.update('localVolumes', copy.id, { failedInit: { taskId: task.id, replica } })

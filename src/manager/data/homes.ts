@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import {
   isChosen,
@@ -8,21 +8,21 @@ import {
   isWithin,
   overlaps,
   readsPath,
-  serviceNameIn,
-  slotIn,
+  parseServiceName,
+  parseSlot,
   replicaName,
   volumeKey,
   type LocalMount,
   type ReplicaIdentity,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import { commonVolumeKeys, dataMountsIn } from '../../model/volumes/mount-kinds.js'
+import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
 import type { Copy, LocalVolume, Service, Task } from '../../model/objects.js'
 import type { Constraint } from '../../model/placement/parse-constraint.js'
 import { getPlacement } from '../policy/placement.js'
 import { isJob } from '../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import {
   listCopies,
   copyUsedBy,
@@ -109,10 +109,10 @@ export function findTwins(view: View, spec: ServiceSpec, volume: VolumeName): re
   }
   const writes = (one: ServiceSpec) =>
     !isJob(one) &&
-    dataMountsIn(one).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
+    listDataMounts(one).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
   if (!writes(spec)) return []
   return view.services.by('localVolume', volumeKey(volume)).filter(({ spec: other }) => {
-    const isSameStack = stackOf({ spec: other }) === stackOf({ spec })
+    const isSameStack = getStackName({ spec: other }) === getStackName({ spec })
     if (other.Name === spec.Name || !writes(other) || (isSameStack && wantsOneCopy(spec))) return false
     return isDeepStrictEqual(summarizeCommand(other, isSameStack), summarizeCommand(spec, isSameStack))
   })
@@ -130,12 +130,12 @@ export function orphanedCopies(view: View, task: Task, volume: VolumeName): read
 }
 
 function sameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
-  const hasSlot = ({ users }: LocalVolume) => Number(users.some((replica) => slotIn(replica) === slot))
+  const hasSlot = ({ users }: LocalVolume) => Number(users.some((replica) => parseSlot(replica) === slot))
   return copies.toSorted((a, b) => hasSlot(b) - hasSlot(a))
 }
 
 function hasReplicas({ users }: LocalVolume): boolean {
-  return users.some((replica) => slotIn(replica) !== undefined)
+  return users.some((replica) => parseSlot(replica) !== undefined)
 }
 
 /**
@@ -207,7 +207,7 @@ export function getVolumeGroup(view: View, task: Task): VolumeGroup {
     }
   }
   if (members.size < 2) return { keys: [], constraints: [] }
-  const constraints = [...members].flatMap(({ spec }) => constraintsIn(spec.TaskTemplate?.Placement))
+  const constraints = [...members].flatMap(({ spec }) => parseStoredConstraints(spec.TaskTemplate?.Placement))
   return { keys: [...keys], constraints }
 }
 
@@ -241,7 +241,7 @@ function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
  */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
-  const constraints = constraintsIn(task.spec.Placement)
+  const constraints = parseStoredConstraints(task.spec.Placement)
   if (node !== undefined && !nodeMatches(constraints, node)) return false
   const replicas = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(replicaName)]
   const hasData =
@@ -249,7 +249,8 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
     wasRemoved(view, copy, replicaName(task))
   return replicas
     .filter(
-      (replica) => replica !== replicaName(task) && serviceNameIn(replica) === task.serviceAnnotations.name,
+      (replica) =>
+        replica !== replicaName(task) && parseServiceName(replica) === task.serviceAnnotations.name,
     )
     .every((replica) => !hasData && inheritsData(view, task, replica))
 }

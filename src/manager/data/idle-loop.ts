@@ -1,4 +1,4 @@
-import { obstacleOf } from '../../model/volumes/data-check.js'
+import { findBlockingDifference } from '../../model/volumes/data-check.js'
 import type { LocalVolume } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
@@ -35,7 +35,7 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
       const [facts] = (await inspect(node, [copy])) ?? []
       return facts === undefined
         ? copy.isMismatched
-        : facts.isLocal && obstacleOf(facts, copy.marker) !== undefined
+        : facts.isLocal && findBlockingDifference(facts, copy.marker) !== undefined
     }
 
     async function checkCopy(id: string): Promise<void> {

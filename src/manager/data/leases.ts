@@ -1,7 +1,7 @@
 // The core's part of `skep.failover`: data leaves an unreachable node only after that node's lease has expired.
-import { backupRulesOf } from '../../model/backups/backups.js'
-import { secondOf } from '../../model/volumes/data-check.js'
-import { parseVolumeName, serviceNameIn, type VolumeName } from '../../model/volumes/local-volumes.js'
+import { parseBackupRules } from '../../model/backups/backups.js'
+import { formatSecond } from '../../model/volumes/data-check.js'
+import { parseVolumeName, parseServiceName, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Outage, VolumeMove } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Tx, View } from '../../store/store.js'
@@ -67,7 +67,7 @@ export function hasReturned(view: View, { from, outage }: VolumeMove): boolean {
  */
 export function mayRestoreDump(view: View, replica: string, { failover }: Restore): boolean {
   const service = serviceOfReplica(view, replica)
-  return !failover && backupRulesOf(service?.spec.Labels)?.before !== undefined
+  return !failover && parseBackupRules(service?.spec.Labels)?.before !== undefined
 }
 
 /** Whether a restore may have brought back a replica's dump, and no backup has followed it. */
@@ -85,17 +85,17 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   const { restore, outage, from } = move
   if (restore?.replica === undefined) return []
   const { replica, snapshot, jobs = [], rerunsJobs } = restore
-  const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${secondOf(outage.lostAtMs)}`
+  const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${formatSecond(outage.lostAtMs)}`
   const remedy = (job: string) =>
     rerunsJobs
       ? 'It runs again'
       : `To repeat it after the restore, run ${inline(argv('docker service update --detach --force', job))}`
   return [
-    `${replica} loses what it wrote after ${secondOf(snapshot.atMs)}${until ?? ''}`,
+    `${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`,
     ...((outage?.mayStillWrite ?? mayStillWrite(view, move)) ? [oldWriterText(move)] : []),
     ...(mayRestoreDump(view, replica, move)
       ? [
-          `the backups of ${replica} pause, so that they overwrite no restored dump. Once you have loaded it, run ${inline(argv('skep backup now', serviceNameIn(replica)))}`,
+          `the backups of ${replica} pause, so that they overwrite no restored dump. Once you have loaded it, run ${inline(argv('skep backup now', parseServiceName(replica)))}`,
         ]
       : []),
     ...jobs.map((job) => `the backup lacks the work of ${job}, which finished later. ${remedy(job)}`),

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { SwarmError } from '../../model/errors.js'
 import { volumeKey } from '../../model/volumes/local-volumes.js'
-import { hostnameOf, type LocalVolume, type Node, type NodeRef } from '../../model/objects.js'
+import { getHostname, type LocalVolume, type Node, type NodeRef } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
@@ -69,7 +69,7 @@ function hasQuestion(view: View, copy: LocalVolume): boolean {
 
 /** A host that joins again is a new node with its old name. */
 const isHost = (node: Node, { nodeId, hostname }: NodeRef) =>
-  node.id === nodeId || hostnameOf(node) === hostname
+  node.id === nodeId || getHostname(node) === hostname
 
 function returnedNodes(view: View, { unsearched }: LocalVolume): readonly Node[] {
   if (unsearched === undefined) return []
@@ -93,7 +93,7 @@ function needsLocating(view: View, { isUnconfirmed, users, nodeId, hold }: Local
 function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolean {
   const suits = (replica: string) =>
     [specOfReplica(view, replica), serviceOfReplica(view, replica)?.spec].some((spec) =>
-      nodeMatches(constraintsIn(spec?.TaskTemplate?.Placement), node),
+      nodeMatches(parseStoredConstraints(spec?.TaskTemplate?.Placement), node),
     )
   return node.id === nodeId || (node.witness !== true && users.every(suits))
 }
@@ -108,7 +108,7 @@ function record(tx: Tx, id: string, answers: readonly Answer[], waitsForAll: boo
     if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmed)
     else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.marker)
     const nodes = answers.flatMap(({ node, facts }) =>
-      facts ? [] : { nodeId: node.id, hostname: hostnameOf(node) },
+      facts ? [] : { nodeId: node.id, hostname: getHostname(node) },
     )
     if (copy.isUnconfirmed && nodes.length > 0)
       tx.update('localVolumes', ensureCopy(tx, copy, result.nodeId).id, {

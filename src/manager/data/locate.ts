@@ -1,6 +1,6 @@
-import { faultOf, toMarker } from '../../model/volumes/data-check.js'
+import { describeDifference, toMarker } from '../../model/volumes/data-check.js'
 import {
-  hostnameOf,
+  getHostname,
   type LocalVolume,
   type NodeRef,
   type FoundFolder,
@@ -54,7 +54,7 @@ export function locate(
   // Without a marker on record, only files are evidence.
   const recorded = copy.marker?.atMs ? copy.marker : { atMs: 0, hasFiles: true, ...copy.marker }
   const own = answers.find(({ node }) => node.id === copy.nodeId)?.facts
-  const isIntact = own !== undefined && faultOf(own, recorded) === undefined
+  const isIntact = own !== undefined && describeDifference(own, recorded) === undefined
   const isRetired = !isIntact && own?.marker?.retiredAtMs !== undefined
   const isRemoved = view.nodes.get(copy.nodeId) === undefined
   const sinceMs = Math.max(recorded.atMs, isIntact ? (own.marker?.atMs ?? 0) : 0)
@@ -81,10 +81,10 @@ export function locate(
   const successor = rival === undefined ? same[0] : isRetired && same.length === 0 ? rival : undefined
   if (successor !== undefined) return { kind: 'found', nodeId: successor.node.id, marker: successor.marker }
   if (rival !== undefined)
-    return { kind: 'contested', node: { nodeId: rival.node.id, hostname: hostnameOf(rival.node) } }
+    return { kind: 'contested', node: { nodeId: rival.node.id, hostname: getHostname(rival.node) } }
   if (isIntact) return { kind: 'found', nodeId: copy.nodeId, marker: { ...recorded, atMs: sinceMs } }
   const seen = copy.isUnconfirmed && newer.find(({ marker }) => marker.id === recorded.id)
-  const seenOn = seen && { nodeId: seen.node.id, hostname: hostnameOf(seen.node), atMs: seen.marker.atMs }
+  const seenOn = seen && { nodeId: seen.node.id, hostname: getHostname(seen.node), atMs: seen.marker.atMs }
   return { kind: 'missing', ...(seenOn && { seenOn }) }
 }
 

@@ -1,10 +1,10 @@
 import {
   isChosen,
   isTemplate,
-  localMountsOf,
-  replicaOf,
-  serviceNameIn,
-  slotIn,
+  listTaskMounts,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
   replicaName,
   volumeKey,
   type LocalMount,
@@ -12,7 +12,7 @@ import {
 } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, Service, Task } from '../../model/objects.js'
-import { earlierReleases, releaseOf } from '../../model/services/releases.js'
+import { earlierReleases, getRelease } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -54,7 +54,7 @@ export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[
     task.nodeId === undefined ||
     task.data?.expected?.some(({ index }) => index === mount.index) === true ||
     (!isLeaving && (task.spec === spec.TaskTemplate || mayMount(view, replicaName(task), mount)))
-  return localMountsOf(task).filter(
+  return listTaskMounts(task).filter(
     (mount) => holdsData(view, spec, mount) && isCovered(mount) && !isDroppedScratch(view, task, mount),
   )
 }
@@ -62,9 +62,9 @@ export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[
 /** Whether the mount is scratch in the task's release, and a newer spec has dropped it, perhaps with its label. */
 function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
   const service = view.services.get(task.serviceId)
-  if (service === undefined || releaseOf(service, task) === service) return false
+  if (service === undefined || getRelease(service, task) === service) return false
   return (
-    !mountsCopy(service, replicaName(task), mount) && !holdsData(view, releaseOf(service, task).spec, mount)
+    !mountsCopy(service, replicaName(task), mount) && !holdsData(view, getRelease(service, task).spec, mount)
   )
 }
 
@@ -77,7 +77,9 @@ export function mayMount(view: View, replica: string, copy: VolumeName): boolean
 
 /** Whether the service's spec gives a replica a mount that shows the copy. */
 export function mountsCopy(service: Service, replica: string, copy: VolumeName): boolean {
-  return localMountsOf(replicaOf(service, slotIn(replica) ?? 0)).some((mount) => exposes(mount, copy))
+  return listTaskMounts(buildReplicaIdentity(service, parseSlot(replica) ?? 0)).some((mount) =>
+    exposes(mount, copy),
+  )
 }
 
 /** Returns the service with the spec of an earlier release, as long as the replica runs that. */
@@ -86,7 +88,7 @@ export function asRunBy(view: View, service: Service, replica: string): Service 
   const holder = holderOf(
     view.tasks.by('service', service.id).filter((task) => replicaName(task) === replica),
   )
-  return holder && isLive(holder) ? { ...service, spec: releaseOf(service, holder).spec } : service
+  return holder && isLive(holder) ? { ...service, spec: getRelease(service, holder).spec } : service
 }
 
 /**
@@ -114,7 +116,7 @@ export function nonLocalMounts(task: Task): readonly LocalMount[] {
   const localMounts = task.status.data?.localMounts
   return localMounts === undefined
     ? []
-    : localMountsOf(task).filter(({ index }) => !localMounts.includes(index))
+    : listTaskMounts(task).filter(({ index }) => !localMounts.includes(index))
 }
 
 /**
@@ -145,10 +147,10 @@ export function wasOnShare(view: View, { serviceId }: Task, mount: LocalMount): 
  * any slot, so the data can end up with `db.3`, while a redeployed service starts again at `db.1`.
  */
 export function inheritsData(view: View, task: Task, replica: string): boolean {
-  if (task.slot !== 1 || serviceNameIn(replica) !== task.serviceAnnotations.name) return false
+  if (task.slot !== 1 || parseServiceName(replica) !== task.serviceAnnotations.name) return false
   const { serviceId } = task
   const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity
-  const slot = slotIn(replica) ?? 0
+  const slot = parseSlot(replica) ?? 0
   const isInSlot = (other: Task) => other.slot === slot && isLive(other)
   return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
 }

@@ -7,7 +7,7 @@ import {
   volumeKey,
   type LocalMount,
 } from '../../model/volumes/local-volumes.js'
-import { commonVolumeKeys, dataMountsIn } from '../../model/volumes/mount-kinds.js'
+import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
 import type { DataHome } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { listCopies, hostnameOfCopy, serviceOfReplica } from './copies.js'
@@ -64,7 +64,7 @@ function noteText(note: Note): string {
 function allNotes(view: View, services: readonly ServiceSpec[], homes: readonly DataHome[]): readonly Note[] {
   const loose = services.filter(({ Name }) => !homes.some(({ serviceName }) => serviceName === Name))
   return services.flatMap((spec) => {
-    const mounts = dataMountsIn(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
+    const mounts = listDataMounts(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
     if (mounts.length === 0) return []
     const written = mounts.filter(({ isReadOnly }) => !isReadOnly)
     const overlapping = spec.UpdateConfig?.Order === 'start-first' ? written : []

@@ -1,5 +1,5 @@
 import { holdText } from '../../model/volumes/hold.js'
-import { localMountsOf, hasLocalMounts, volumeKey } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, hasLocalMounts, volumeKey } from '../../model/volumes/local-volumes.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
@@ -41,7 +41,7 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
 
   function release(task: Task | undefined): void {
     if (task?.data?.isRecorded !== true || task.nodeId === undefined) return
-    for (const mount of localMountsOf(task)) {
+    for (const mount of listTaskMounts(task)) {
       const copy = findCopy(store.view, mount, task.nodeId)
       if (copy !== undefined) released.add(copy.id)
     }

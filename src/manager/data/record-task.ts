@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import {
   isChosen,
-  localMountsOf,
+  listTaskMounts,
   readsPath,
-  replicaOf,
-  serviceNameIn,
+  buildReplicaIdentity,
+  parseServiceName,
   replicaName,
   volumeKey,
   type LocalMount,
@@ -104,7 +104,7 @@ function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
   const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
   const users = copy.users.includes(replica) ? copy.users : trimmed(tx, [...others, replica])
   const mountedBy = withMount(tx, copy, task, mount).filter(({ serviceName }) =>
-    users.some((one) => serviceNameIn(one) === serviceName),
+    users.some((one) => parseServiceName(one) === serviceName),
   )
   if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
   // The marker of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
@@ -152,7 +152,9 @@ export function releaseScratch(tx: Tx, service: Service): void {
   for (const copy of tx.localVolumes.by('service', spec.Name)) {
     // The service may have moved the data to another path in the container.
     const isStillData = (slot: number) =>
-      localMountsOf(replicaOf(service, slot)).some((mount) => exposes(mount, copy) && isData(spec, mount))
+      listTaskMounts(buildReplicaIdentity(service, slot)).some(
+        (mount) => exposes(mount, copy) && isData(spec, mount),
+      )
     const scratch = copy.mountedBy.filter(
       ({ serviceName, target, slot }) =>
         serviceName === spec.Name && isDeclaredScratch(spec, target) && !isStillData(slot),

@@ -1,5 +1,5 @@
 import { SwarmError } from '../../model/errors.js'
-import { localMountsOf, volumeKey } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Task } from '../../model/objects.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
@@ -48,7 +48,7 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
         if (table === 'nodes' && before?.status.state !== after?.status.state)
           add(view.localVolumes.unsorted().filter(({ nodeId }) => nodeId === id))
         if (table === 'tasks' && after !== undefined && isWaiting(after))
-          add(localMountsOf(after).flatMap((mount) => listCopies(view, mount)))
+          add(listTaskMounts(after).flatMap((mount) => listCopies(view, mount)))
       },
       tick: () => copies.runEach(check),
     }

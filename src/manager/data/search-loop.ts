@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { inTime } from '../../env/deadline.js'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, toMarker } from '../../model/volumes/data-check.js'
 import { hasLocalMounts, isCurrent, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { Task } from '../../model/objects.js'
@@ -112,7 +112,7 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
 function planQuestions(view: View, task: Task): readonly Question[] {
   const unknown = task.nodeId === undefined ? homesOf(view, task).filter((home) => home.isUnknown) : []
   if (unknown.length === 0) return []
-  const constraints = constraintsIn(task.spec.Placement)
+  const constraints = parseStoredConstraints(task.spec.Placement)
   const nodes = view.nodes.list().filter((node) => node.witness !== true && nodeMatches(constraints, node))
   return unknown.map(({ volume }) => ({ volume, nodes }))
 }

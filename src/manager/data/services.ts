@@ -1,12 +1,12 @@
 import { isNamedAfter } from '../../model/access/access.js'
 import {
-  dataIdOf,
+  getDataId,
   isSameData,
-  localMountsIn,
-  replicaOf,
-  serviceNameIn,
-  slotIn,
-  targetOf,
+  listSpecMounts,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
+  getMountTarget,
 } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
@@ -21,7 +21,7 @@ import {
   type StoredData,
 } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 import { hostnameOfCopy, serviceOfReplica, withoutMounts } from './copies.js'
 import { listTaskDataMounts, hasStarted, mayMount, mountsCopy } from './mounts.js'
@@ -31,7 +31,8 @@ export const maxRemovedServices = 1000
 
 /** Lists the services that have data, including removed ones. @param stack limits the list to one stack. */
 export function servicesWithData(view: View, stack?: string): readonly ServiceData[] {
-  const isWanted = (service: Service | RemovedService) => stack === undefined || stackOf(service) === stack
+  const isWanted = (service: Service | RemovedService) =>
+    stack === undefined || getStackName(service) === stack
   const removed = view.removedServices.list().filter(({ id }) => view.services.countBy('name', id) === 0)
   return [
     ...view.services
@@ -52,7 +53,7 @@ export function servicesWithData(view: View, stack?: string): readonly ServiceDa
 export function listStoredData(view: View, service: Service): readonly StoredData[] {
   const { id, spec } = service
   if (isOneOff(spec)) return []
-  const local = localMountsIn(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
+  const local = listSpecMounts(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
   const isUsedWithoutRecord = ({ Source }: Mount) =>
     view.tasks.by('service', id).some((task) => {
       const at = task.spec.ContainerSpec?.Mounts?.findIndex((mount) => mount.Source === Source) ?? -1
@@ -75,8 +76,9 @@ export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount
   if (service === undefined || recorded.isReadOnly || isDeclaredScratch(service.spec, recorded.target))
     return false
   if (copy.marker?.hasFiles === false || copy.users.length === 0) return false
-  const replica = replicaOf(service, recorded.slot)
-  const hasIt = (mount: Mount) => isSameData(dataIdOf(mount, replica), { ...copy, subpath: recorded.subpath })
+  const replica = buildReplicaIdentity(service, recorded.slot)
+  const hasIt = (mount: Mount) =>
+    isSameData(getDataId(mount, replica), { ...copy, subpath: recorded.subpath })
   const there = mountAt(service.spec, recorded.target)
   if (there !== undefined) return !hasIt(there)
   const isOthers = copy.users.some(
@@ -136,7 +138,7 @@ export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
 
 /** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */
 export function rememberService(tx: Tx, service: Service): void {
-  const data = stackOf(service) === undefined ? [] : listStoredData(tx, service)
+  const data = getStackName(service) === undefined ? [] : listStoredData(tx, service)
   const id = service.spec.Name.toLowerCase()
   if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
   if (data.length === 0 && !disownsVolume(service)) return
@@ -151,11 +153,11 @@ export function rememberService(tx: Tx, service: Service): void {
 
 /** Whether the service mounts an external volume that is named like one of its stack's. A removal must not delete it. */
 function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
-  const stack = stackOf({ spec })
+  const stack = getStackName({ spec })
   if (stack === undefined || isOneOff(spec)) return false
-  const withData = protectedMounts(spec).map(targetOf)
+  const withData = protectedMounts(spec).map(getMountTarget)
   return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
-    .filter((mount) => !withData.includes(targetOf(mount)))
+    .filter((mount) => !withData.includes(getMountTarget(mount)))
     .some(
       ({ Source = '', VolumeOptions }) =>
         isNamedAfter(stack, Source) && VolumeOptions?.Labels?.[stackLabel] !== stack,
@@ -163,7 +165,7 @@ function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
 }
 
 function remainingData(view: View, { spec, unrecordedTargets }: RemovedService): readonly StoredData[] {
-  return storedData(view, { spec }, (mount) => unrecordedTargets.includes(targetOf(mount)))
+  return storedData(view, { spec }, (mount) => unrecordedTargets.includes(getMountTarget(mount)))
 }
 
 /** @param hasData decides for the mounts that `localVolumes` has no record of. */
@@ -177,12 +179,12 @@ function storedData(
     .by('service', Name)
     .flatMap((copy) =>
       copy.users.flatMap((replica) =>
-        serviceNameIn(replica) === Name ? { copy, slot: slotIn(replica) ?? 0 } : [],
+        parseServiceName(replica) === Name ? { copy, slot: parseSlot(replica) ?? 0 } : [],
       ),
     )
   return protectedMounts(service.spec).flatMap((mount) => {
     const own = uses.filter(({ copy, slot }) => {
-      const id = dataIdOf(mount, replicaOf(service, slot))
+      const id = getDataId(mount, buildReplicaIdentity(service, slot))
       return isSameData(id, { ...copy, subpath: id.subpath })
     })
     const copies = [...new Set(own.map(({ copy }) => copy))]

@@ -1,11 +1,11 @@
 // Puts a `DataWait` into words. A task's error and the remedies of `skep status` both come from `describeWait`.
 import { fullVisibility, foreignService } from '../../model/access/visibility.js'
-import { secondOf } from '../../model/volumes/data-check.js'
+import { formatSecond } from '../../model/volumes/data-check.js'
 import { holdText } from '../../model/volumes/hold.js'
 import { isTemplate, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { Copy, DataWait } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/text/shell.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { restoreGoal, serviceOfReplica } from './copies.js'
@@ -69,7 +69,7 @@ export function describeWait(
       const { serviceName, volume } = wait
       const cause = `runs the same program on ${volumeKey(volume)}`
       const twin = serviceOfReplica(view, serviceName)
-      if (twin === undefined || !visibility.includes(stackOf(twin)))
+      if (twin === undefined || !visibility.includes(getStackName(twin)))
         return [
           `${foreignService} ${cause}`,
           { goal: "stop that service, which 'skep status' shows to administrators" },
@@ -85,7 +85,7 @@ export function describeWait(
         return [
           `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and a node named ${seenOn.hostname} has that folder now`,
           {
-            goal: `keep these files, which were in use at ${secondOf(seenOn.atMs)} or later`,
+            goal: `keep these files, which were in use at ${formatSecond(seenOn.atMs)} or later`,
             command: useCommand(view, copy, nodeArgument(view, seenOn)),
           },
           ...withoutCopy(view, copy),
@@ -110,7 +110,7 @@ export function describeWait(
       return [
         cause,
         {
-          goal: `take the old copy there, from ${secondOf(oldSinceMs)}`,
+          goal: `take the old copy there, from ${formatSecond(oldSinceMs)}`,
           command: useCommand(view, moves, target),
         },
         relocate(view, moves, target, { replace: true }),

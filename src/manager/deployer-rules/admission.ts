@@ -4,7 +4,7 @@ import { SwarmError } from '../../model/errors.js'
 import type { Task, User } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/store.js'
 import {
@@ -138,7 +138,7 @@ export function objectionsToStored(ofStack: StackScope, spec: ServiceSpec): read
  */
 export function mustOwnService(user: User, view: View, spec: ServiceSpec): string {
   const { Name: name = '' } = spec
-  const stack = mustDeploy(user, 'service', name, stackOf({ spec }))
+  const stack = mustDeploy(user, 'service', name, getStackName({ spec }))
   const objections = objectionsToStored({ view, stack }, spec)
   const [first] = objections
   if (first === undefined) return stack

@@ -2,7 +2,7 @@ import { ownValue } from '../../env/own.js'
 import { oneOffLabel } from '../../model/services/one-off.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
 
 /** The rules by which a deployer keeps the read-only host paths that an administrator has given a service. */
@@ -20,7 +20,7 @@ function deployedSpec(scope: StackScope): ServiceSpec | undefined {
   const { committed: view = scope.view } = scope
   const name = serviceName(scope).toLowerCase()
   const service = view.services.by('name', name)[0] ?? view.removedServices.get(name)
-  return service && stackOf(service) === scope.stack ? service.spec : undefined
+  return service && getStackName(service) === scope.stack ? service.spec : undefined
 }
 
 const useVolume = 'Use a named volume, or a read-only file of the project'

@@ -8,7 +8,7 @@ import {
 } from '../../model/access/access.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { hasOnlyPlaceholders } from '../../model/services/template.js'
 import { byteText } from '../../model/text/units.js'
 import type { View } from '../../store/store.js'
@@ -244,7 +244,7 @@ export function isOwn(
   const object = findNamed(view, kind, ref)
   return object === undefined
     ? (isStored ?? declared?.has(`${kind} ${ref}`) === true)
-    : stackOf(object) === stack
+    : getStackName(object) === stack
 }
 
 /** Allows an object of the stack, or a granted one. A foreign object gets the same text as a missing one. */

@@ -2,7 +2,7 @@ import { isNamedAfter } from '../../model/access/access.js'
 import { mtuOption } from '../../model/networks/data-path-network.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
-import { localDigestOf, ownRegistry, usesLocalImage } from '../../model/images/local-images.js'
+import { getLocalDigest, ownRegistry, usesLocalImage } from '../../model/images/local-images.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import { joinsProxyNetwork } from '../../model/services/sites.js'
 import type {
@@ -317,13 +317,13 @@ const containerName: Rule<ServiceSpec> = (spec, scope) => {
 const builtImage: Rule<ServiceSpec> = (spec, scope) => {
   const { committed: view = scope.view, stack, isStored } = scope
   if (!usesLocalImage(spec.Labels) || isStored) return undefined
-  const digest = localDigestOf(spec) ?? ''
+  const digest = getLocalDigest(spec) ?? ''
   const isUploaded = view.stacks.get(stack)?.images.includes(digest) === true
   const isUsed = () =>
     view.services
       .by('stack', stack)
       .some((service) =>
-        [service, ...listRevisions(view, service.id)].some((one) => localDigestOf(one.spec) === digest),
+        [service, ...listRevisions(view, service.id)].some((one) => getLocalDigest(one.spec) === digest),
       )
   if (isUploaded || isUsed()) return undefined
   return below(

@@ -1,6 +1,6 @@
 import { ownValue } from '../../env/own.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import { objectionsToStored } from './admission.js'
 import { workloadLabels } from './label-rules.js'
@@ -19,7 +19,7 @@ export function obstacleToDeployer(
   before: ServiceSpec | undefined,
   after?: ServiceSpec,
 ): string | undefined {
-  const scope = { view, stack: stackOf({ spec: before ?? after ?? {} }) ?? '' }
+  const scope = { view, stack: getStackName({ spec: before ?? after ?? {} }) ?? '' }
   const listReasons = (spec?: ServiceSpec) =>
     spec === undefined ? [] : objectionsToStored(scope, spec).map(({ reason }) => reason)
   const present = listReasons(before)

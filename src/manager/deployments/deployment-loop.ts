@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { DeploymentCause } from '../../model/stacks/deployment.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import type { ControlPart } from '../control/context.js'
 import { prune, pruneForRoom } from '../control/stacks/prune.js'
@@ -135,7 +135,7 @@ export function deploymentLoop(
 function getChangedStack({ table, before, after }: Change): string | undefined {
   if (table === 'tasks') return (after ?? before)?.serviceAnnotations.labels[stackLabel]
   if (table === 'deployments') return after?.stack
-  return table === 'services' ? stackOf(before ?? after ?? { spec: {} }) : undefined
+  return table === 'services' ? getStackName(before ?? after ?? { spec: {} }) : undefined
 }
 
 function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {

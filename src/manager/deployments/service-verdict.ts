@@ -1,6 +1,6 @@
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
 import { type Service, type Task } from '../../model/objects.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import {
   endedByItself,
   hasFailed,
@@ -78,7 +78,7 @@ function whyDown(view: View, service: Service, nowMs: number): DeploymentCause {
 /** Whether a failed release keeps the service from converging, whatever its replicas do. */
 function isUnderFailedRelease(view: View, service: Service): boolean {
   if (service.isStopped) return false
-  const { attempt } = openDeployment(view, stackOf(service)) ?? {}
+  const { attempt } = openDeployment(view, getStackName(service)) ?? {}
   return (
     isPaused(service) ||
     hasUndoneItself(view, service) ||
@@ -97,7 +97,8 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
     return { state: 'failed', cause: { ...cause, text: `${cause.text}; the old task runs on` } }
   }
   const hasNeverWorked =
-    openDeployment(view, stackOf(service))?.attempt.state === 'failed' && !hasProvenRelease(view, service)
+    openDeployment(view, getStackName(service))?.attempt.state === 'failed' &&
+    !hasProvenRelease(view, service)
   // A restart that applies an edited file is an update.
   const isNew = service.good !== undefined || isUpdating(service) || hasNeverWorked
   const verdict = isUnderFailedRelease(view, service)

@@ -3,7 +3,7 @@ import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink, type KeyGuard } from '../../env/error-boundary.js'
 import { getOrInsert } from '../../env/maps.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { epochProblem } from '../../model/cluster/data-format.js'
 import { clusterError, hasCode, SwarmError } from '../../model/errors.js'
 import type { LogBatch, LogRequest } from '../../model/logs/logs.js'
@@ -392,7 +392,7 @@ class Term implements SessionHost {
     const problem = epochProblem(hello.protocol)
     if (problem !== undefined) {
       session.close(CloseCode.Version, problem)
-    } else if (Object.hasOwn(clusterOf(this.#store.view)?.blacklistedCertificates ?? {}, nodeId)) {
+    } else if (Object.hasOwn(getCluster(this.#store.view)?.blacklistedCertificates ?? {}, nodeId)) {
       session.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
     } else if (this.#store.view.nodes.get(nodeId) === undefined) {
       session.close(CloseCode.NotFound, `node ${nodeId} not found`)

@@ -1,5 +1,5 @@
 import { imageKey } from '../../model/images/image-reference.js'
-import { localDigestOf } from '../../model/images/local-images.js'
+import { getLocalDigest } from '../../model/images/local-images.js'
 import type { Tx, View } from '../../store/store.js'
 import { setPresence } from '../policy/local-images.js'
 import { recentSpecs } from '../policy/revisions.js'
@@ -12,7 +12,7 @@ export function neededImages(view: View, names: readonly string[]): string[] {
   const needed = new Set(
     recentSpecs(view).flatMap((spec) => [
       imageKey(spec.TaskTemplate?.ContainerSpec?.Image ?? ''),
-      localDigestOf(spec),
+      getLocalDigest(spec),
     ]),
   )
   return names.filter((name) => needed.has(name))

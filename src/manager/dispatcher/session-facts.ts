@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../model/nodes/disk.js'
 import { nanosPerMs } from '../../model/text/duration.js'
 import { fieldGroup } from '../../model/field-group.js'
@@ -78,7 +78,7 @@ export class SessionFacts {
 }
 
 function readFacts(view: View, leaderId: string) {
-  const { spec, rootCa } = clusterOf(view) ?? {}
+  const { spec, rootCa } = getCluster(view) ?? {}
   return {
     managers: view.nodes
       .list()

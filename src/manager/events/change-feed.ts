@@ -1,5 +1,5 @@
 import { Condition } from '../../env/condition.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Change, Store, View } from '../../store/store.js'
 import { listAttempts } from '../policy/deployments.js'
 
@@ -41,7 +41,7 @@ function toVisibleChanges(
     'serviceAnnotations' in object
       ? object.serviceAnnotations.labels[stackLabel]
       : table === 'services'
-        ? stackOf(object)
+        ? getStackName(object)
         : undefined
   return [{ table, id: object.id, version, stack }]
 }

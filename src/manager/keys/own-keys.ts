@@ -1,6 +1,6 @@
 import { normalizePem, parseCertificate } from '../../ca/index.js'
 import { hasRetiredKey } from '../../model/networks/data-path.js'
-import { hostnameOf, type Cluster, type Node, type User } from '../../model/objects.js'
+import { getHostname, type Cluster, type Node, type User } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { listDataPathNodes } from '../policy/encryption.js'
@@ -46,7 +46,7 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
       return `node ${name} is down: start it, or ${demote}run ${inline(argv('docker node rm --force', name))}`
     })
   const others =
-    behind.length === 0 ? [] : [`${sorted(behind.map(hostnameOf)).join(', ')} must switch to the new root`]
+    behind.length === 0 ? [] : [`${sorted(behind.map(getHostname)).join(', ')} must switch to the new root`]
   return { step: 'root', waitsFor: down.length > 0 ? down : others }
 }
 
@@ -58,7 +58,7 @@ export const joinTokens: KeyFinder = () => ({
 export const wireGuardKeys: KeyFinder = ({ view }) => {
   const nodes = listDataPathNodes(view).filter(({ dataPath }) => dataPath?.publicKey !== undefined)
   if (nodes.length === 0) return undefined
-  const behind = sorted(nodes.filter(hasRetiredKey).map(hostnameOf))
+  const behind = sorted(nodes.filter(hasRetiredKey).map(getHostname))
   return { step: 'root', waitsFor: behind.length === 0 ? [] : [`${behind.join(', ')} must create a new key`] }
 }
 
@@ -77,7 +77,7 @@ export const unlockKey: KeyFinder = ({ cluster }) =>
 
 export const dataKeys: KeyFinder = ({ view }) => ({
   step: 'managers',
-  names: sorted(stateHolders(view).map(hostnameOf)),
+  names: sorted(stateHolders(view).map(getHostname)),
 })
 
 export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } }) => {

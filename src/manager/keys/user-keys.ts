@@ -4,7 +4,7 @@ import { parseImageReference } from '../../model/images/image-reference.js'
 import type { Service } from '../../model/objects.js'
 import { Shape } from '../../model/validation/shape.js'
 import { argv, inline } from '../../model/text/shell.js'
-import { tlsSecretOf } from '../../model/services/sites.js'
+import { getTlsSecret } from '../../model/services/sites.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { sorted, type KeyFinder, type KeyState } from './key-state.js'
@@ -39,7 +39,7 @@ export const secrets: KeyFinder = ({ view }) =>
 
 export const ownCertificates: KeyFinder = ({ view }) =>
   held(
-    sorted(view.services.by('http', 'site').flatMap(({ spec }) => tlsSecretOf(spec.Labels) ?? [])),
+    sorted(view.services.by('http', 'site').flatMap(({ spec }) => getTlsSecret(spec.Labels) ?? [])),
     (list) =>
       `Replace the certificates in the secrets ${list}, and have their authority revoke the old ones.`,
   )

@@ -3,7 +3,7 @@ import { backoffMs, type Backoff } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
 import { ErrorBoundary, recoveryMs, type FailureSink, type KeyFailure } from '../../env/error-boundary.js'
 import { WorkQueue } from '../../env/work-queue.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../model/errors.js'
 import { LoopErrors } from '../../model/problems/loop-errors.js'
 import type { TableName, Tables } from '../../model/objects.js'
@@ -137,7 +137,7 @@ class LoopRun {
       return queue
     }
     this.#loop = factory({ env, store, newQueue, readEach: (...args) => this.#changes.readEach(...args) })
-    named = errors.sinkOf(this.#loop.name)
+    named = errors.createSink(this.#loop.name)
     for (const failure of early) named.add(failure)
     this.#unwatch = store.watch(({ changes }) => {
       for (const change of changes) this.#changes.deliver(change)
@@ -214,13 +214,13 @@ function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; st
   )
 
   function record(tx: Tx): void {
-    const [cluster, loopErrors] = [clusterOf(tx), errors.list]
+    const [cluster, loopErrors] = [getCluster(tx), errors.list]
     if (cluster !== undefined && !isDeepStrictEqual(cluster.loopErrors, loopErrors))
       tx.update('clusters', cluster.id, { loopErrors })
   }
 
   // Keep the previous leader's errors until this leader has had time to run into them too.
-  if (clusterOf(view)?.loopErrors !== undefined) queue.addAfter(write, recoveryMs)
+  if (getCluster(view)?.loopErrors !== undefined) queue.addAfter(write, recoveryMs)
   // A user who corrects or removes a service must not wait for its backoff.
   const unwatch = store.watch(({ changes }) => {
     for (const { table, id, before, after } of changes)

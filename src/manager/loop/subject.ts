@@ -1,5 +1,5 @@
-import { serviceNameIn, slotIn } from '../../model/volumes/local-volumes.js'
-import { hostnameOf, type Service } from '../../model/objects.js'
+import { parseServiceName, parseSlot } from '../../model/volumes/local-volumes.js'
+import { getHostname, type Service } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 
 /** The object that a loop's key is about, as users know it. */
@@ -14,16 +14,16 @@ export interface Subject {
 export function findSubject(view: View, key: string): Subject | undefined {
   const [id = ''] = key.split('/')
   const copy = view.localVolumes.get(key)
-  const replica = copy?.users[0] ?? (slotIn(key) === undefined ? undefined : key)
+  const replica = copy?.users[0] ?? (parseSlot(key) === undefined ? undefined : key)
   const service =
     replica === undefined
       ? view.services.get(view.tasks.get(id)?.serviceId ?? id)
-      : view.services.by('name', serviceNameIn(replica).toLowerCase())[0]
+      : view.services.by('name', parseServiceName(replica).toLowerCase())[0]
   if (service !== undefined) return { id: service.id, name: `service ${service.spec.Name}`, service }
   const node = view.nodes.get(key)
   const [kind, name] =
     Object.entries({
-      node: node && hostnameOf(node),
+      node: node && getHostname(node),
       deployment: view.deployments.get(key)?.id,
       task: view.tasks.get(key)?.id,
       network: view.networks.get(key)?.spec.Name,

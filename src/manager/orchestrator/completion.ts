@@ -1,6 +1,6 @@
 import { mayComplete } from '../../model/stacks/compose-service.js'
 import type { Service, Task } from '../../model/objects.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { hasCompleted, hasDialledPorts, newestTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { isAwaited, mustComplete } from '../policy/completion.js'
@@ -27,6 +27,6 @@ export function hasCompletedBefore(view: View, service: Service): boolean {
   if (last !== undefined && hasDoneItsWork(view, service, last)) return true
   return (
     mustComplete(view, service) &&
-    workingDeployments(view, stackOf(service)).some((one) => hasNamedRelease(view, one, service))
+    workingDeployments(view, getStackName(service)).some((one) => hasNamedRelease(view, one, service))
   )
 }

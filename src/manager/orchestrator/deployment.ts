@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { ServiceEffect } from '../../model/stacks/effects.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
-import { isGlobal, isJob, modeOf } from '../../model/services/service-mode.js'
+import { isGlobal, isJob, getServiceMode } from '../../model/services/service-mode.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import {
   isDead,
@@ -82,7 +82,7 @@ function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
 
 /** Returns the filled slots that the orchestrator neither removes nor skips. */
 function slotsToKeep(view: View, service: Service): readonly (RolloutSlot & { filling: readonly Task[] })[] {
-  if (modeOf(service.spec) === 'replicated') {
+  if (getServiceMode(service.spec) === 'replicated') {
     const tasks = view.tasks.by('service', service.id)
     const { slots } = divideSlots(service, groupBySlot(tasks), replicatedView(view, service, tasks))
     return slots.map((slot) => ({ ...slot, slotId: { slot: slot.slot } }))

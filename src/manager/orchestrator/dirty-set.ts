@@ -3,7 +3,7 @@ import type { WorkQueue } from '../../env/work-queue.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { isHeldBack, runsNoTasks } from '../../model/services/releases.js'
-import { modeOf } from '../../model/services/service-mode.js'
+import { getServiceMode } from '../../model/services/service-mode.js'
 import {
   isDead,
   isLive,
@@ -80,7 +80,7 @@ export class DirtySet {
       this.services.add(id)
       return
     }
-    if (modeOf(after.spec) === 'global') this.#globalServices.add(id)
+    if (getServiceMode(after.spec) === 'global') this.#globalServices.add(id)
     const specChanged =
       before?.spec !== after.spec ||
       before.specVersion !== after.specVersion ||

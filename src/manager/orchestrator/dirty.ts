@@ -1,9 +1,9 @@
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { labelsReplaceTasks } from '../../model/labels/index.js'
 import type { Deployment, Node, Release, Service, Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/placement/platform.js'
 import type { ServiceSpec, TaskSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { isLive } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isMidUpdate, isRollback } from '../../model/services/update-state.js'
@@ -79,12 +79,12 @@ export function hasNamedRelease(view: View, { services }: Deployment, { spec }: 
 
 /** Whether the service's release belongs to a deployment that has worked. */
 export function hasProvenRelease(view: View, service: Service): boolean {
-  return workingDeployments(view, stackOf(service)).some((one) => hasNamedRelease(view, one, service))
+  return workingDeployments(view, getStackName(service)).some((one) => hasNamedRelease(view, one, service))
 }
 
 /** Whether a deployment, or its failure, returns the service to a release that has worked. That needs no watch. */
 export function returnsToProven(view: View, service: Service): boolean {
-  const { attempt } = openDeployment(view, stackOf(service)) ?? {}
+  const { attempt } = openDeployment(view, getStackName(service)) ?? {}
   if (attempt === undefined) return false
   const returns = isRollback(service) || (attempt.isRollback === true && attempt.state === 'running')
   return returns && hasProvenRelease(view, service)
@@ -96,5 +96,5 @@ function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Nod
   const { Platforms = [] } = placement ?? {}
   const hasNewPlatforms = Platforms.length > 0 && !sameValue(Platforms, before.Placement?.Platforms)
   if (hasNewPlatforms && !hasPlatform(node, Platforms)) return false
-  return nodeMatches(constraintsIn(placement), node)
+  return nodeMatches(parseStoredConstraints(placement), node)
 }

@@ -1,4 +1,4 @@
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { isOnDataPath } from '../../model/networks/data-path.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Node, Release, Service } from '../../model/objects.js'
@@ -18,7 +18,7 @@ export function hasSlotOnNode(service: Service, node: Node | undefined): boolean
 }
 
 export function meetsConstraints({ spec }: Release, node: Node): boolean {
-  return nodeMatches(constraintsIn(spec.TaskTemplate?.Placement), node)
+  return nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
 }
 
 /** Whether the node is being drained and is not down, so its tasks can be moved gradually. */

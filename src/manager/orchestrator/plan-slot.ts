@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createdClusterMs, type Node, type Release, type Task } from '../../model/objects.js'
-import { isHeldBack, releaseOf } from '../../model/services/releases.js'
+import { isHeldBack, getRelease } from '../../model/services/releases.js'
 import { isSite } from '../../model/services/sites.js'
 import {
   endedByItself,
@@ -209,7 +209,7 @@ function succeedRunning(candidate: Task, holder: Task, view: SlotView): Actions 
 function succeedIdle(candidate: Task, holder: Task, view: SlotView): Actions {
   const { service } = view
   // There is nothing to keep: the slot would heal with the candidate's release, or not at all.
-  if (releaseOfSlot(service, holder) === releaseOf(service, candidate) || hasEndedForGood(service, holder))
+  if (releaseOfSlot(service, holder) === getRelease(service, candidate) || hasEndedForGood(service, holder))
     return commit(candidate)
   return standsBy(candidate) || lacksOnlyAddress(holder, candidate, view)
     ? commitWhenDue(candidate, holder, view)
@@ -232,7 +232,7 @@ function commitWhenDue(candidate: Task, holder: Task, { service, nowMs }: SlotVi
   const delayMs = remainingMs(candidate.notBeforeMs, nowMs)
   if (delayMs > 0) return [wait(delayMs)]
   const earlier = releaseOfSlot(service, holder)
-  return commit(candidate, earlier === releaseOf(service, candidate) ? undefined : earlier.specVersion)
+  return commit(candidate, earlier === getRelease(service, candidate) ? undefined : earlier.specVersion)
 }
 
 function commit(task: Task, returnsTo?: number): Actions {

@@ -2,7 +2,7 @@ import { splitIntoChunks } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
 import type { Service, Task } from '../../model/objects.js'
 import { runsNoTasks } from '../../model/services/releases.js'
-import { isJob, modeOf } from '../../model/services/service-mode.js'
+import { isJob, getServiceMode } from '../../model/services/service-mode.js'
 import {
   isCandidate,
   isDead,
@@ -141,7 +141,7 @@ class ServiceLoop implements Loop {
       this.#awaitingDependents.add(id)
       return []
     }
-    switch (modeOf(service.spec)) {
+    switch (getServiceMode(service.spec)) {
       case 'replicated':
         return this.#planReplicated(tx, service, tasks)
       case 'global':

@@ -1,6 +1,6 @@
 import { memoize } from '../../env/memoize.js'
 import type { Env } from '../../env/env.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { Release, Service, Task } from '../../model/objects.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -54,7 +54,7 @@ export class TaskWriter {
   }
 
   create(service: Service, slotId: SlotId, options: NewTaskOptions): void {
-    const cluster = clusterOf(this.#tx)
+    const cluster = getCluster(this.#tx)
     const task = newTask(this.#env, cluster, service, slotId, options)
     this.#tx.create('tasks', { clusterMs: this.#tx.clusterMs, ...task })
     this.changes++

@@ -1,5 +1,5 @@
-import { isFreelyShared, pluginOn, type CsiVolume } from '../../model/volumes/cluster-volumes.js'
-import { hostnameOf, type Volume, type VolumePublishStatus } from '../../model/objects.js'
+import { isFreelyShared, findNodePlugin, type CsiVolume } from '../../model/volumes/cluster-volumes.js'
+import { getHostname, type Volume, type VolumePublishStatus } from '../../model/objects.js'
 import type { Tx, View } from '../../store/store.js'
 
 export function toCsiVolume(view: View, { id, spec, info }: Volume): CsiVolume {
@@ -32,7 +32,7 @@ export function markVolumesUnconfirmed(tx: Tx, pause: boolean): void {
   for (const volume of tx.volumes.list()) {
     if (isFreelyShared(volume) || volume.pendingDelete === true) continue
     const candidates = [
-      ...nodes.map((node) => ({ nodeId: node.id, pluginNodeId: pluginOn(node, volume)?.NodeID })),
+      ...nodes.map((node) => ({ nodeId: node.id, pluginNodeId: findNodePlugin(node, volume)?.NodeID })),
       ...(volume.unconfirmed ?? []),
       ...(volume.publishStatus ?? []),
     ]
@@ -65,7 +65,7 @@ export function findUncertainty(
   const { nodeId, error } = unconfirmed.find((one) => one.error !== undefined) ?? {}
   if (nodeId === undefined) return { text: 'waits until all nodes have confirmed their use of it' }
   const node = view.nodes.get(nodeId)
-  const hostname = node === undefined ? nodeId : hostnameOf(node)
+  const hostname = node === undefined ? nodeId : getHostname(node)
   return {
     text: `may be in use on ${hostname}, which has not confirmed: ${error}`,
     failed: { nodeId, hostname },

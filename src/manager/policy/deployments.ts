@@ -1,7 +1,7 @@
 import type { Attempt } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 
 export type Attempted = Deployment & { readonly attempt: Attempt }
@@ -77,7 +77,7 @@ export function rollbackTarget(
 
 /** Takes a service off `Attempt.resumed`, so that the failure of its stack's deployment no longer stops it. */
 export function forgetResumed(tx: Tx, service: Service): void {
-  const deployment = openDeployment(tx, stackOf(service))
+  const deployment = openDeployment(tx, getStackName(service))
   if (!deployment?.attempt.resumed?.includes(service.spec.Name)) return
   const resumed = deployment.attempt.resumed.filter((name) => name !== service.spec.Name)
   tx.update('deployments', deployment.id, { attempt: { ...deployment.attempt, resumed } })

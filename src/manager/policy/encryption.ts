@@ -1,4 +1,4 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { isOnDataPath } from '../../model/networks/data-path.js'
 import { getEncryptionPhase, type EncryptionPhase } from '../../model/networks/encryption.js'
 import type { Node } from '../../model/objects.js'
@@ -41,6 +41,6 @@ export function listAwaitedNodes(view: Pick<View, 'nodes'>, phase: EncryptionPha
 
 /** Returns the phase to show to users. It is `on` only when no running node still accepts plain VXLAN for a switch. */
 export function getConfirmedPhase(view: Pick<View, 'clusters' | 'nodes'>): EncryptionPhase {
-  const phase = getEncryptionPhase(clusterOf(view))
+  const phase = getEncryptionPhase(getCluster(view))
   return phase === 'on' && listAwaitedNodes(view, phase).length > 0 ? 'switching-on' : phase
 }

@@ -2,10 +2,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { publishedText } from '../../model/networks/host-ports.js'
 import type { Release, Service } from '../../model/objects.js'
-import { earlierReleases, isHeldBack, liveReleases, releaseOf } from '../../model/services/releases.js'
+import { earlierReleases, isHeldBack, liveReleases, getRelease } from '../../model/services/releases.js'
 import { guardsOf, publishedRoute } from '../../model/services/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { isDesired } from '../../model/tasks/task-predicates.js'
 import { referencesOf } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
@@ -20,7 +20,7 @@ export function specsInUse(view: View, service: Service): readonly Service['spec
     service.isStopped ||
     view.tasks
       .by('service', service.id)
-      .some((task) => isDesired(task) && releaseOf(service, task) === release)
+      .some((task) => isDesired(task) && getRelease(service, task) === release)
   return [service, ...earlierReleases(service).filter(isInUse)].map(({ spec }) => spec)
 }
 
@@ -31,7 +31,7 @@ export function specsInUse(view: View, service: Service): readonly Service['spec
  */
 export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean): void {
   for (const service of tx.services.unsorted()) {
-    if (isHeldBack(service) || !tx.visibility.includes(stackOf(service))) continue
+    if (isHeldBack(service) || !tx.visibility.includes(getStackName(service))) continue
     if (earlierReleases(service).some(({ spec }) => uses(spec)))
       tx.update('services', service.id, { good: undefined, held: undefined })
   }

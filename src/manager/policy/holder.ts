@@ -1,6 +1,6 @@
 // A slot has one holder, which heals with its own release, and at most one candidate. See `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
-import { fallbackOf, releaseOf } from '../../model/services/releases.js'
+import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
 import { neverStarted } from '../../model/tasks/task-failure.js'
 import {
   isCandidate,
@@ -36,17 +36,17 @@ export function releaseOfSlot(service: Service, holder: Task | undefined): Relea
     // Until a release has proved good, a new slot gets what the others have.
     if (service.good === undefined) return service.held?.[0] ?? service
     // It may get data that a newer release than the good one has upgraded.
-    return releaseOf(service, { specVersion: fallbackOf(service)?.versionOnData })
+    return getRelease(service, { specVersion: getFallbackRelease(service)?.versionOnData })
   }
   const { rollout: { returnsTo, wasToldToRun } = {}, status } = holder
   const hasNotStarted =
     wasToldToRun === undefined || neverStarted(taskStateName(status.state), status.failure)
-  return releaseOf(service, returnsTo !== undefined && hasNotStarted ? { specVersion: returnsTo } : holder)
+  return getRelease(service, returnsTo !== undefined && hasNotStarted ? { specVersion: returnsTo } : holder)
 }
 
 /** Whether the slot returns to its earlier release if the holder ends now, because its program has not started. */
 export function wouldGiveBack(service: Service, holder: Task): boolean {
-  return releaseOfSlot(service, holder) !== releaseOf(service, holder)
+  return releaseOfSlot(service, holder) !== getRelease(service, holder)
 }
 
 /** Returns the release of the task that would follow this one, or undefined if it has no service. */

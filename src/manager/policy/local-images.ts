@@ -1,7 +1,7 @@
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
-import { localDigestOf, localDigestOfTask, type FoundImage } from '../../model/images/local-images.js'
-import { hostnameOf, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
+import { getLocalDigest, localDigestOfTask, type FoundImage } from '../../model/images/local-images.js'
+import { getHostname, type LocalImage, type Node, type Service, type Task } from '../../model/objects.js'
 import { hasPlatform } from '../../model/placement/platform.js'
 import { progressText } from '../../model/images/pull-progress.js'
 import { liveReleases } from '../../model/services/releases.js'
@@ -76,12 +76,12 @@ export interface AwaitedImage {
  */
 export function awaitedImage(view: View, service: Service): AwaitedImage | undefined {
   const { id, spec } = service
-  const image = view.localImages.get(localDigestOf(spec))
+  const image = view.localImages.get(getLocalDigest(spec))
   if (image === undefined) return undefined
   const isLost = holdersOf(view, image).every(({ status }) => status.state === 'down')
   const config = isRollback(service) ? spec.RollbackConfig : spec.UpdateConfig
   if (config?.Order === 'start-first' && !isLost) return undefined
-  const constraints = constraintsIn(spec.TaskTemplate?.Placement)
+  const constraints = parseStoredConstraints(spec.TaskTemplate?.Placement)
   const staysEligible = (node: Node) =>
     node.spec.Availability === 'active' &&
     hasPlatform(node, [image.platform]) &&
@@ -104,7 +104,7 @@ const namedNodes = 3
  * Covers the nodes that an update waits for, and those whose new task waits.
  */
 export function imageWaitText(view: View, service: Service): string | undefined {
-  const image = view.localImages.get(localDigestOf(service.spec))
+  const image = view.localImages.get(getLocalDigest(service.spec))
   if (image === undefined) return undefined
   const preparing = view.tasks
     .by('service', service.id)
@@ -113,7 +113,7 @@ export function imageWaitText(view: View, service: Service): string | undefined 
   const ids = new Set([...(awaitedImage(view, service)?.nodes.keys() ?? []), ...preparing])
   const names = [...ids]
     .flatMap((id) => view.nodes.get(id) ?? [])
-    .map((node) => `${hostnameOf(node)}${copyText(image, node.id)}`)
+    .map((node) => `${getHostname(node)}${copyText(image, node.id)}`)
     .sort()
   if (names.length === 0) return undefined
   const more = names.length > namedNodes ? ` and ${names.length - namedNodes} more` : ''
@@ -136,12 +136,12 @@ export function awaitedDigest(task: Task): string | undefined {
 
 /** Lists the built images that services use now. The leader saves them with the swarm's state. */
 export function imagesToSave(view: View): readonly LocalImage[] {
-  if (clusterOf(view)?.backupTarget === undefined) return []
+  if (getCluster(view)?.backupTarget === undefined) return []
   const digests = new Set(
     view.services
       .list()
       .flatMap(liveReleases)
-      .flatMap(({ spec }) => localDigestOf(spec) ?? []),
+      .flatMap(({ spec }) => getLocalDigest(spec) ?? []),
   )
   return [...digests].flatMap((id) => view.localImages.get(id) ?? [])
 }

@@ -1,4 +1,4 @@
-import { hostnameOf, type Node } from '../../model/objects.js'
+import { getHostname, type Node } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
 /**
@@ -9,7 +9,7 @@ export function nodeArgument(
   view: View,
   node: Node | { readonly nodeId: string; readonly hostname: string },
 ): string {
-  const [nodeId, lastName] = 'nodeId' in node ? [node.nodeId, node.hostname] : [node.id, hostnameOf(node)]
+  const [nodeId, lastName] = 'nodeId' in node ? [node.nodeId, node.hostname] : [node.id, getHostname(node)]
   const name = view.nodes.get(nodeId)?.description?.Hostname || lastName
   const isTaken =
     view.nodes.get(name) !== undefined ||

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { PublishOptions } from '../../model/networks/data-path.js'
 import { labelsReplaceTasks, type Labels } from '../../model/labels/index.js'
-import { networkLabelsOf } from '../../model/networks/network-labels.js'
+import { parseNetworkLabels } from '../../model/networks/network-labels.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isProxy } from '../../model/services/sites.js'
 import { isDead } from '../../model/tasks/task-predicates.js'
@@ -10,7 +10,7 @@ import type { Tx } from '../../store/store.js'
 import { sameButPlacement, sameEndpoint } from './same-spec.js'
 
 function readOptions(labels: Labels, isFromCompose: boolean): PublishOptions {
-  const { ingress, publishAddr } = networkLabelsOf(labels ?? {})
+  const { ingress, publishAddr } = parseNetworkLabels(labels ?? {})
   // Compose's ports answer over IPv6, but those of Docker's swarm do not, so its users close them only for IPv4.
   if (isFromCompose || isProxy(labels)) return { ingress, publishAddr }
   return { ingress, publishAddr, isIpv4Only: true }

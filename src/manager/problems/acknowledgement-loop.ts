@@ -1,4 +1,4 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { acknowledgedForMs, getTraits } from '../../model/problems/problem-kinds.js'
 import { wholeCluster, type LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
@@ -13,7 +13,7 @@ const recheckMs = 1000
 export function acknowledgementLoop(manager: ProblemSource): LoopFactory {
   return ({ store, newQueue }) => {
     const queue = newQueue()
-    const hasAny = () => clusterOf(store.view)?.acknowledgements !== undefined
+    const hasAny = () => getCluster(store.view)?.acknowledgements !== undefined
     return {
       name: 'acknowledgements',
       onChange() {
@@ -30,7 +30,7 @@ export function acknowledgementLoop(manager: ProblemSource): LoopFactory {
 }
 
 function dropEnded(tx: Tx, manager: ProblemSource): void {
-  const cluster = clusterOf(tx)
+  const cluster = getCluster(tx)
   if (cluster?.acknowledgements === undefined) return
   // An acknowledgement clears `failedInit` for good, because only a person can tell that the data is complete.
   for (const copy of tx.localVolumes.unsorted())

@@ -2,19 +2,19 @@ import { backupLabel } from '../../model/backups/backups.js'
 import { replacementId } from '../../model/volumes/data-check.js'
 import { readValidLabel } from '../../model/labels/index.js'
 import {
-  dataIdOf,
+  getDataId,
   isSameData,
-  localMountsIn,
-  localMountsOf,
+  listSpecMounts,
+  listTaskMounts,
   parseVolumeName,
-  replicaOf,
-  serviceNameIn,
+  buildReplicaIdentity,
+  parseServiceName,
   replicaName,
   volumeKey,
 } from '../../model/volumes/local-volumes.js'
 import { scratchLabel } from '../../model/volumes/mount-kinds.js'
 import {
-  hostnameOf,
+  getHostname,
   type Copy,
   type DataWait,
   type LocalVolume,
@@ -67,7 +67,7 @@ export function droppedDataProblems(view: View): readonly Problem[] {
         const hadIt =
           before !== undefined &&
           !isRollback(service) &&
-          isSameData(dataIdOf(before, replicaOf(service, slot)), { ...copy, subpath })
+          isSameData(getDataId(before, buildReplicaIdentity(service, slot)), { ...copy, subpath })
         const data = `${subpath && `the folder ${subpath} of `}${volumeKey(copy)}`
         return {
           id: problemId('unmounted', copy.id, name, subpath),
@@ -117,7 +117,7 @@ export function leftVolumeProblems(view: View, service: Service): readonly Probl
     problems.push({
       id: problemId('anonymous', source),
       kind: 'data-left-behind',
-      text: `${replicaName(owner)} has started without its files in ${target}. They are in the anonymous volume ${source.slice(0, 12)} on ${hostnameOf(node)}`,
+      text: `${replicaName(owner)} has started without its files in ${target}. They are in the anonymous volume ${source.slice(0, 12)} on ${getHostname(node)}`,
       remedies,
       services: [name],
     })
@@ -149,7 +149,7 @@ export function newerDataProblems(view: View): readonly Problem[] {
         })),
         forget(view, copy),
       ],
-      services: [...new Set(used.flatMap(({ users }) => users.map(serviceNameIn)))],
+      services: [...new Set(used.flatMap(({ users }) => users.map(parseServiceName)))],
     }
   })
 }
@@ -164,7 +164,7 @@ export function failedInitProblems(view: View): readonly Problem[] {
     const users = copy.users.filter(
       (replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy),
     )
-    const services = [...new Set(users.map(serviceNameIn))]
+    const services = [...new Set(users.map(parseServiceName))]
     if (services.length === 0) return []
     const { taskId, replica } = copy.failedInit
     const node = nodeArgument(view, copy)
@@ -191,7 +191,7 @@ export function failedInitProblems(view: View): readonly Problem[] {
 }
 
 function mayMountLocally(service: Service): boolean {
-  return liveReleases(service).some(({ spec }) => localMountsIn(spec).length > 0)
+  return liveReleases(service).some(({ spec }) => listSpecMounts(spec).length > 0)
 }
 
 /** How long the status notes that a task has started on a replaced folder. */
@@ -205,7 +205,7 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
     .by('service', id)
     .filter((task) => isRunning(task) && nowMs - statusTimeMs(task) < replacedNoteMs)
     .flatMap((task) =>
-      localMountsOf(task).flatMap((mount): Warning | readonly [] => {
+      listTaskMounts(task).flatMap((mount): Warning | readonly [] => {
         const [former, now] = [task.data?.expected, task.status.data?.markers].map(
           (list) => list?.find(({ index }) => index === mount.index)?.marker,
         )
@@ -224,7 +224,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
   return view.localVolumes.by('service', name).flatMap((copy): Problem | readonly [] => {
     const node = view.nodes.get(copy.nodeId)
     if (node !== undefined && node.status.state !== 'down' && !copy.isMismatched) return []
-    if (!copy.users.some((replica) => serviceNameIn(replica) === name && mayMount(view, replica, copy)))
+    if (!copy.users.some((replica) => parseServiceName(replica) === name && mayMount(view, replica, copy)))
       return []
     const hostname = hostnameOfCopy(view, copy)
     const { fate, keep } = describeLoss(view, copy)
@@ -371,7 +371,7 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
   const mount =
     task.status.data?.fault &&
     listTaskDataMounts(view, task).find(({ index }) => index === task.status.data?.fault?.index)
-  return node && mount && { ...mount, nodeId: node.id, hostname: hostnameOf(node) }
+  return node && mount && { ...mount, nodeId: node.id, hostname: getHostname(node) }
 }
 
 /** Returns the remedy that gets back the data of a removed node. */
@@ -418,7 +418,7 @@ export function moveProblems(view: View): readonly Problem[] {
     const replicas = volumes
       .flatMap((volume) => listCopies(view, parseVolumeName(volume)))
       .flatMap(({ users }) => users)
-    const services = [...new Set(replicas.map(serviceNameIn))]
+    const services = [...new Set(replicas.map(parseServiceName))]
     if (!isStuck && replicas.length > 0 && !replicas.some((replica) => serviceOfReplica(view, replica)))
       return []
     const base = {

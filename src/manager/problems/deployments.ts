@@ -2,11 +2,11 @@ import type { DeploymentCause } from '../../model/stacks/deployment.js'
 import type { Deployment, Service } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { getTraits } from '../../model/problems/problem-kinds.js'
-import { fallbackOf, releaseOf } from '../../model/services/releases.js'
+import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { argv } from '../../model/text/shell.js'
 import { guardsOf } from '../../model/services/sites.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { causeSentence } from '../../model/tasks/task-end.js'
 import { hasCompleted, isRunning } from '../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../model/services/update-state.js'
@@ -126,7 +126,7 @@ const usualDeploymentMs = 600_000
 export function isProgress({ view, nowMs }: ProblemFacts, { kind, services: [name] }: Problem): boolean {
   if (kind !== 'service') return !getTraits(kind).needsAction
   return view.services.by('name', name?.toLowerCase()).some((service) => {
-    const attempt = openDeployment(view, stackOf(service))?.attempt
+    const attempt = openDeployment(view, getStackName(service))?.attempt
     if (attempt?.state !== 'running' || nowMs - attempt.startedAtMs >= usualDeploymentMs) return false
     return service.waitsFor !== undefined || serviceState(view, service, nowMs).state === 'updating'
   })
@@ -223,6 +223,7 @@ export function runsNewRelease(view: View, deployment: Attempted, service: Servi
   return view.tasks
     .by('service', service.id)
     .some(
-      (task) => releaseOf(service, task) !== fallbackOf(service) && (isRunning(task) || hasCompleted(task)),
+      (task) =>
+        getRelease(service, task) !== getFallbackRelease(service) && (isRunning(task) || hasCompleted(task)),
     )
 }

@@ -1,8 +1,8 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { tunnelPort } from '../../model/networks/data-path.js'
 import { isPreparing, wantsEncryption, wireGuardRemedy } from '../../model/networks/encryption.js'
 import { isPublicAddress } from '../../model/networks/ip.js'
-import { hostnameOf, type Cluster, type Node } from '../../model/objects.js'
+import { getHostname, type Cluster, type Node } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import {
@@ -22,7 +22,7 @@ export const encryptCommand = argv('skep label', 'skep.encrypt=on')
 
 /** Finds what keeps the swarm from following the label `skep.encrypt`, and warns of clear text on the internet. */
 export function findEncryptionProblems({ view, nowMs }: ProblemFacts): Findings {
-  const cluster = clusterOf(view)
+  const cluster = getCluster(view)
   if (cluster === undefined) return {}
   const problems: Problem[] = []
   if (wantsEncryption(cluster))
@@ -36,7 +36,7 @@ function describeMissingWireGuard(view: View, node: Node): Problem {
   return {
     id: problemId('wireguard', node.id),
     kind: 'encryption',
-    text: `node ${hostnameOf(node)} has no WireGuard, so it exchanges no container traffic with other nodes`,
+    text: `node ${getHostname(node)} has no WireGuard, so it exchanges no container traffic with other nodes`,
     remedies: [{ text: `On ${nodeArgument(view, node)}, ${wireGuardRemedy}.` }],
     services: [],
   }
@@ -60,7 +60,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
   if (peer === undefined)
     return {
       ...problem,
-      text: `${state}: node ${hostnameOf(node)} has not confirmed the switch${more}`,
+      text: `${state}: node ${getHostname(node)} has not confirmed the switch${more}`,
       remedies: [examine],
     }
   const port = `${isTurningOn ? tunnelPort : cluster.dataPathPort}/udp`
@@ -73,7 +73,7 @@ function findStuckSwitch(view: View, cluster: Cluster, nowMs: number): Problem |
   const needsTunnel = !isTurningOn && isHiddenByNat(peer)
   return {
     ...problem,
-    text: `${state}: ${hostnameOf(node)} does not reach ${hostnameOf(peer)} on port ${port}${more}`,
+    text: `${state}: ${getHostname(node)} does not reach ${getHostname(peer)} on port ${port}${more}`,
     remedies: [
       needsTunnel ? drain : open,
       {

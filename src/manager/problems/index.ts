@@ -1,7 +1,7 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { errorText } from '../../model/errors.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { relatedServices } from '../orchestrator/dependencies/related.js'
 import { openDeployment } from '../policy/deployments.js'
@@ -57,7 +57,9 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
 export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
   const { view, hasLeader, parts } = facts
   const asked = view.services.unsorted().filter(({ spec }) => hasService(spec.Name))
-  const deployments = [...new Set(asked.map(stackOf))].flatMap((stack) => openDeployment(view, stack) ?? [])
+  const deployments = [...new Set(asked.map(getStackName))].flatMap(
+    (stack) => openDeployment(view, stack) ?? [],
+  )
   // A deployment's problem depends on those of its whole stack, and must be the same in every scope.
   const services = [
     ...new Set([...asked, ...deployments.flatMap(({ stack }) => view.services.by('stack', stack))]),
@@ -107,7 +109,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
   for (const one of deployments) check(one.id, () => (all = withDeployment(facts, one, all)))
   for (const [key, error] of failures) all = [...all, ...loopProblem(facts, { loop: 'status', key, error })]
   const found = sortCausesFirst(view, all.filter(isInScope))
-  const times = new Map(clusterOf(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
+  const times = new Map(getCluster(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
   const open = found.filter(({ id }) => !times.has(id))
   const acknowledged = found.flatMap((problem) => {
     const acknowledgedAtMs = times.get(problem.id)

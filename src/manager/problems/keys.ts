@@ -1,10 +1,10 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { argv } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { problemId, type Problem } from './problem.js'
 
 export function keyProblems(view: View): readonly Problem[] {
-  const rotation = clusterOf(view)?.keyRotation
+  const rotation = getCluster(view)?.keyRotation
   if (rotation === undefined || rotation.step === 'finish') return []
   return [
     {

@@ -1,6 +1,6 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { LoopError } from '../../model/problems/loop-errors.js'
-import { hostnameOf, type Node } from '../../model/objects.js'
+import { getHostname, type Node } from '../../model/objects.js'
 import { wholeCluster } from '../loop/loop.js'
 import { findSubject } from '../loop/subject.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -10,7 +10,7 @@ import { problemId, type Problem, type ProblemFacts } from './problem.js'
 export function loopProblems(facts: ProblemFacts): readonly Problem[] {
   const { view } = facts
   return [
-    ...(clusterOf(view)?.loopErrors ?? []).flatMap((error) => loopProblem(facts, error)),
+    ...(getCluster(view)?.loopErrors ?? []).flatMap((error) => loopProblem(facts, error)),
     ...view.nodes
       .unsorted()
       .filter(({ loopErrors, status }) => loopErrors !== undefined && status.state !== 'down')
@@ -35,7 +35,7 @@ export function loopProblem(
   const isAffected =
     service !== undefined &&
     (node === undefined || view.tasks.by('node', node.id).some(({ serviceId }) => serviceId === service.id))
-  const where = node === undefined ? loop : `${loop} on ${hostnameOf(node)}`
+  const where = node === undefined ? loop : `${loop} on ${getHostname(node)}`
   const host = node === undefined ? 'the leader' : nodeArgument(view, node)
   return [
     {

@@ -1,7 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
 import { portKeptMinutes, publishedText } from '../../model/networks/host-ports.js'
-import { hostnameOf, type Node, type Task } from '../../model/objects.js'
+import { getHostname, type Node, type Task } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
@@ -46,7 +46,7 @@ export function findNodeConditions(view: View): Findings {
 }
 
 const placed = (text: string, nodes: readonly Node[]) =>
-  `on ${nodes.map(hostnameOf).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
+  `on ${nodes.map(getHostname).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
 
 export const examine: Remedy = {
   text: 'Examine the nodes, and do what the result says.',

@@ -1,9 +1,9 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { isOnDataPath, tunnelPort } from '../../model/networks/data-path.js'
 import { wantsEncryption } from '../../model/networks/encryption.js'
 import { pressureText, type DiskPressure } from '../../model/nodes/disk.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
-import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
+import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
 import { argv, commandLine, inline } from '../../model/text/shell.js'
 import {
   allowSimulatedCommand,
@@ -67,7 +67,7 @@ export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
     if (diskPressure !== undefined && state !== 'down' && (!isUnreachable || hasPaused))
       return diskProblem(facts, node, diskPressure, hasPaused)
     if (state !== 'down' && !isUnreachable) return []
-    const name = hostnameOf(node)
+    const name = getHostname(node)
     const host = nodeArgument(facts.view, node)
     const problem = { id: nodeProblemId(node), services: [] }
     if (state === 'down') {
@@ -108,7 +108,7 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
     .map((node) => ({
       id: problemId('node-simulated', node.id),
       kind: 'node-simulated',
-      text: `node ${hostnameOf(node)} only simulates its tasks, but other nodes are real`,
+      text: `node ${getHostname(node)} only simulates its tasks, but other nodes are real`,
       remedies: [
         { text: `Start skepd on ${nodeArgument(view, node)} with a container engine.` },
         { text: 'If you want simulated nodes in this swarm, allow them.', command: allowSimulatedCommand },
@@ -135,15 +135,15 @@ export function networkProblems(facts: ProblemFacts): readonly Problem[] {
       ...own,
       ...(reported.length > 0
         ? reported.map(({ text }) => text)
-        : links.map(({ from, text }) => `on ${hostnameOf(from)}, ${text}`)),
+        : links.map(({ from, text }) => `on ${getHostname(from)}, ${text}`)),
     ]
     if (first === undefined || node.status.state !== 'ready') return []
-    const name = hostnameOf(node)
+    const name = getHostname(node)
     const [peer, ...peers] = new Set(links.map(({ from, to }) => (from === node ? to : from)))
     // A single link does not show which of its ends is broken.
     const where =
       peer !== undefined && peers.length + own.length === 0
-        ? `between ${hostnameOf(peer)} and ${name}`
+        ? `between ${getHostname(peer)} and ${name}`
         : `of node ${name}`
     const more = others.length === 0 ? '' : `, and ${others.length} more`
     const effect = isCutOff({ node, links }) ? `; new tasks avoid ${name}` : ''
@@ -164,7 +164,7 @@ function suggestNatRemedies(view: View, [link]: readonly LostLink[]): readonly R
   const ends = link === undefined ? [] : [link.from, link.to]
   const [first, second] = ends.filter(isHiddenByNat).map((node) => nodeArgument(view, node))
   if (first === undefined) return []
-  if (!wantsEncryption(clusterOf(view)))
+  if (!wantsEncryption(getCluster(view)))
     return [
       {
         text: `Encrypt the swarm, because only WireGuard passes the NAT of ${first}.`,
@@ -214,7 +214,7 @@ function diskProblem(
   pressure: DiskPressure,
   hasPaused: boolean,
 ): Problem {
-  const name = hostnameOf(node)
+  const name = getHostname(node)
   const host = nodeArgument(view, node)
   const prune = {
     text: 'See what takes the room, and what Skep can remove.',

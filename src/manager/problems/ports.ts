@@ -3,7 +3,7 @@ import { argv } from '../../model/text/shell.js'
 import { isSite } from '../../model/services/sites.js'
 import {
   hasDialledPorts,
-  portFaultOf,
+  getPortFault,
   runsAsDesired,
   servesAsDesired,
 } from '../../model/tasks/task-predicates.js'
@@ -38,7 +38,7 @@ export function listeningProblems(
   const { Name: name } = spec
   const isHeld = isMidUpdate(service)
   const tasks = view.tasks.by('service', id).filter((task) => runsAsDesired(task) && hasDialledPorts(task))
-  const faulty = tasks.filter((task) => portFaultOf(task) !== undefined)
+  const faulty = tasks.filter((task) => getPortFault(task) !== undefined)
   const task = faulty.find((one) => !isHeld || servesAsDesired(one))
   // A site without a single good task has a problem of its own.
   if (task === undefined || (isSite(spec.Labels) && faulty.length === tasks.length))
@@ -47,7 +47,7 @@ export function listeningProblems(
     text: waitingReason(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) }),
     services: [name],
   }
-  if (portFaultOf(task)?.listensElsewhere !== true) return { problems: [], warnings: [common] }
+  if (getPortFault(task)?.listensElsewhere !== true) return { problems: [], warnings: [common] }
   const remedies = suggestPortRemedies(namePortSetting(spec))
   return {
     problems: [{ id: problemId('port', id, specVersion), kind: 'not-listening', remedies, ...common }],

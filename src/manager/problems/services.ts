@@ -5,7 +5,7 @@ import { isOneOff } from '../../model/services/one-off.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { argv } from '../../model/text/shell.js'
 import { neverStarted } from '../../model/tasks/task-failure.js'
-import { hasCompleted, isActiveTask, lacksAddress, portFaultOf } from '../../model/tasks/task-predicates.js'
+import { hasCompleted, isActiveTask, lacksAddress, getPortFault } from '../../model/tasks/task-predicates.js'
 import { taskStateName } from '../../model/tasks/task-state.js'
 import { formatTime } from '../../model/text/time.js'
 import { counted } from '../../model/text/units.js'
@@ -213,9 +213,9 @@ function suggestUsualRemedies(
 
 /** Returns the remedies if a task has started, but fails its health check or the check of its ports. */
 function suggestReadinessRemedies({ spec }: Service, active: readonly Task[]): readonly Remedy[] | undefined {
-  if (active.some((task) => portFaultOf(task)?.listensElsewhere))
+  if (active.some((task) => getPortFault(task)?.listensElsewhere))
     return suggestPortRemedies(namePortSetting(spec))
-  const isNotReady = (task: Task) => task.status.failure === 'unhealthy' || portFaultOf(task) !== undefined
+  const isNotReady = (task: Task) => task.status.failure === 'unhealthy' || getPortFault(task) !== undefined
   return active.some(isNotReady) ? [suggestNotReadyRemedy(spec.Name)] : undefined
 }
 

@@ -1,4 +1,4 @@
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import type { ServiceSelector } from '../../model/labels/affinity.js'
 import type { Service } from '../../model/objects.js'
 import { hasPlacementLabels, getPlacement, selects, type Strategy } from '../policy/placement.js'
@@ -32,7 +32,7 @@ export class ClusterFacts {
 
   /** The ranking strategy for services that set none. Undefined means Swarm's ranking. */
   get defaultStrategy(): Strategy | undefined {
-    return getPlacement(clusterOf(this.view)?.spec.Labels).strategy
+    return getPlacement(getCluster(this.view)?.spec.Labels).strategy
   }
 
   /** Returns the IDs of the services that match a selector. The set is updated as services change. */

@@ -1,5 +1,5 @@
 import { deleteFrom, getOrInsert } from '../../env/maps.js'
-import { localMountsOf, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { Task } from '../../model/objects.js'
 import { awaitsScheduling, isAssigned } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -76,7 +76,7 @@ export class DataTasks {
   }
 
   #place(task: Task): void {
-    const keys = [replicaName(task), ...localMountsOf(task).map(volumeKey)]
+    const keys = [replicaName(task), ...listTaskMounts(task).map(volumeKey)]
     this.#keys.set(task.id, keys)
     for (const key of keys) getOrInsert(this.#placed, key, () => new Map()).set(task.id, task)
   }

@@ -3,7 +3,7 @@ import { inSlices } from '../../env/turns.js'
 import { getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
 import { createdClusterMs, type Service, type Task } from '../../model/objects.js'
 import type { Strategy } from '../policy/placement.js'
-import { dependencyWaitOf } from '../../model/services/releases.js'
+import { getDependencyWait } from '../../model/services/releases.js'
 import { isGlobal } from '../../model/services/service-mode.js'
 import { isDesired, isRunning, runsAsDesired, newestTask } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
@@ -136,7 +136,7 @@ function summarizeTask(task: Task, view: View, nowMs: number, visibility: Visibi
     if (!isDesired(task)) return 'is not to run any more'
     // This reader may see more than the stored error says.
     const reason = status.dataWait ? waitText(view, status.dataWait, visibility) : why
-    return dependencyWaitOf(service, task) ?? `waits for a node${reason && `: ${reason}`}`
+    return getDependencyWait(service, task) ?? `waits for a node${reason && `: ${reason}`}`
   }
   const what = isRunning(task) ? 'runs' : `is ${taskStateName(status.state)}`
   if (desiredState === TaskState.Ready && why === '')

@@ -1,7 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import { foreignService, getTaskVisibility, type Visibility } from '../../model/access/visibility.js'
 import { featuresOfLabels, type FeatureGate } from '../../model/cluster/cluster-version.js'
-import { constraintsIn, nodeMatches } from '../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { publishedText } from '../../model/networks/host-ports.js'
 import { localDigestOfTask } from '../../model/images/local-images.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
@@ -14,9 +14,9 @@ import { getPlacement, spreadDescriptors, type Strategy } from '../policy/placem
 import { isGlobal } from '../../model/services/service-mode.js'
 import type { Platform } from '../../model/spec/index.js'
 import { allowsSimulatedNodes } from '../../model/cluster/simulated-nodes.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { wantsEncryption } from '../../model/networks/encryption.js'
 import { cutOffNodeIds } from '../policy/broken-networks.js'
 import { listDataPathNodes } from '../policy/encryption.js'
@@ -105,7 +105,7 @@ export function getRequirements(
 ): Requirements {
   const { Resources, Placement } = task.spec
   const reservations = Resources?.Reservations
-  const constraints = constraintsIn(Placement)
+  const constraints = parseStoredConstraints(Placement)
   return {
     nanoCpus: reservations?.NanoCPUs ?? 0,
     memoryBytes: reservations?.MemoryBytes ?? 0,
@@ -218,7 +218,7 @@ function parseAffinityRules(task: Task, facts: ClusterFacts, visibility: Visibil
   const unnamed = excludedBy.filter((id) => !named.some(({ services }) => services.has(id)))
   const others = unnamed.map((id) => {
     const other = facts.view.services.get(id)
-    const name = other && visibility.includes(stackOf(other)) ? other.spec.Name : foreignService
+    const name = other && visibility.includes(getStackName(other)) ? other.spec.Name : foreignService
     return { services: new Set([id]), text: `${name}, which keeps others away` }
   })
   return {
@@ -257,7 +257,7 @@ function getOverlayRequirement(task: Task, facts: ClusterFacts): Requirements['o
     .map(({ networkId }) => facts.view.networks.get(networkId)?.driverState)
     .filter((driver) => driver?.name === 'overlay')
   if (overlays.length === 0) return 'none'
-  if (wantsEncryption(clusterOf(facts.view)) && listDataPathNodes(facts.view).length > 1) return 'encrypted'
+  if (wantsEncryption(getCluster(facts.view)) && listDataPathNodes(facts.view).length > 1) return 'encrypted'
   return overlays.some((driver) => driver?.options['encrypted'] !== undefined) ? 'encrypted' : 'plain'
 }
 

@@ -1,12 +1,12 @@
 import type { Env } from '../../env/env.js'
 import { inSlices } from '../../env/turns.js'
 import type { WorkQueue } from '../../env/work-queue.js'
-import { isExclusive, pluginOn, reclaimed } from '../../model/volumes/cluster-volumes.js'
+import { isExclusive, findNodePlugin, reclaimed } from '../../model/volumes/cluster-volumes.js'
 import { fieldGroup } from '../../model/field-group.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
 import type { Node, Task, TaskAssignment, TaskVolume, Volume } from '../../model/objects.js'
-import { dependencyWaitOf } from '../../model/services/releases.js'
+import { getDependencyWait } from '../../model/services/releases.js'
 import { awaitsScheduling, hasFailed, isActiveTask, isDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
@@ -56,7 +56,7 @@ class Scheduler implements Loop {
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
     if (!awaitsScheduling(task) || this.#unread !== undefined) return task
-    const waitsFor = dependencyWaitOf(tx.services.get(task.serviceId), task)
+    const waitsFor = getDependencyWait(tx.services.get(task.serviceId), task)
     if (waitsFor !== undefined) return { ...task, status: { ...task.status, err: waitsFor } }
     const decision = this.#planner.decideAtOnce({ version: 0, ...task }, this.#env.monotonicMs())
     if (decision?.kind === 'explain') return { ...task, status: { ...task.status, err: decision.reason } }
@@ -155,7 +155,7 @@ class Scheduler implements Loop {
     const { errors } = this.#failed
     // The planner must learn of a task's end also during its backoff, to free its resources.
     try {
-      const waitsFor = dependencyWaitOf(service, task)
+      const waitsFor = getDependencyWait(service, task)
       if (waitsFor === undefined) this.#planner.setTask(task)
       else this.#planner.holdTask(task, waitsFor)
     } catch (error) {
@@ -298,7 +298,7 @@ function publish(tx: Tx, volumeId: string, node: Node): void {
   const volume = tx.volumes.get(volumeId)
   if (volume === undefined) return
   const known = findPublishStatus(volume, node.id)
-  const pluginNodeId = pluginOn(node, volume)?.NodeID ?? ''
+  const pluginNodeId = findNodePlugin(node, volume)?.NodeID ?? ''
   const status = known
     ? reclaimed(known)
     : ({ nodeId: node.id, pluginNodeId, state: 'pending-publish', publishContext: {} } as const)

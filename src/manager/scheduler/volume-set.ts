@@ -1,8 +1,8 @@
 import { getOrInsert } from '../../env/maps.js'
 import { ownValue } from '../../env/own.js'
-import { isExclusive, isReleasing, pluginOn } from '../../model/volumes/cluster-volumes.js'
+import { isExclusive, isReleasing, findNodePlugin } from '../../model/volumes/cluster-volumes.js'
 import {
-  hostnameOf,
+  getHostname,
   type Node,
   type Task,
   type TaskVolume,
@@ -162,7 +162,7 @@ export class VolumeSet {
     if (spec.Availability !== undefined && spec.Availability !== 'active')
       return `has availability ${spec.Availability}`
     if (info === undefined) return withError('is not created yet', volume.error)
-    const own = pluginOn(node, volume)
+    const own = findNodePlugin(node, volume)
     if (own === undefined) return `needs the CSI plugin ${spec.Driver.Name} on the node`
     if (!isReachable(own.AccessibleTopology, info.accessibleTopology))
       return 'cannot be reached from the node'
@@ -186,7 +186,7 @@ export class VolumeSet {
 
   #holderText(status: VolumePublishStatus): string {
     const node = this.#view.nodes.get(status.nodeId)
-    const name = node === undefined ? status.nodeId : hostnameOf(node)
+    const name = node === undefined ? status.nodeId : getHostname(node)
     if (node?.status.state === 'down' && status.state !== 'pending-controller-unpublish')
       return `is held by ${name}, which is down: if it will not return, switch it off and remove the node`
     return withError(`is ${isReleasing(status) ? 'being released from' : 'in use on'} ${name}`, status.error)

@@ -1,10 +1,10 @@
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
-import { repositoryOf } from '../../model/backups/backups.js'
+import { getRepository } from '../../model/backups/backups.js'
 import { wrongState } from '../../model/errors.js'
 import type { ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { maxCopyMs } from '../../wire/calls/volume-calls.js'
 
 /**
@@ -13,7 +13,7 @@ import { maxCopyMs } from '../../wire/calls/volume-calls.js'
 
 /** Names the owner of a service's copies: its stack, or else itself. That is also the name of its repository. */
 export const ownerOfService = (spec: WithName<ServiceSpec>): string =>
-  repositoryOf(spec.Name, stackOf({ spec }))
+  getRepository(spec.Name, getStackName({ spec }))
 
 /** The rules of one queue, such as that of the image copies to one node. */
 export interface CopyLimits {

@@ -2,9 +2,9 @@ import { groupBy } from '../../env/group-by.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { errorText, hasCode, wrongState } from '../../model/errors.js'
-import { isWithin, localMountsIn, replicaName } from '../../model/volumes/local-volumes.js'
+import { isWithin, listSpecMounts, replicaName } from '../../model/volumes/local-volumes.js'
 import type { Release, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { secretAction } from '../../model/services/template.js'
@@ -106,7 +106,7 @@ function buildPreflightTask(
     Labels,
     TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...container, ...(Env && { Env }), Mounts: present } },
   }
-  const logDriver = TaskTemplate.LogDriver ?? clusterOf(view)?.spec.TaskDefaults?.LogDriver
+  const logDriver = TaskTemplate.LogDriver ?? getCluster(view)?.spec.TaskDefaults?.LogDriver
   return {
     version: 0,
     serviceId,
@@ -120,7 +120,7 @@ function buildPreflightTask(
     ...(registryAuth !== undefined && { registryAuth }),
     // The node looks for other writers of these mounts.
     data: {
-      expected: localMountsIn(spec).flatMap((mount) =>
+      expected: listSpecMounts(spec).flatMap((mount) =>
         holdsData(view, spec, mount) ? { index: mount.index } : [],
       ),
     },

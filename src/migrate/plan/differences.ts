@@ -1,7 +1,7 @@
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
 import { isDockerSocket } from '../../model/services/docker-socket.js'
-import { localMountsIn, type LocalMount } from '../../model/volumes/local-volumes.js'
-import { dataMountsIn, isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
+import { listSpecMounts, type LocalMount } from '../../model/volumes/local-volumes.js'
+import { listDataMounts, isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
 import { createVolumeLookup, declaredSpec, indexRunningTasks } from './homes.js'
@@ -85,8 +85,8 @@ export function listDifferences(objects: SwarmObjects, inventories: Inventories)
     const declared = declaredSpec(service, inventories)
     return {
       Spec,
-      data: dataMountsIn(declared),
-      scratch: localMountsIn(declared).filter(
+      data: listDataMounts(declared),
+      scratch: listSpecMounts(declared).filter(
         (mount) => !isData(declared, mount) && !isDeclaredScratch(declared, mount.target),
       ),
       networks: objects.networks.filter(({ Id, Driver }) => Driver === 'overlay' && targets.includes(Id)),

@@ -1,5 +1,5 @@
 import { groupBy } from '../../env/group-by.js'
-import { isTemplate, localMountsIn, withNamedVolumes } from '../../model/volumes/local-volumes.js'
+import { isTemplate, listSpecMounts, withNamedVolumes } from '../../model/volumes/local-volumes.js'
 import { declaredKind, withDeclared } from '../../model/volumes/mount-kinds.js'
 import type { FormerContainer } from '../../model/objects.js'
 import { hasKey, parseConstraint } from '../../model/placement/parse-constraint.js'
@@ -58,7 +58,7 @@ export function indexPlacedTasks(objects: SwarmObjects): (service: ApiService) =
   const byService = groupBy(byAge(objects.tasks), ({ ServiceID }) => ServiceID)
   return (service) => {
     const { Mode } = service.Spec
-    if (Mode?.Replicated === undefined || localMountsIn(service.Spec).length === 0) return runningOf(service)
+    if (Mode?.Replicated === undefined || listSpecMounts(service.Spec).length === 0) return runningOf(service)
     return [...groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()]
       .filter((slot) => slot.some(isDesired))
       .flatMap((slot) => slot.find(isRunning) ?? slot.findLast(hadContainer) ?? [])
@@ -79,11 +79,11 @@ export function findHomes(
   return objects.services.flatMap((service) => {
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
     const tasks = tasksOf(service)
-    const isIdle = Mode?.Replicated?.Replicas === 0 && localMountsIn(service.Spec).length > 0
+    const isIdle = Mode?.Replicated?.Replicas === 0 && listSpecMounts(service.Spec).length > 0
     if ((tasks.length === 0 && !isIdle) || service.JobStatus !== undefined) return []
     const volumes =
       tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.filter(isRunning).flatMap(volumesOf) : []
-    const hasData = Mode?.Replicated !== undefined && localMountsIn(service.Spec).length + volumes.length > 0
+    const hasData = Mode?.Replicated !== undefined && listSpecMounts(service.Spec).length + volumes.length > 0
     const nodeIds = hasData ? tasks.map(({ NodeID = '' }) => NodeID) : []
     const isBySlot = TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
       Source.includes('.Task.Slot'),
@@ -249,14 +249,14 @@ export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTa
 
 /** Returns the writable bind mounts of a replicated service that no label declares. */
 function openBinds(spec: ServiceSpec) {
-  const mounts = spec.Mode?.Replicated === undefined ? [] : localMountsIn(spec)
+  const mounts = spec.Mode?.Replicated === undefined ? [] : listSpecMounts(spec)
   return mounts.filter(({ type, target }) => type === 'bind' && declaredKind(spec, target) === undefined)
 }
 
 /** Returns the host paths in which the hosts must look for files. */
 export function pathsToExamine({ services }: SwarmObjects): readonly string[] {
   const mounts = services.flatMap(({ Spec }) =>
-    Spec.Mode?.Replicated === undefined ? [] : localMountsIn(Spec),
+    Spec.Mode?.Replicated === undefined ? [] : listSpecMounts(Spec),
   )
   return [
     ...new Set(mounts.flatMap((mount) => (mount.type === 'bind' && !isTemplate(mount) ? mount.source : []))),

@@ -1,6 +1,6 @@
 // Docker deletes the tasks of a service that is scaled to zero, so only the hosts' disks show where its data is.
-import { localMountsIn, isTemplate, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
-import { dataMountsIn } from '../../model/volumes/mount-kinds.js'
+import { listSpecMounts, isTemplate, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
+import { listDataMounts } from '../../model/volumes/mount-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Inventories } from '../protocol.js'
 import { getHostname, type SwarmObjects } from '../swarm-objects.js'
@@ -19,7 +19,7 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
   const started = objects.tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID)
   const startedIds = new Set(started.map(({ ServiceID }) => ServiceID))
   const usedKeys = new Set(
-    started.flatMap(({ Spec }) => localMountsIn({ TaskTemplate: Spec })).map(volumeKey),
+    started.flatMap(({ Spec }) => listSpecMounts({ TaskTemplate: Spec })).map(volumeKey),
   )
   const holdersOf = ({ type, source }: VolumeName) =>
     [...inventories]
@@ -29,7 +29,7 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
     .filter(({ ID, Spec }) => Spec.Mode?.Replicated !== undefined && !startedIds.has(ID))
     .map((service) => declaredSpec(service, inventories))
     .flatMap((spec) =>
-      dataMountsIn(spec)
+      listDataMounts(spec)
         .filter(
           (volume) => !isTemplate(volume) && (volume.type === 'bind' || !usedKeys.has(volumeKey(volume))),
         )

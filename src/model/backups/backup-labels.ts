@@ -1,6 +1,6 @@
-import { backupLabel, backupRulesOf, savesMount, type BackupRules } from './backups.js'
+import { backupLabel, parseBackupRules, savesMount, type BackupRules } from './backups.js'
 import { isBelow, readsPath } from '../volumes/local-volumes.js'
-import { dataMountsIn } from '../volumes/mount-kinds.js'
+import { listDataMounts } from '../volumes/mount-kinds.js'
 import { isGlobal } from '../services/service-mode.js'
 import { badLabel, readLabel } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'
@@ -8,10 +8,10 @@ import { checkTimetable } from '../services/timetable.js'
 
 /** @throws {SwarmError} InvalidArgument if a service cannot have the backups or the failover that its labels ask for. */
 export function checkBackupLabels(spec: ServiceSpec): void {
-  const rules = backupRulesOf(spec.Labels)
+  const rules = parseBackupRules(spec.Labels)
   if (rules === undefined) return
   checkTimetable({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
-  if (isGlobal(spec) || (spec.Labels?.['skep.scratch'] === 'all' && dataMountsIn(spec).length === 0))
+  if (isGlobal(spec) || (spec.Labels?.['skep.scratch'] === 'all' && listDataMounts(spec).length === 0))
     throw badLabel(
       backupLabel,
       `label ${backupLabel} needs a service that follows its data: it must not be global, or have skep.scratch=all`,
@@ -32,7 +32,7 @@ function checkPaths(spec: ServiceSpec, { before, failoverMs }: BackupRules): voi
       'skep.backup.before',
       `label skep.backup.before needs ${label}: name the mount that gets the dump, such as ${label}=/dumps, or set it to all if the service can start on the copy of all its files`,
     )
-  const mounts = dataMountsIn(spec).filter((mount) => !readsPath(mount))
+  const mounts = listDataMounts(spec).filter((mount) => !readsPath(mount))
   const unknown = readLabel(spec.Labels, label).find(
     (path) => path !== 'all' && !mounts.some(({ target }) => target === path),
   )

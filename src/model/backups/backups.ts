@@ -3,9 +3,9 @@ import { posix } from 'node:path'
 import { badRequest } from '../errors.js'
 import { badLabel, readLabel, readValidLabel } from '../labels/index.js'
 import {
-  localMountsOf,
-  replicaOf,
-  slotIn,
+  listTaskMounts,
+  buildReplicaIdentity,
+  parseSlot,
   volumeKey,
   type LocalMount,
   type VolumeName,
@@ -46,7 +46,7 @@ const defaultMaxStopMs = { live: 0, pause: 10_000, stop: 600_000 } as const
  * @returns undefined if the service has no schedule.
  * @throws {SwarmError} InvalidArgument for a malformed label, a missing mode, or a setting without a schedule.
  */
-export function backupRulesOf(labels: Readonly<Record<string, string>> = {}): BackupRules | undefined {
+export function parseBackupRules(labels: Readonly<Record<string, string>> = {}): BackupRules | undefined {
   const schedule = labels[backupLabel]
   if (schedule === undefined) {
     const stray = Object.keys(labels).find(
@@ -77,14 +77,14 @@ export function savesMount({ Labels }: ServiceSpec, { target }: Pick<LocalMount,
 /** Whether a replica mounts a volume or path, and `skep.backup.paths` leaves it out. */
 export function isLeftOut(service: Service | undefined, replica: string, volume: VolumeName): boolean {
   if (service === undefined) return false
-  const mounts = localMountsOf(replicaOf(service, slotIn(replica) ?? 0)).filter(
+  const mounts = listTaskMounts(buildReplicaIdentity(service, parseSlot(replica) ?? 0)).filter(
     (mount) => volumeKey(mount) === volumeKey(volume),
   )
   return mounts.length > 0 && !mounts.some((mount) => savesMount(service.spec, mount))
 }
 
 /** Returns the repository of a service's data. The result is a safe path, whatever the stack's name is. */
-export function repositoryOf(service: string, stack: string | undefined): string {
+export function getRepository(service: string, stack: string | undefined): string {
   const safe = (name: string) => name.replace(/[^\w-]/gu, (char) => `=${Buffer.from(char).toString('hex')}`)
   return stack ? `stacks/${safe(stack)}` : `services/${safe(service)}`
 }
@@ -111,7 +111,7 @@ export function repositoryAccess(target: BackupTarget, path: string, generation 
  * Returns restic's name for a repository. A REST server allows two levels of folders, and may need one for the user. So
  * dots join Skep's own folders there, as in `key-3fa2b1c4.stacks.shop`.
  */
-export function locationOf({ url, path }: { readonly url: string; readonly path: string }): string {
+export function getRepositoryUrl({ url, path }: { readonly url: string; readonly path: string }): string {
   if (!url.startsWith('rest:')) return `${url}/${path}`
   return `${url}${/\/key-[0-9a-f]{8}$/.test(url) ? '.' : '/'}${path.replaceAll('/', '.')}`
 }
@@ -169,7 +169,11 @@ const awsToolNames =
  * @param login the variables that hold the target's user and password. Only the error message uses them.
  * @throws {SwarmError} InvalidArgument for names that are not allowed. restic would run without those settings.
  */
-function settingsIn(text: string, allowed: readonly RegExp[] = [], login: readonly string[] = []): string[] {
+function parseSettings(
+  text: string,
+  allowed: readonly RegExp[] = [],
+  login: readonly string[] = [],
+): string[] {
   const lines = text.matchAll(
     /^[ \t]*(?:export +)?(\w+) *= *(?:"(.*?)"|'(.*?)'|([^=\s].*?))(?: +#.*|[ \t]*)$/gm,
   )
@@ -192,8 +196,8 @@ function settingsIn(text: string, allowed: readonly RegExp[] = [], login: readon
 }
 
 /** Reads the settings of a target over HTTP. A cloud instance with a role, or an open server, needs no login. */
-function httpSettingsIn(text: string, allowed: RegExp, login: readonly string[]): string[] {
-  const variables = settingsIn(text, [allowed, proxyNames], login)
+function parseHttpSettings(text: string, allowed: RegExp, login: readonly string[]): string[] {
+  const variables = parseSettings(text, [allowed, proxyNames], login)
   const counts = login.map((name) => variables.filter((one) => one.startsWith(`${name}=`)).length)
   const isUnderstood = text === '' || variables.length > 0
   if (isUnderstood && [0, 1].some((wanted) => counts.every((count) => count === wanted))) return variables
@@ -205,16 +209,16 @@ function httpSettingsIn(text: string, allowed: RegExp, login: readonly string[])
  * for both, and `SSH_KEY` and `SSH_HOSTS` for SFTP.
  * @throws {SwarmError} InvalidArgument if the URL is not supported, or the credentials do not fit it.
  */
-export function variablesOf({ url, credentials }: Pick<BackupTarget, 'url' | 'credentials'>): string[] {
-  if (/^\/[^\0]*[^/]$/.test(url)) return settingsIn(credentials)
+export function toEnvironment({ url, credentials }: Pick<BackupTarget, 'url' | 'credentials'>): string[] {
+  if (/^\/[^\0]*[^/]$/.test(url)) return parseSettings(credentials)
   if (/^s3:[^@\s]+[^/]$/.test(url))
-    return httpSettingsIn(credentials, /^AWS_/, ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'])
+    return parseHttpSettings(credentials, /^AWS_/, ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'])
   if (/^rest:https?:\/\/[^@\s?#]*[^@\s?#/]$/.test(url))
-    return httpSettingsIn(credentials, /^RESTIC_REST_/, ['RESTIC_REST_USERNAME', 'RESTIC_REST_PASSWORD'])
+    return parseHttpSettings(credentials, /^RESTIC_REST_/, ['RESTIC_REST_USERNAME', 'RESTIC_REST_PASSWORD'])
   if (/^sftp:\w\S*[^/]$|^sftp:\/\/\w\S*[^/]$/.test(url)) {
     const [key = ''] = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]+-----/s.exec(credentials) ?? []
     const hosts = credentials.replace(key, '').trim()
-    if (key !== '' && hosts !== '') return [`SSH_KEY=${key}`, `SSH_HOSTS=${hosts}`, ...settingsIn(hosts)]
+    if (key !== '' && hosts !== '') return [`SSH_KEY=${key}`, `SSH_HOSTS=${hosts}`, ...parseSettings(hosts)]
     throw badRequest("the credentials must hold a private SSH key, and the output of 'ssh-keyscan HOST'")
   }
   throw badRequest(

@@ -1,4 +1,4 @@
-import { clusterOf, type ClusterView } from './cluster-of.js'
+import { getCluster, type ClusterView } from './cluster-of.js'
 import { clusterError } from '../errors.js'
 import { labelDefinitions } from '../labels/index.js'
 import type { Node, TableName } from '../objects.js'
@@ -49,7 +49,7 @@ export interface VersionView extends ClusterView {
 
 /** Returns the current cluster version. A swarm that does not exist yet will start with the latest one. */
 export function clusterVersion(view: ClusterView): number {
-  const cluster = clusterOf(view)
+  const cluster = getCluster(view)
   return cluster === undefined ? latestClusterVersion : (cluster.clusterVersion ?? 1)
 }
 

@@ -1,4 +1,4 @@
-import { clusterOf, type ClusterView } from './cluster-of.js'
+import { getCluster, type ClusterView } from './cluster-of.js'
 import type { Node } from '../objects.js'
 import { argv } from '../text/shell.js'
 
@@ -10,7 +10,7 @@ const simulatedNodesLabel = 'skep.simulated-nodes'
 export const allowSimulatedCommand = argv('skep label', `${simulatedNodesLabel}=allow`)
 
 export const allowsSimulatedNodes = (view: ClusterView): boolean =>
-  clusterOf(view)?.spec.Labels?.[simulatedNodesLabel] === 'allow'
+  getCluster(view)?.spec.Labels?.[simulatedNodesLabel] === 'allow'
 
 export const isSimulatedNode = ({ dataPath }: Node): boolean => dataPath?.simulated === true
 

@@ -15,7 +15,7 @@ import { goQuote } from './quote.js'
 import { OutOfSteps, type Steps } from './steps.js'
 import {
   isTrue,
-  lengthOf,
+  estimateLength,
   sortedEntries,
   typeName,
   type TemplateStruct,
@@ -110,7 +110,7 @@ class Evaluator {
       case 'action': {
         const value = this.#pipe(node.pipe, dot)
         if (node.pipe.variables.length > 0) return undefined
-        if (typeof value !== 'string') this.#steps.workOn(lengthOf(value))
+        if (typeof value !== 'string') this.#steps.chargeCharacters(estimateLength(value))
         this.#write(printed(shownAlone(value)))
         return undefined
       }
@@ -184,7 +184,7 @@ class Evaluator {
 
   #pipe(pipe: Pipe, dot: TemplateValue): TemplateValue {
     // Charge for the pipeline by its length, which approximates the number and size of its operands.
-    this.#steps.workOn(pipe.length)
+    this.#steps.chargeCharacters(pipe.length)
     this.#node = pipe
     let piped: Piped = []
     for (const command of pipe.commands) piped = [this.#command(command, dot, piped)]
@@ -201,7 +201,7 @@ class Evaluator {
   }
 
   #variable(name: string): Variable {
-    this.#steps.workOn(this.#variables.length)
+    this.#steps.chargeCharacters(this.#variables.length)
     this.#steps.copy(name.length)
     const variable = this.#variables.findLast((known) => known.name === name)
     if (variable === undefined) throw this.#error(`undefined variable: ${name}`)
@@ -300,7 +300,7 @@ class Evaluator {
     for (const value of piped) args.push(this.#checked(value, parameters[args.length] ?? rest))
     // `index` only looks a key up in a map, however large that is.
     const read = name === 'index' && typeof args[0] !== 'string' ? args.slice(1) : args
-    for (const value of read) this.#steps.workOn(lengthOf(value))
+    for (const value of read) this.#steps.chargeCharacters(estimateLength(value))
     try {
       const value = call(args, this.#steps)
       if (typeof value === 'string') this.#steps.copy(value.length)

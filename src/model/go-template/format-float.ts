@@ -7,7 +7,7 @@ import { pad, type Flags } from './flags.js'
  */
 export function formatFloat(value: number, verb: string, flags: Flags): string | undefined {
   const { plus = false, space = false, minus = false, zero = false, width = 0 } = flags
-  const digits = digitsOf(Math.abs(value), verb.toLowerCase(), flags)
+  const digits = formatDigits(Math.abs(value), verb.toLowerCase(), flags)
   if (digits === undefined) return undefined
   const shown = verb === 'E' || verb === 'G' ? digits.toUpperCase() : digits
   const sign = value < 0 || Object.is(value, -0) ? '-' : plus ? '+' : space ? ' ' : ''
@@ -15,7 +15,7 @@ export function formatFloat(value: number, verb: string, flags: Flags): string |
   return pad(sign + shown, flags)
 }
 
-function digitsOf(value: number, verb: string, { precision, sharp = false }: Flags): string | undefined {
+function formatDigits(value: number, verb: string, { precision, sharp = false }: Flags): string | undefined {
   switch (verb) {
     case 'f':
       return withPoint(fixed(value, precision ?? 6), sharp, 0)

@@ -100,8 +100,8 @@ const bases: Readonly<Record<string, readonly [base: number, prefix: string]>> =
 
 function formatInteger(value: bigint, verb: string, flags: Flags): string | undefined {
   const { precision, width = 0, minus = false, plus = false, space = false, sharp = false } = flags
-  if (verb === 'c') return pad(characterOf(value), flags)
-  if (verb === 'q') return pad(goQuote(characterOf(value), { ascii: plus, quote: "'" }), flags)
+  if (verb === 'c') return pad(toCharacter(value), flags)
+  if (verb === 'q') return pad(goQuote(toCharacter(value), { ascii: plus, quote: "'" }), flags)
   if (verb === 'U') return pad(formatCodePoint(value, flags), { ...flags, zero: false })
   const [base, prefix] = bases[verb] ?? []
   if (base === undefined || prefix === undefined) return undefined
@@ -116,14 +116,14 @@ function formatInteger(value: bigint, verb: string, flags: Flags): string | unde
   return pad(sign + marked, { ...flags, zero: false })
 }
 
-function characterOf(value: bigint): string {
+function toCharacter(value: bigint): string {
   const isOne = value >= 0n && value <= 0x10ffffn && !(value >= 0xd800n && value <= 0xdfffn)
   return isOne ? String.fromCodePoint(Number(value)) : '\ufffd'
 }
 
 function formatCodePoint(value: bigint, { precision = 0, sharp = false }: Flags): string {
   const digits = BigInt.asUintN(64, value).toString(16).toUpperCase().padStart(Math.max(4, precision), '0')
-  const character = characterOf(value)
+  const character = toCharacter(value)
   const isShown = sharp && isPrintable(character) && character.codePointAt(0) === Number(value)
   return `U+${digits}${isShown ? ` '${character}'` : ''}`
 }

@@ -2,7 +2,7 @@ import { printed } from './format.js'
 import { printf } from './printf.js'
 import { isPrintable } from './quote.js'
 import type { Steps } from './steps.js'
-import { integerOf, isTrue, typeName, type TemplateStruct, type TemplateValue } from './values.js'
+import { toInteger, isTrue, typeName, type TemplateStruct, type TemplateValue } from './values.js'
 
 type Parameter = 'any' | 'string'
 
@@ -146,7 +146,7 @@ function indexOnce(value: TemplateValue, key: TemplateValue): TemplateValue {
 
 function byteIndex(key: TemplateValue, most: number): number {
   if (key === undefined) throw new Error('cannot index slice/array with nil')
-  const at = integerOf(key)
+  const at = toInteger(key)
   if (at === undefined) throw new Error(`cannot index slice/array with type ${typeName(key)}`)
   if (at < 0n || at > BigInt(most)) throw new Error(`index out of range: ${at}`)
   return Number(at)
@@ -165,7 +165,7 @@ function slice(value: TemplateValue, ...bounds: readonly TemplateValue[]): Templ
 }
 
 function isEqual(a: TemplateValue, b: TemplateValue): boolean {
-  const [left, right] = [integerOf(a) ?? a, integerOf(b) ?? b]
+  const [left, right] = [toInteger(a) ?? a, toInteger(b) ?? b]
   if (a === undefined || b === undefined) return a === b
   if (typeof left !== typeof right) throw incompatible(a, b)
   if (typeof left !== 'object' || typeof right !== 'object') return left === right
@@ -192,7 +192,7 @@ function isSameStruct(a: TemplateStruct, b: TemplateStruct): boolean {
 }
 
 function isLess(a: TemplateValue, b: TemplateValue): boolean {
-  const [left, right] = [integerOf(a) ?? a, integerOf(b) ?? b]
+  const [left, right] = [toInteger(a) ?? a, toInteger(b) ?? b]
   const isBasic = (value: TemplateValue) => value !== undefined && typeof value !== 'object'
   if (!isBasic(left) || !isBasic(right)) throw new Error('invalid type for comparison')
   if (typeof left !== typeof right) throw incompatible(a, b)

@@ -73,7 +73,7 @@ export function tokenize(source: string, steps: Steps): readonly Token[] {
   steps.copy(source.length)
   return Array.from(new Lexer(source).tokens(), (token) => {
     steps.take()
-    if (token.kind !== 'text') steps.workOn(token.text.length)
+    if (token.kind !== 'text') steps.chargeCharacters(token.text.length)
     return token
   })
 }

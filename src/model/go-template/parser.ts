@@ -303,7 +303,7 @@ class Parser {
       case 'keyword':
         return { kind: 'nil', at }
       case 'variable':
-        this.#steps.workOn(this.#scope.variables.length)
+        this.#steps.chargeCharacters(this.#scope.variables.length)
         if (!this.#scope.variables.includes(text)) throw this.#error(`undefined variable ${goQuote(text)}`)
         return { kind: 'variable', name: text, path: [], at }
       case 'field':
@@ -369,18 +369,18 @@ class Parser {
   #unexpected(token: Token, context: string): TemplateError {
     if (token.kind !== 'error') return this.#error(`unexpected ${shown(token)} in ${context}`)
     const { actionAt } = this.#scope
-    if (actionAt === undefined || this.#lineOf(actionAt) === this.#lineOf(token.at))
+    if (actionAt === undefined || this.#getLine(actionAt) === this.#getLine(token.at))
       return this.#error(token.text)
-    const where = `started at ${this.#name}:${this.#lineOf(actionAt)}`
+    const where = `started at ${this.#name}:${this.#getLine(actionAt)}`
     return this.#error(`${token.text}${token.text.endsWith(' action') ? '' : ' in action'} ${where}`)
   }
 
   #error(text: string): TemplateError {
-    const line = this.#lineOf(this.#tokens[this.#seen]?.at ?? this.#source.length)
+    const line = this.#getLine(this.#tokens[this.#seen]?.at ?? this.#source.length)
     return new TemplateError(`template: ${this.#name}:${line}: ${text}`)
   }
 
-  #lineOf(at: number): number {
+  #getLine(at: number): number {
     return this.#source.slice(0, at).split('\n').length
   }
 }

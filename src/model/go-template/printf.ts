@@ -1,7 +1,7 @@
 import type { Flags } from './flags.js'
 import { formatValue, printed } from './format.js'
 import type { Steps } from './steps.js'
-import { integerOf, lengthOf, typeName, type TemplateValue } from './values.js'
+import { toInteger, estimateLength, typeName, type TemplateValue } from './values.js'
 
 /** Go's `fmt.Sprintf`. Behaviour: go fmt/print.go (doPrintf). */
 export function printf(format: string, args: readonly TemplateValue[], steps: Steps): string {
@@ -57,7 +57,7 @@ class Printer {
     else if (this.#arg >= this.#args.length) this.#out += `%!${verb}(MISSING)`
     else {
       const value = this.#args[this.#arg++]
-      this.#steps.workOn(lengthOf(value, (flags.width ?? 0) + (flags.precision ?? 0)))
+      this.#steps.chargeCharacters(estimateLength(value, (flags.width ?? 0) + (flags.precision ?? 0)))
       this.#out += formatValue(value, verb, verb === 'v' ? forValues(flags) : flags)
     }
   }
@@ -101,7 +101,7 @@ class Printer {
       this.#at = this.#format.length
       return { isArgument: false }
     }
-    const value = Number(integerOf(this.#args[this.#arg]) ?? NaN)
+    const value = Number(toInteger(this.#args[this.#arg]) ?? NaN)
     if (this.#arg < this.#args.length) this.#arg++
     if (Math.abs(value) <= largest) return { isArgument: true, value }
     this.#out += bad

@@ -35,20 +35,20 @@ export function unquote(literal: string): string | undefined {
     const escaped =
       letter !== undefined
         ? Buffer.from(letter === quote ? quote : (escapes[letter] ?? ''))
-        : (byteOf(hex, octal) ?? characterOf(short ?? long ?? ''))
+        : (decodeByte(hex, octal) ?? decodeCharacter(short ?? long ?? ''))
     if (escaped.length === 0) return undefined
     bytes.push(escaped)
   }
   return Buffer.concat(bytes).toString()
 }
 
-function byteOf(hex: string | undefined, octal: string | undefined): Buffer | undefined {
+function decodeByte(hex: string | undefined, octal: string | undefined): Buffer | undefined {
   const byte = hex !== undefined ? parseInt(hex, 16) : parseInt(octal ?? '', 8)
   if (Number.isNaN(byte)) return undefined
   return byte < 256 ? Buffer.of(byte) : Buffer.of()
 }
 
-function characterOf(hex: string): Buffer {
+function decodeCharacter(hex: string): Buffer {
   const point = parseInt(hex, 16)
   return isCharacter(point) ? Buffer.from(String.fromCodePoint(point)) : Buffer.of()
 }
@@ -65,8 +65,8 @@ export function goQuote(text: string, { ascii = false, quote = '"' } = {}): stri
     if (known !== undefined) return known
     const point = character.codePointAt(0) ?? 0
     if (ascii ? point >= 0x20 && point < 0x7f : isPrintable(character)) return character
-    if (point < 0x80) return `\\x${hexOf(point, 2)}`
-    return point < 0x10000 ? `\\u${hexOf(point, 4)}` : `\\U${hexOf(point, 8)}`
+    if (point < 0x80) return `\\x${formatHex(point, 2)}`
+    return point < 0x10000 ? `\\u${formatHex(point, 4)}` : `\\U${formatHex(point, 8)}`
   })
   return quote + inner.join('') + quote
 }
@@ -77,10 +77,10 @@ export function isPrintable(character: string): boolean {
 
 /** Formats a character for error messages: `U+0023 '#'`. */
 export function characterName(character: string): string {
-  const name = `U+${hexOf(character.codePointAt(0) ?? 0, 4).toUpperCase()}`
+  const name = `U+${formatHex(character.codePointAt(0) ?? 0, 4).toUpperCase()}`
   return isPrintable(character) ? `${name} '${character}'` : name
 }
 
-function hexOf(point: number, digits: number): string {
+function formatHex(point: number, digits: number): string {
   return point.toString(16).padStart(digits, '0')
 }

@@ -27,7 +27,7 @@ export class Steps {
     this.take(characters / charactersPerStep.copy)
   }
 
-  workOn(characters: number): void {
+  chargeCharacters(characters: number): void {
     this.take(characters / charactersPerStep.work)
   }
 }

@@ -36,7 +36,7 @@ export function isTrue(value: TemplateValue): boolean {
   return value.kind === 'struct' || sortedEntries(value).length > 0
 }
 
-export function integerOf(value: TemplateValue): bigint | undefined {
+export function toInteger(value: TemplateValue): bigint | undefined {
   if (typeof value === 'bigint') return value
   return typeof value === 'object' && value.kind === 'uint8' ? value.value : undefined
 }
@@ -66,11 +66,11 @@ export const sortedEntries = memoize(({ entries }: TemplateMap): readonly (reado
 )
 
 /** Estimates the length of a value's text if each of its plain parts gets `padding` further characters. */
-export function lengthOf(value: TemplateValue, padding = 0): number {
+export function estimateLength(value: TemplateValue, padding = 0): number {
   if (typeof value === 'string') return value.length + 1 + padding
   // The text of a float comes from exact arithmetic with hundreds of digits.
   if (typeof value === 'number') return 20 * (10 + padding)
   if (typeof value !== 'object' || value.kind === 'uint8') return 5 + padding
   const parts = value.kind === 'map' ? sortedEntries(value).flat() : Object.values(value.fields)
-  return parts.reduce<number>((sum, part) => sum + 5 + lengthOf(part, padding), 0)
+  return parts.reduce<number>((sum, part) => sum + 5 + estimateLength(part, padding), 0)
 }

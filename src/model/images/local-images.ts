@@ -30,7 +30,7 @@ export function usesLocalImage(serviceLabels: Labels): boolean {
 }
 
 /** The digest of the service's local image. Undefined if the image comes from a registry. */
-export function localDigestOf(spec: ServiceSpec | undefined): string | undefined {
+export function getLocalDigest(spec: ServiceSpec | undefined): string | undefined {
   return pinnedDigest(spec?.Labels, spec?.TaskTemplate)
 }
 
@@ -55,9 +55,9 @@ export function localImageTag(
   digest: string,
   role: 'image' | 'copy' | 'unused' | 'pinned' = 'image',
 ): string {
-  return `${ownRegistry}/${role}:${hexOf(digest)}`
+  return `${ownRegistry}/${role}:${stripAlgorithm(digest)}`
 }
 
-export function hexOf(digest: string): string {
+export function stripAlgorithm(digest: string): string {
   return digest.replace('sha256:', '')
 }

@@ -28,28 +28,29 @@ const listingShape = new Shape(
   }),
 )
 
-const hashOf = (content: string | Buffer) => `sha256:${createHash('sha256').update(content).digest('hex')}`
+const computeDigest = (content: string | Buffer) =>
+  `sha256:${createHash('sha256').update(content).digest('hex')}`
 
-export function pinnedImageOf({ Labels = {}, TaskTemplate }: ServiceSpec): PinnedImage | undefined {
+export function getPinnedImage({ Labels = {}, TaskTemplate }: ServiceSpec): PinnedImage | undefined {
   const name = TaskTemplate?.ContainerSpec?.Image ?? ''
   const digest = parseImageReference(name)?.digest
   if (digest?.startsWith('sha256:') !== true || usesLocalImage(Labels)) return undefined
   const isConfined = Labels[confinedLabel] !== undefined
   const owner = isConfined ? `stack ${Labels[stackLabel] ?? ''}` : 'administrators'
-  return { cacheKey: hashOf(`${imageKey(name)} ${owner}`), digest, name, isConfined }
+  return { cacheKey: computeDigest(`${imageKey(name)} ${owner}`), digest, name, isConfined }
 }
 
 export function pinnedImageOfTask(task: Pick<Task, 'spec' | 'serviceAnnotations'>): PinnedImage | undefined {
-  return pinnedImageOf({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
+  return getPinnedImage({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
 }
 
 /** Hashes an image's name, so that a node learns the name only if it has the image. */
-export function nameHashOf(name: string): string {
-  return hashOf(imageKey(name))
+export function hashImageName(name: string): string {
+  return computeDigest(imageKey(name))
 }
 
 /** Returns the digests of the manifests in an index. Empty for other content. */
-export function manifestsIn(index: Buffer): readonly string[] {
+export function listManifests(index: Buffer): readonly string[] {
   return listingShape.parse(index)?.manifests?.map(({ digest }) => digest) ?? []
 }
 
@@ -58,9 +59,9 @@ export function manifestsIn(index: Buffer): readonly string[] {
  * @param files untrusted manifests and indexes. Only those count that the digest covers.
  */
 export function provenConfigs(digest: string, files: readonly Buffer[]): readonly string[] {
-  const byDigest = new Map(files.map((file) => [hashOf(file), file]))
+  const byDigest = new Map(files.map((file) => [computeDigest(file), file]))
   const top = byDigest.get(digest)
   if (top === undefined) return []
-  const manifests = [top, ...manifestsIn(top).flatMap((one) => byDigest.get(one) ?? [])]
+  const manifests = [top, ...listManifests(top).flatMap((one) => byDigest.get(one) ?? [])]
   return manifests.flatMap((manifest) => listingShape.parse(manifest)?.config?.digest ?? [])
 }

@@ -12,7 +12,7 @@ export type LabelValue<Name extends LabelName> =
 
 export const labelDefinitions: ReadonlyMap<string, LabelDefinition> = new Map(Object.entries(labelTable))
 
-export function labelNamesOf(scope: LabelScope): readonly string[] {
+export function listLabelNames(scope: LabelScope): readonly string[] {
   return [...labelDefinitions].flatMap(([name, { of }]) => (of.includes(scope) ? name : []))
 }
 
@@ -41,7 +41,7 @@ export function checkLabels(scope: LabelScope, labels: Labels): void {
     if (!name.startsWith('skep.')) continue
     const definition = labelDefinitions.get(name)
     if (definition?.of.includes(scope) === true) parse(name, definition, text, scope)
-    else throw badLabel(name, refusalOf(name, scope, definition?.of[0]), scope)
+    else throw badLabel(name, explainRefusal(name, scope, definition?.of[0]), scope)
   }
 }
 
@@ -51,7 +51,7 @@ export function badLabel(name: string, message: string, scope?: LabelScope): Swa
   return new SwarmError('InvalidArgument', message, { details: { field } })
 }
 
-const taskLabels = labelNamesOf('service').filter(
+const taskLabels = listLabelNames('service').filter(
   (name) => labelDefinitions.get(name)?.actsOn === 'containers',
 )
 
@@ -73,7 +73,7 @@ const whereToSet = {
   container: 'move it to labels in a Compose file, or make it a container label',
 } as const
 
-function refusalOf(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
+function explainRefusal(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
   if (rightScope !== undefined)
     return `${name} is a label of ${owners[rightScope]}: ${whereToSet[rightScope]}`
   const ending = (label: string) => label.slice('skep.'.length)

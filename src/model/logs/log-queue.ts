@@ -36,7 +36,7 @@ export class LogQueue<T extends Timed> {
  * still keep time order. This merges many logs without comparing all queues for each message.
  * @returns undefined if all queues are empty.
  */
-export function oldestOf<Q extends { readonly queue: LogQueue<Timed> }>(
+export function findOldest<Q extends { readonly queue: LogQueue<Timed> }>(
   owners: Iterable<Q>,
 ): { readonly owner: Q; readonly untilNs: bigint | undefined } | undefined {
   let oldest: { readonly owner: Q; readonly atNs: bigint } | undefined

@@ -23,7 +23,7 @@ export function parseIp(text: string): IpAddress | undefined {
   const family = text.includes('%') ? 0 : isIP(text)
   if (family === 4) return { family, value: joinParts(text.split('.').map(BigInt), 8n) }
   if (family !== 6) return undefined
-  const [left = [], right] = text.split('::').map(groupsOf)
+  const [left = [], right] = text.split('::').map(parseGroups)
   const missing = 8 - left.length - (right?.length ?? 0)
   const groups = right === undefined ? left : [...left, ...Array<bigint>(missing).fill(0n), ...right]
   return { family, value: joinParts(groups, 16n) }
@@ -44,14 +44,14 @@ export function parseIpSubnet(text: string): IpSubnet | undefined {
   const match = /^([^/]+)\/(0|[1-9]\d{0,2})$/.exec(text)
   const address = parseIp(match?.[1] ?? '')
   const prefixLength = Number(match?.[2])
-  if (address === undefined || prefixLength > bitsOf(address.family)) return undefined
+  if (address === undefined || prefixLength > getAddressBits(address.family)) return undefined
   return subnetAround(address, prefixLength)
 }
 
 /** Like `parseIpSubnet`, but reads a plain address as a subnet of one. */
 export function parseIpOrSubnet(text: string): IpSubnet | undefined {
   const address = parseIp(text)
-  return address ? subnetAround(address, bitsOf(address.family)) : parseIpSubnet(text)
+  return address ? subnetAround(address, getAddressBits(address.family)) : parseIpSubnet(text)
 }
 
 export function formatIpSubnet({ family, base, prefixLength }: IpSubnet): string {
@@ -60,25 +60,25 @@ export function formatIpSubnet({ family, base, prefixLength }: IpSubnet): string
 
 /** Returns the subnet with this prefix length that contains the address. */
 export function subnetAround({ family, value }: IpAddress, prefixLength: number): IpSubnet {
-  const hostBits = BigInt(bitsOf(family) - prefixLength)
+  const hostBits = BigInt(getAddressBits(family) - prefixLength)
   return { family, base: (value >> hostBits) << hostBits, prefixLength }
 }
 
 /** The number of addresses in the subnet. */
-export function sizeOf({ family, prefixLength }: IpSubnet): bigint {
-  return 1n << BigInt(bitsOf(family) - prefixLength)
+export function countAddresses({ family, prefixLength }: IpSubnet): bigint {
+  return 1n << BigInt(getAddressBits(family) - prefixLength)
 }
 
-export function lastValueOf(subnet: IpSubnet): bigint {
-  return subnet.base + sizeOf(subnet) - 1n
+export function getLastValue(subnet: IpSubnet): bigint {
+  return subnet.base + countAddresses(subnet) - 1n
 }
 
 export function isInSubnet(subnet: IpSubnet, { family, value }: IpAddress): boolean {
-  return family === subnet.family && value >= subnet.base && value <= lastValueOf(subnet)
+  return family === subnet.family && value >= subnet.base && value <= getLastValue(subnet)
 }
 
 export function doSubnetsOverlap(a: IpSubnet, b: IpSubnet): boolean {
-  return a.family === b.family && a.base <= lastValueOf(b) && b.base <= lastValueOf(a)
+  return a.family === b.family && a.base <= getLastValue(b) && b.base <= getLastValue(a)
 }
 
 /** Whether all of `inner` is in `outer`. */
@@ -90,19 +90,19 @@ export function isSubnetWithin(outer: IpSubnet, inner: IpSubnet): boolean {
 
 /** Returns the fewest subnets that cover all of `subnet` except `addresses`. */
 export function subnetsWithout(subnet: IpSubnet, addresses: readonly IpAddress[]): readonly IpSubnet[] {
-  const last = lastValueOf(subnet)
+  const last = getLastValue(subnet)
   const inside = addresses.filter(
     ({ family, value }) => family === subnet.family && value >= subnet.base && value <= last,
   )
   if (inside.length === 0) return [subnet]
-  if (sizeOf(subnet) === 1n) return []
+  if (countAddresses(subnet) === 1n) return []
   const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
-  return [lower, { ...lower, base: lower.base + sizeOf(lower) }].flatMap((half) =>
+  return [lower, { ...lower, base: lower.base + countAddresses(lower) }].flatMap((half) =>
     subnetsWithout(half, inside),
   )
 }
 
-function bitsOf(family: IpFamily): number {
+function getAddressBits(family: IpFamily): number {
   return family === 4 ? 32 : 128
 }
 
@@ -111,7 +111,7 @@ function joinParts(parts: readonly bigint[], bits: bigint): bigint {
 }
 
 /** Parses the 16-bit groups on one side of `::`. A trailing IPv4 address counts as two groups. */
-function groupsOf(side: string): readonly bigint[] {
+function parseGroups(side: string): readonly bigint[] {
   if (side === '') return []
   return side.split(':').flatMap((group) => {
     if (!group.includes('.')) return BigInt(`0x${group}`)

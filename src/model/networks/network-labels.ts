@@ -13,7 +13,7 @@ export const containerNameLabel = 'skep.container-name'
 export const publishAddrLabel = 'skep.publish-addr'
 
 /** Parses the network settings in a service's stored labels. */
-export function networkLabelsOf(labels: Readonly<Record<string, string>> | undefined): NetworkLabels {
+export function parseNetworkLabels(labels: Readonly<Record<string, string>> | undefined): NetworkLabels {
   const idleMs = readValidLabel(labels, 'skep.lb.idle')
   const containerName = readValidLabel(labels, containerNameLabel)
   return {

@@ -1,6 +1,6 @@
 import type { DataPathDescription } from './data-path.js'
 import { formatIp, isInSubnet, parseIp, parseIpSubnet, subnetAround, type IpAddress } from './ip.js'
-import { reservedSubnetIn } from './reserved-ranges.js'
+import { findReservedSubnet } from './reserved-ranges.js'
 
 /** Validates the addresses and keys that a node reports, before other nodes pass them to their kernels. */
 
@@ -10,7 +10,8 @@ const loopback = subnets('127.0.0.0/8', '::1/128')
 /** Ranges that cannot identify a host: unspecified, multicast, IPv4-compatible, and link-local IPv6. */
 const nonHostRanges = subnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 'ff00::/8')
 
-const isIn = (ranges: typeof mapped, address: IpAddress) => ranges.some((range) => isInSubnet(range, address))
+const isInRanges = (ranges: typeof mapped, address: IpAddress) =>
+  ranges.some((range) => isInSubnet(range, address))
 
 /**
  * Normalizes a host address: `::ffff:10.0.0.1` → `10.0.0.1`, `FD00:0::1` → `fd00::1`. Loopback addresses are accepted,
@@ -20,9 +21,11 @@ const isIn = (ranges: typeof mapped, address: IpAddress) => ranges.some((range) 
 export function hostAddress(text: string): string | undefined {
   const parsed = parseIp(text)
   if (parsed === undefined) return undefined
-  const address: IpAddress = isIn(mapped, parsed) ? { family: 4, value: parsed.value & 0xffffffffn } : parsed
-  const isReserved = reservedSubnetIn(subnetAround(address, address.family === 4 ? 32 : 128)) !== undefined
-  return isReserved || (isIn(nonHostRanges, address) && !isIn(loopback, address))
+  const address: IpAddress = isInRanges(mapped, parsed)
+    ? { family: 4, value: parsed.value & 0xffffffffn }
+    : parsed
+  const isReserved = findReservedSubnet(subnetAround(address, address.family === 4 ? 32 : 128)) !== undefined
+  return isReserved || (isInRanges(nonHostRanges, address) && !isInRanges(loopback, address))
     ? undefined
     : formatIp(address)
 }

@@ -10,7 +10,7 @@ const reservedSubnets: readonly IpSubnet[] = ['240.0.0.0/4', `${reservedPrefix6}
 )
 
 /** The reserved range that a subnet overlaps with, if any. */
-export function reservedSubnetIn(subnet: IpSubnet): IpSubnet | undefined {
+export function findReservedSubnet(subnet: IpSubnet): IpSubnet | undefined {
   return reservedSubnets.find((reserved) => doSubnetsOverlap(reserved, subnet))
 }
 

@@ -35,30 +35,34 @@ export interface MeasuredDisk extends DiskSpace {
 /** Disk pressure ends only when this multiple of its watermark is free, so that it does not flap. */
 const hysteresisFactor = 2
 
-const markOf = ({ level, resource, total }: Omit<DiskPressure, 'path'>): number =>
+const getThreshold = ({ level, resource, total }: Omit<DiskPressure, 'path'>): number =>
   Math.floor(Math.min(marks[level].fraction * total, marks[level][resource]))
 
 /** Returns the worst pressure on any of the disks. @param before the last result. */
-export function pressureOn(disks: readonly MeasuredDisk[], before?: DiskPressure): DiskPressure | undefined {
+export function findWorstPressure(
+  disks: readonly MeasuredDisk[],
+  before?: DiskPressure,
+): DiskPressure | undefined {
   for (const level of ['full', 'almost full'] as const) {
     const factor = before?.level === level || before?.level === 'full' ? hysteresisFactor : 1
     for (const { path, freeBytes, totalBytes, freeInodes, totalInodes } of disks) {
       const bytes = { level, path, resource: 'bytes', total: totalBytes } as const
       const inodes = { level, path, resource: 'inodes', total: totalInodes } as const
-      if (freeBytes < factor * markOf(bytes)) return bytes
-      if (freeInodes < factor * markOf(inodes)) return inodes
+      if (freeBytes < factor * getThreshold(bytes)) return bytes
+      if (freeInodes < factor * getThreshold(inodes)) return inodes
     }
   }
   return undefined
 }
 
 /** Whether a write to this disk is likely to fail. */
-export const isFull = (space: DiskSpace): boolean => pressureOn([{ ...space, path: '' }])?.level === 'full'
+export const isFull = (space: DiskSpace): boolean =>
+  findWorstPressure([{ ...space, path: '' }])?.level === 'full'
 
 /** Returns a text such as `the disk of /var/lib/docker is almost full: less than 4 GiB of 80 GiB are free`. */
 export function pressureText(pressure: DiskPressure): string {
   const { level, path, resource, total } = pressure
-  const limit = hysteresisFactor * markOf(pressure)
+  const limit = hysteresisFactor * getThreshold(pressure)
   const amounts =
     resource === 'bytes' ? `${byteText(limit)} of ${byteText(total)}` : `${limit} of ${total} inodes`
   return `the disk of ${path} is ${level}: less than ${amounts} are free`
@@ -72,8 +76,8 @@ export function usedPercent({ freeBytes, totalBytes, freeInodes, totalInodes }: 
 
 /** Returns how many bytes Skep may still write without putting the disk under pressure. 0 if it is short of inodes. */
 export function roomBytes({ freeBytes, totalBytes, freeInodes, totalInodes }: DiskSpace): number {
-  if (freeInodes < markOf({ level: 'almost full', resource: 'inodes', total: totalInodes })) return 0
-  return Math.max(0, freeBytes - markOf({ level: 'almost full', resource: 'bytes', total: totalBytes }))
+  if (freeInodes < getThreshold({ level: 'almost full', resource: 'inodes', total: totalInodes })) return 0
+  return Math.max(0, freeBytes - getThreshold({ level: 'almost full', resource: 'bytes', total: totalBytes }))
 }
 
 /** @throws {SwarmError} FailedPrecondition if writing `bytes` to `path` would put its disk under pressure. */

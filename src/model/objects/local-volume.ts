@@ -8,7 +8,7 @@ import type { NodeRef } from './node.js'
  */
 export interface LocalVolume extends Meta {
   readonly type: 'volume' | 'bind'
-  /** The volume's name, or the path on the host. `localMountsOf` explains how templates in it are expanded. */
+  /** The volume's name, or the path on the host. `listTaskMounts` explains how templates in it are expanded. */
   readonly source: string
   readonly nodeId: string
   /** Kept so that messages can still name the node after its removal. */

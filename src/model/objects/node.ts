@@ -83,6 +83,6 @@ export interface NodeRef {
 }
 
 /** Returns the name under which users know a node. A node that has not described itself yet has only its ID. */
-export function hostnameOf({ id, description }: Pick<Node, 'id' | 'description'>): string {
+export function getHostname({ id, description }: Pick<Node, 'id' | 'description'>): string {
   return description?.Hostname || id
 }

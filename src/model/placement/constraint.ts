@@ -9,7 +9,7 @@ import type { TaskSpec, ServiceSpec } from '../spec/index.js'
 export type ConstrainedNode = Pick<Node, 'id' | 'spec' | 'role' | 'description' | 'status'>
 
 /** Parses stored constraints. An old store may hold an invalid one, and then none counts, as in Docker. */
-export function constraintsIn(placement: TaskSpec['Placement']): readonly Constraint[] {
+export function parseStoredConstraints(placement: TaskSpec['Placement']): readonly Constraint[] {
   return tryOr([], () => (placement?.Constraints ?? []).map(parseConstraint))
 }
 
@@ -18,7 +18,7 @@ export function requiredNodes(
   { TaskTemplate: task }: ServiceSpec,
   keys: readonly string[] = ['node.id', 'node.hostname'],
 ): readonly string[] {
-  return constraintsIn(task?.Placement)
+  return parseStoredConstraints(task?.Placement)
     .filter((one) => one.operator === '==' && keys.some((key) => hasKey(one, key)))
     .map(({ value }) => value.toLowerCase())
 }

@@ -49,7 +49,7 @@ export class LoopErrors {
       .map(({ loop, key, error }) => ({ loop, key: cut(key), error: cut(error) }))
   }
 
-  sinkOf(loop: string): FailureSink {
+  createSink(loop: string): FailureSink {
     return { add: (failure) => this.#add(loop, failure), delete: (failure) => this.#delete(failure) }
   }
 
@@ -60,7 +60,7 @@ export class LoopErrors {
   }
 
   #add(loop: string, failure: KeyFailure): void {
-    const group = this.#groupOf.get(failure) ?? this.#groupFor(loop, failure)
+    const group = this.#groupOf.get(failure) ?? this.#getGroup(loop, failure)
     group.failures.add(failure)
     this.#groupOf.set(failure, group)
     if (group.isLasting || failure.count === 1) return
@@ -68,7 +68,7 @@ export class LoopErrors {
     this.#onChange()
   }
 
-  #groupFor(loop: string, { key: own, error: err }: KeyFailure): Group {
+  #getGroup(loop: string, { key: own, error: err }: KeyFailure): Group {
     const key = this.#ownerOf(own)
     const known = this.#groups.get(`${loop}/${key}`)
     if (known !== undefined) return known

@@ -1,4 +1,4 @@
-import { clusterOf, type ClusterView } from '../cluster/cluster-of.js'
+import { getCluster, type ClusterView } from '../cluster/cluster-of.js'
 import { SwarmError } from '../errors.js'
 import { fieldGroup } from '../field-group.js'
 import { optionNames, type ContainerOptions } from '../labels/container-options.js'
@@ -30,7 +30,7 @@ export function parseContainerOptions(labels: Readonly<Record<string, string>>):
  * @throws {SwarmError} PermissionDenied.
  */
 export function mustAllowOptions(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): void {
-  const allowed = readLabel(clusterOf(view)?.spec.Labels, 'skep.allow')
+  const allowed = readLabel(getCluster(view)?.spec.Labels, 'skep.allow')
   for (const option of optionNames) {
     const name = `skep.${option}`
     const value = spec.Labels?.[name]

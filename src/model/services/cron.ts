@@ -71,7 +71,7 @@ export interface EndedRun extends RunOutcome, Pick<CronRun, 'iteration' | 'start
  * @returns undefined if the service has no schedule.
  * @throws {SwarmError} InvalidArgument for a malformed label, or a setting without a schedule.
  */
-export function cronRulesOf(labels: Readonly<Record<string, string>> = {}): CronRules | undefined {
+export function parseCronRules(labels: Readonly<Record<string, string>> = {}): CronRules | undefined {
   const schedule = labels[cronLabel]
   if (schedule === undefined) {
     const stray = Object.keys(labels).find((name) => name.startsWith(`${cronLabel}.`))

@@ -38,12 +38,12 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
   const mounts = task?.ContainerSpec?.Mounts ?? []
   // A mount whose host path is below that of a writable mount is unsafe: a task could swap the path for a symlink, and
   // the next task would then mount the symlink's target.
-  const writable = mounts.filter(({ ReadOnly }) => ReadOnly !== true).flatMap(hostPathOf)
+  const writable = mounts.filter(({ ReadOnly }) => ReadOnly !== true).flatMap(listHostPaths)
   const [bypass] = [
     ...['skep.privileged=true', 'skep.pid=host']
       .filter((label) => Object.entries(labels).some((entry) => entry.join('=') === label))
       .map((label) => `the label ${label}`),
-    ...mounts.flatMap(hostPathOf).flatMap((path) => {
+    ...mounts.flatMap(listHostPaths).flatMap((path) => {
       if (hasDotDot(path) || controlFolders.some((folder) => overlaps(path, folder)))
         return `the mount of ${path}`
       const parent = writable.find((folder) => isWithin(path, folder) && !isWithin(folder, path))
@@ -62,13 +62,13 @@ const overlaps = (a: string, b: string) => isWithin(a, b) || isWithin(b, a)
  * Returns the host path in the `device` option of a `local` volume, if any. A relative path is resolved against `/`,
  * which is the engine's working directory.
  */
-export function devicePathOf(options: Labels | null): readonly string[] {
+export function listDevicePath(options: Labels | null): readonly string[] {
   const device = options?.['device'] ?? ''
   return device === '' ? [] : [device.startsWith('/') ? device : `/${device}`]
 }
 
-function hostPathOf({ Type, Source = '', VolumeOptions }: Mount): readonly string[] {
+function listHostPaths({ Type, Source = '', VolumeOptions }: Mount): readonly string[] {
   if ((Type || 'bind') === 'bind') return Source === '' ? [] : [Source]
   const { Name, Options } = VolumeOptions?.DriverConfig ?? {}
-  return (Name || 'local') === 'local' ? devicePathOf(Options) : []
+  return (Name || 'local') === 'local' ? listDevicePath(Options) : []
 }

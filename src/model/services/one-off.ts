@@ -1,5 +1,5 @@
 import { optionNames } from '../labels/container-options.js'
-import { dataIdOf, replicaOf } from '../volumes/local-volumes.js'
+import { getDataId, buildReplicaIdentity } from '../volumes/local-volumes.js'
 import { withDeclared } from '../volumes/mount-kinds.js'
 import type { Task } from '../objects.js'
 import { joinedNetworks } from '../networks/joined-networks.js'
@@ -79,7 +79,7 @@ export function oneOffSpec(
         Labels: labelsWhere(container.Labels, (key) => !/^(traefik|caddy)/i.test(key)),
         Mounts: Mounts.map((mount) => ({
           ...mount,
-          Source: dataIdOf(mount, replicaOf(service, slot)).source,
+          Source: getDataId(mount, buildReplicaIdentity(service, slot)).source,
         })),
         Healthcheck: { Test: ['NONE'] },
       },

@@ -4,7 +4,7 @@ import { isPaused } from './update-state.js'
 type Releases = Pick<Service, keyof Release | 'good' | 'held'>
 
 /** Returns the last good release if the service has a newer spec that has not succeeded yet. */
-export function fallbackOf({ good, specVersion }: Releases): GoodRelease | undefined {
+export function getFallbackRelease({ good, specVersion }: Releases): GoodRelease | undefined {
   return good?.specVersion === specVersion ? undefined : good
 }
 
@@ -28,19 +28,21 @@ export function storedSpecs(service: Service): readonly Release['spec'][] {
  * Returns the live release that a task names. Any other version means the last good release, or else the spec, because
  * scaling a settled service changes its version and keeps its tasks.
  */
-export function releaseOf(
+export function getRelease(
   service: Service,
   { specVersion }: { readonly specVersion?: number | undefined },
 ): Release {
   return (
-    liveReleases(service).find((one) => one.specVersion === specVersion) ?? fallbackOf(service) ?? service
+    liveReleases(service).find((one) => one.specVersion === specVersion) ??
+    getFallbackRelease(service) ??
+    service
   )
 }
 
 /** Whether the task belongs to a release that has followed the last good one. */
 export function isUnproven(service: Service, task: Task): boolean {
-  const good = fallbackOf(service)
-  return good !== undefined && releaseOf(service, task) !== good
+  const good = getFallbackRelease(service)
+  return good !== undefined && getRelease(service, task) !== good
 }
 
 /** Whether the service must have no tasks, whatever its spec says. */
@@ -57,10 +59,10 @@ export function isHeldBack(service: Service): boolean {
 }
 
 /** Returns the unmet `depends_on` condition that blocks a task. Tasks of earlier releases are never blocked. */
-export function dependencyWaitOf(
+export function getDependencyWait(
   service: Service | undefined,
   task: Omit<Task, 'version'>,
 ): string | undefined {
-  if (service?.waitsFor === undefined || releaseOf(service, task) !== service) return undefined
+  if (service?.waitsFor === undefined || getRelease(service, task) !== service) return undefined
   return task.specVersion === service.good?.specVersion ? undefined : service.waitsFor
 }

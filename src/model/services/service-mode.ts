@@ -3,7 +3,7 @@ import type { ServiceSpec } from '../spec/index.js'
 export type ServiceModeName = 'replicated' | 'global' | 'replicated-job' | 'global-job'
 
 /** A service without a mode is replicated. */
-export function modeOf({ Mode: mode = {} }: ServiceSpec): ServiceModeName {
+export function getServiceMode({ Mode: mode = {} }: ServiceSpec): ServiceModeName {
   if (mode.Global !== undefined) return 'global'
   if (mode.ReplicatedJob !== undefined) return 'replicated-job'
   if (mode.GlobalJob !== undefined) return 'global-job'
@@ -12,12 +12,12 @@ export function modeOf({ Mode: mode = {} }: ServiceSpec): ServiceModeName {
 
 /** Whether the service's tasks run to completion. */
 export function isJob(spec: ServiceSpec): boolean {
-  const mode = modeOf(spec)
+  const mode = getServiceMode(spec)
   return mode === 'replicated-job' || mode === 'global-job'
 }
 
 /** Whether the service or job has one task per node, instead of numbered replicas. */
 export function isGlobal(spec: ServiceSpec): boolean {
-  const mode = modeOf(spec)
+  const mode = getServiceMode(spec)
   return mode === 'global' || mode === 'global-job'
 }

@@ -18,17 +18,17 @@ export const challengePort = 61080
 /** Precedes the token in the URL of a challenge. Source: RFC 8555, section 8.3. */
 export const challengePath = '/.well-known/acme-challenge/'
 
-export const routesOf = (labels: Labels): readonly Route[] => readValidLabel(labels, 'skep.http') ?? []
-export const tlsOf = (labels: Labels): Tls => readValidLabel(labels, 'skep.http.tls')
-export function tlsSecretOf(labels: Labels): string | undefined {
-  const tls = tlsOf(labels)
+export const parseRoutes = (labels: Labels): readonly Route[] => readValidLabel(labels, 'skep.http') ?? []
+export const parseTls = (labels: Labels): Tls => readValidLabel(labels, 'skep.http.tls')
+export function getTlsSecret(labels: Labels): string | undefined {
+  const tls = parseTls(labels)
   return tls.mode === 'secret' ? tls.secret : undefined
 }
-export const authSecretOf = (labels: Labels): string | undefined => readValidLabel(labels, 'skep.http.auth')
+export const getAuthSecret = (labels: Labels): string | undefined => readValidLabel(labels, 'skep.http.auth')
 
 /** Lists the secrets that the proxies get for a site, each with the label that names it. */
 export function siteSecrets(labels: Labels): readonly { readonly label: string; readonly name: string }[] {
-  const names = { 'skep.http.tls': tlsSecretOf(labels), 'skep.http.auth': authSecretOf(labels) }
+  const names = { 'skep.http.tls': getTlsSecret(labels), 'skep.http.auth': getAuthSecret(labels) }
   return Object.entries(names).flatMap(([label, name]) => (name === undefined ? [] : { label, name }))
 }
 
@@ -40,7 +40,7 @@ export interface UrlPrefix extends Pick<Route, 'host' | 'path'> {
 
 /** Lists a site's routes and redirected names. Each needs a claim and a certificate. */
 export function sitePrefixes(labels: Labels): readonly UrlPrefix[] {
-  const prefixes = routesOf(labels).map(({ host, path }) => ({ host, path }))
+  const prefixes = parseRoutes(labels).map(({ host, path }) => ({ host, path }))
   const redirectTo = prefixes.find(({ host }) => !isWildcardHost(host))?.host
   if (redirectTo === undefined) return prefixes
   const names = readValidLabel(labels, 'skep.http.redirect') ?? []
@@ -48,10 +48,10 @@ export function sitePrefixes(labels: Labels): readonly UrlPrefix[] {
 }
 
 export const isWildcardHost = (host: string): boolean => host.startsWith('*.')
-export const wildcardFor = (host: string): string => host.replace(/^[^.]+/, '*')
+export const toWildcard = (host: string): string => host.replace(/^[^.]+/, '*')
 /** Whether `pattern` is this host name, or a wildcard for it. */
 export const matchesHost = (pattern: string, host: string): boolean =>
-  pattern === host || (isWildcardHost(pattern) && pattern === wildcardFor(host))
+  pattern === host || (isWildcardHost(pattern) && pattern === toWildcard(host))
 
 /** The labels `skep.http.*` that keep clients out. */
 export const guards = ['allow', 'auth'] as const
@@ -68,8 +68,8 @@ export const guardIds = (labels: Labels): readonly string[] =>
   guardsOf(labels).map((guard) => guardId(guard, labels))
 
 /** Returns the address of a route of the service with these labels. */
-export const urlOf = ({ host, path }: UrlPrefix, labels: Labels): string =>
-  `${tlsOf(labels).mode === 'off' ? 'http' : 'https'}://${host}${path}`
+export const formatSiteUrl = ({ host, path }: UrlPrefix, labels: Labels): string =>
+  `${parseTls(labels).mode === 'off' ? 'http' : 'https'}://${host}${path}`
 export const isSite = (labels: Labels): boolean => labels?.['skep.http'] !== undefined
 export const isProxy = (labels: Labels): boolean => labels?.['skep.http.proxy'] === 'true'
 export const joinsProxyNetwork = (labels: Labels): boolean => isSite(labels) || isProxy(labels)
@@ -87,7 +87,7 @@ export const shadows = ({ host, path, redirectTo }: UrlPrefix, wildcard: UrlPref
 
 /** Returns a route whose port clients can also reach without the proxy. */
 export function publishedRoute({ Labels, EndpointSpec: endpoint }: ServiceSpec): Route | undefined {
-  return routesOf(Labels).find(({ port }) =>
+  return parseRoutes(Labels).find(({ port }) =>
     endpoint?.Ports?.some(({ TargetPort, Protocol }) => TargetPort === port && (Protocol || 'tcp') === 'tcp'),
   )
 }

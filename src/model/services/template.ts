@@ -102,7 +102,7 @@ export function expandContainerSpec(
   context: TemplateContext,
   readSecret: (id: string) => string = () => '',
 ): ContainerSpec {
-  const [struct, steps] = [structOf(context, '*template.Context'), new Steps(mostSteps.spec)]
+  const [struct, steps] = [buildStruct(context, '*template.Context'), new Steps(mostSteps.spec)]
   const expand = expander(struct, steps, functions)
   const expandValue: Expand = (source) => {
     if (!secretAction.test(source)) return expand(source)
@@ -125,7 +125,7 @@ export function expandContainerSpec(
  * It throws a `TemplateError`. Behaviour: moby/swarmkit template/expand.go.
  */
 export function payloadExpander(context: TemplateContext, sources: PayloadSources): Expand {
-  return expander(structOf(context, '*template.PayloadContext'), new Steps(mostSteps.payloads), {
+  return expander(buildStruct(context, '*template.PayloadContext'), new Steps(mostSteps.payloads), {
     ...functions,
     secret: lookup('secret', sources.secrets),
     config: lookup('config', sources.configs),
@@ -196,9 +196,9 @@ function ofName(find: (name: string) => string | undefined): TemplateFunction {
 
 /** Finds a secret by its target, as templated configs do. */
 function mountedSecret({ Secrets = [] }: ContainerSpec, read: (id: string) => string): TemplateFunction {
-  const pathOf = (target = '') => posix.resolve('/run/secrets', target)
+  const resolvePath = (target = '') => posix.resolve('/run/secrets', target)
   return ofName((target) => {
-    const secret = Secrets.find(({ File }) => pathOf(File?.Name) === pathOf(target))
+    const secret = Secrets.find(({ File }) => resolvePath(File?.Name) === resolvePath(target))
     if (secret !== undefined) return read(secret.SecretID ?? '')
     throw new Error(`the service has no secret with the target ${target}: add it to the service's secrets`)
   })
@@ -211,7 +211,7 @@ function lookup(what: string, from: Readonly<Record<string, string>>): TemplateF
   })
 }
 
-function structOf({ service, node, task }: TemplateContext, type: string): TemplateStruct {
+function buildStruct({ service, node, task }: TemplateContext, type: string): TemplateStruct {
   const labels: TemplateMap = { kind: 'map', entries: service.labels }
   const platform: TemplateStruct = {
     kind: 'struct',

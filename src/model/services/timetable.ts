@@ -19,7 +19,7 @@ export interface Timetable {
 const options = { mode: '5-part', fixedTimeRule: 'no-wildcard' } as const
 
 // oxlint-disable-next-line no-restricted-globals -- converts a given time, reads no clock
-const dateOf = (ms: number) => new Date(ms)
+const toDate = (ms: number) => new Date(ms)
 
 const timetablesIn = memoize((timezone: string) =>
   memoize((schedule: string): Timetable => {
@@ -30,16 +30,16 @@ const timetablesIn = memoize((timezone: string) =>
     return {
       after(ms) {
         if (ms < last.fromMs || ms >= last.nextMs)
-          last = { fromMs: ms, nextMs: cron.nextRun(dateOf(ms))?.getTime() ?? lastTimeMs }
+          last = { fromMs: ms, nextMs: cron.nextRun(toDate(ms))?.getTime() ?? lastTimeMs }
         return last.nextMs
       },
-      latest: (ms) => cron.previousRuns(1, dateOf(ms + 1))[0]?.getTime() ?? 0,
+      latest: (ms) => cron.previousRuns(1, toDate(ms + 1))[0]?.getTime() ?? 0,
     }
   }),
 )
 
 /** Returns the times of a schedule that `checkTimetable` has accepted. */
-export function timetableOf({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): Timetable {
+export function createTimetable({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): Timetable {
   return timetablesIn(timezone)(schedule)
 }
 
@@ -55,6 +55,6 @@ export function checkTimetable(
     throw invalid(timezoneLabel, timezone, 'want an IANA time zone, such as Europe/Berlin')
   if (schedule.includes(':') || !Cron.validate(schedule, options).valid)
     throw invalid(label, schedule, 'want minute, hour, day, month and weekday, such as "0 3 * * *"')
-  if (timetableOf({ schedule, timezone }).after(0) === lastTimeMs)
+  if (createTimetable({ schedule, timezone }).after(0) === lastTimeMs)
     throw invalid(label, schedule, 'this day does not exist; want a schedule such as "0 3 * * *"')
 }

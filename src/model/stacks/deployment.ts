@@ -16,7 +16,7 @@ export const replicaStages = ['failed', 'pending', ...stages] as const
 export type ReplicaStage = (typeof replicaStages)[number]
 
 /** Converts a deployment's stored state to an outcome, ignoring certificates and open problems. */
-export function outcomeOf(state: Attempt['state']): (typeof outcomes)[number] {
+export function toOutcome(state: Attempt['state']): (typeof outcomes)[number] {
   return ({ running: 'running', done: 'converged', failed: 'failed', superseded: 'failed' } as const)[state]
 }
 

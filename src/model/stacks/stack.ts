@@ -8,7 +8,7 @@ interface Labelled {
 }
 
 /** The name of the stack that an object belongs to. */
-export function stackOf({ spec }: Labelled): string | undefined {
+export function getStackName({ spec }: Labelled): string | undefined {
   return spec.Labels?.[stackLabel]
 }
 

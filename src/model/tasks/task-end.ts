@@ -1,5 +1,5 @@
 import type { DeploymentCause } from '../stacks/deployment.js'
-import { hostnameOf, type Node, type Task } from '../objects.js'
+import { getHostname, type Node, type Task } from '../objects.js'
 import { neverStarted, type TaskFailure } from './task-failure.js'
 import { taskStateName } from './task-state.js'
 
@@ -11,7 +11,7 @@ const dockersWords =
 export function howItEnded({ status }: Task, node: Node | undefined): string {
   const { state, err, message, failure, container } = status
   const end = { state: taskStateName(state), error: err || message, failure, exitCode: container?.exitCode }
-  return endWords(end, node && ` on ${hostnameOf(node)}`)
+  return endWords(end, node && ` on ${getHostname(node)}`)
 }
 
 /** The text of a cause begins with a verb if a task is to blame. */

@@ -48,7 +48,7 @@ export function isPortless({ status: { portWait } }: Observed): boolean {
 }
 
 /** Returns why connections do not reach the task's container, if its node has found a cause. */
-export function portFaultOf({ status: { portWait } }: Observed): PortFault | undefined {
+export function getPortFault({ status: { portWait } }: Observed): PortFault | undefined {
   return portWait?.kind === 'timed-out' ? portWait.fault : undefined
 }
 

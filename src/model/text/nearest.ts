@@ -12,10 +12,10 @@ export function nearest(wanted: string, names: Iterable<string>): readonly strin
 
 /** Returns the fraction of letter pairs that two names have in common, from 0 to 1. */
 function similarity(a: string, b: string): number {
-  const pairsOf = (name: string) => {
+  const listPairs = (name: string) => {
     const text = `.${name.slice(0, comparedCharacters)}`
     return new Set(Array.from(text, (_, at) => text.slice(at, at + 2)))
   }
-  const [left, right] = [pairsOf(a), pairsOf(b)]
+  const [left, right] = [listPairs(a), listPairs(b)]
   return (2 * [...left].filter((pair) => right.has(pair)).length) / (left.size + right.size)
 }

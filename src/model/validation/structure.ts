@@ -14,7 +14,7 @@ export interface Structure {
 }
 
 /** Describes the first place where a value lacks a structure, such as `/Spec/Name must be string`. */
-export function mismatchOf(structure: Structure, value: unknown, path = ''): string | undefined {
+export function findMismatch(structure: Structure, value: unknown, path = ''): string | undefined {
   const { type, nullable, required = [], properties = {}, items } = structure
   if (type === undefined || (value === null && nullable === true)) return undefined
   if (!hasType(value, type)) return `${path} must be ${type}`
@@ -23,7 +23,7 @@ export function mismatchOf(structure: Structure, value: unknown, path = ''): str
   if (missing !== undefined) return `${path} must have ${missing}`
   for (const [key, member] of Object.entries(value)) {
     const inner = Object.hasOwn(properties, key) ? properties[key] : items
-    const mismatch = inner && member !== undefined && mismatchOf(inner, member, `${path}/${key}`)
+    const mismatch = inner && member !== undefined && findMismatch(inner, member, `${path}/${key}`)
     if (mismatch) return mismatch
   }
   return undefined

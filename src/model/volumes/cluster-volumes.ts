@@ -48,11 +48,11 @@ export function reclaimed(status: VolumePublishStatus): VolumePublishStatus {
 }
 
 /** Whether the plugin `name`, such as `ceph:latest`, is the volume's driver. The spec may omit `:latest`. */
-export function isPluginOf({ spec }: Pick<Volume, 'spec'>, name: string | undefined): boolean {
+export function isVolumePlugin({ spec }: Pick<Volume, 'spec'>, name: string | undefined): boolean {
   return name === spec.Driver.Name || name === `${spec.Driver.Name}:latest`
 }
 
 /** Returns what the volume's plugin reports about a node, or undefined if the node lacks the plugin. */
-export function pluginOn({ description }: Node, volume: Volume) {
-  return description?.CSIInfo?.find(({ PluginName }) => isPluginOf(volume, PluginName))
+export function findNodePlugin({ description }: Node, volume: Volume) {
+  return description?.CSIInfo?.find(({ PluginName }) => isVolumePlugin(volume, PluginName))
 }

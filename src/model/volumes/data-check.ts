@@ -56,21 +56,21 @@ export function mismatchText(
     return `${subject} has no files, but was on a network share: mount the share, or put a file there to start without it`
   const use = inline(argv('skep volume use', volume.source, hostname))
   if (expected.oldSinceMs !== undefined && mayHaveData(facts))
-    return `${subject} is an old copy from ${secondOf(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
-  const fault = obstacleOf(facts, expected.marker)
+    return `${subject} is an old copy from ${formatSecond(expected.oldSinceMs)}: run ${use} to start on it, or move its files away to start empty`
+  const fault = findBlockingDifference(facts, expected.marker)
   if (fault === undefined) return undefined
   const forget = inline(argv('skep volume forget', volume.source, { '--node': hostname }))
   return `${subject} ${fault}: put the right data back, or run ${use} to accept what is there, or ${forget} to start without the data`
 }
 
 /**
- * Like `faultOf`, but returns only the differences that keep a task from starting. Files without a marker are the user's
+ * Like `describeDifference`, but returns only the differences that keep a task from starting. Files without a marker are the user's
  * will, such as a fresh clone or an unpacked archive. A folder that had no files has lost none.
  */
-export function obstacleOf(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
+export function findBlockingDifference(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
   if (facts.marker === undefined && (facts.isBlank === false || marker?.hasFiles === false)) return undefined
   const isReplaced = marker?.id !== undefined && facts.marker?.id === replacementId(marker.id)
-  return faultOf(facts, isReplaced ? { ...marker, id: replacementId(marker.id) } : marker)
+  return describeDifference(facts, isReplaced ? { ...marker, id: replacementId(marker.id) } : marker)
 }
 
 /**
@@ -82,18 +82,18 @@ export function replacementId(formerId: string): string {
 }
 
 /** Says how the data differs from its record, such as `no longer exists`. */
-export function faultOf(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
+export function describeDifference(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
   if (marker === undefined) return undefined
   if (!facts.exists) return 'no longer exists'
   const found = facts.marker
   if (found?.retiredAtMs !== undefined && found.retiredAtMs !== marker.retiredAtMs)
-    return `is an old copy from ${secondOf(found.retiredAtMs)}`
+    return `is an old copy from ${formatSecond(found.retiredAtMs)}`
   const isEmptied = marker.hasFiles === true && facts.hasFiles === false
   if (isEmptied && (marker.id === undefined || found?.id !== marker.id)) return 'is empty, but had files'
   if (marker.id === undefined) return undefined
   if (found?.id !== marker.id) return 'is not the folder that was used before'
   if (found.atMs >= marker.atMs) return undefined
-  return `has data from ${secondOf(found.atMs)}, but was in use until ${secondOf(marker.atMs)}`
+  return `has data from ${formatSecond(found.atMs)}, but was in use until ${formatSecond(marker.atMs)}`
 }
 
 /** Explains that a container outside the swarm writes to a task's data, with the remedy. */
@@ -102,6 +102,6 @@ export function writerText(volume: VolumeName, hostname: string, container: stri
 }
 
 /** Formats Unix ms without the fraction of the second. */
-export function secondOf(unixMs: number): string {
+export function formatSecond(unixMs: number): string {
   return formatTime(Math.floor(unixMs / 1000) * 1000)
 }

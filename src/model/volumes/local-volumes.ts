@@ -42,21 +42,21 @@ export function replicaName(task: Pick<Task, 'serviceAnnotations' | 'slot' | 'jo
 }
 
 /** Extracts the service name from a `replicaName`: `db.1` → `db`. */
-export function serviceNameIn(replica: string): string {
+export function parseServiceName(replica: string): string {
   return replica.replace(/\.\d+$/, '')
 }
 
 /** Extracts the slot from a `replicaName`: `db.1` → 1. Undefined for a job. */
-export function slotIn(replica: string): number | undefined {
+export function parseSlot(replica: string): number | undefined {
   const digits = /\.(\d+)$/.exec(replica)?.[1]
   return digits === undefined ? undefined : Number(digits)
 }
 
 /** Whether a host path is `folder` or lies below it. */
 export function isWithin(path: string, folder: string): boolean {
-  const namesOf = (text: string) => text.split('/').filter((name) => name !== '' && name !== '.')
-  const names = namesOf(path)
-  return namesOf(folder).every((name, at) => name === names[at])
+  const splitPath = (text: string) => text.split('/').filter((name) => name !== '' && name !== '.')
+  const names = splitPath(path)
+  return splitPath(folder).every((name, at) => name === names[at])
 }
 
 /** Whether both names are host paths, and the first lies below the second. */
@@ -106,7 +106,7 @@ const none: readonly never[] = []
  * Returns the named local volumes and writable bind mounts of a spec, and the read-only bind mounts whose paths
  * `skep.data` names. Templates are not expanded.
  */
-export function localMountsIn({
+export function listSpecMounts({
   Labels,
   TaskTemplate,
 }: Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>): readonly LocalMount[] {
@@ -114,7 +114,12 @@ export function localMountsIn({
   if (mounts === undefined) return none
   return mounts.flatMap((mount, index): readonly LocalMount[] => {
     const { Type: type, Source: source = '', ReadOnly: isReadOnly = false } = mount
-    const common = { index, target: targetOf(mount), subpath: mount.VolumeOptions?.Subpath ?? '', isReadOnly }
+    const common = {
+      index,
+      target: getMountTarget(mount),
+      subpath: mount.VolumeOptions?.Subpath ?? '',
+      isReadOnly,
+    }
     if (type === 'volume') return source !== '' && isLocalVolume(mount) ? [{ type, source, ...common }] : none
     if ((type || 'bind') !== 'bind' || systemPath.test(source)) return none
     if (isReadOnly && readValidLabel(Labels, 'skep.data')?.includes(common.target) !== true) return none
@@ -123,7 +128,7 @@ export function localMountsIn({
 }
 
 /** Returns a mount's path in the container, normalised. */
-export function targetOf({ Target = '' }: Mount): string {
+export function getMountTarget({ Target = '' }: Mount): string {
   return posix.resolve('/', Target)
 }
 
@@ -166,7 +171,7 @@ export function hasLocalMounts({
   spec,
   serviceAnnotations,
 }: Pick<Task, 'spec' | 'serviceAnnotations'>): boolean {
-  return localMountsIn({ Labels: serviceAnnotations.labels, TaskTemplate: spec }).length > 0
+  return listSpecMounts({ Labels: serviceAnnotations.labels, TaskTemplate: spec }).length > 0
 }
 
 /** Paths that hold no data: sockets, kernel interfaces and the time zone. Compose files often mount them writable. */
@@ -202,7 +207,7 @@ const anyNode = {
 }
 
 /** Expands all placeholders but those of the node and the task's ID. Returns '' if the template is invalid. */
-function sourceFor(source: string, replica: ReplicaIdentity): string {
+function expandSource(source: string, replica: ReplicaIdentity): string {
   if (!source.includes('{{')) return source
   const context = taskTemplateContext({ ...replica, id: anyTaskId }, anyNode)
   const expand = () => expandContainerSpec({ Mounts: [{ Source: source }] }, context).Mounts?.[0]?.Source
@@ -215,16 +220,16 @@ function sourceFor(source: string, replica: ReplicaIdentity): string {
  * volume has the same name before and after scheduling. Omits volumes whose name contains the task ID, because no later
  * task can use them.
  */
-export function localMountsOf(task: ReplicaIdentity & Pick<Task, 'spec'>): readonly LocalMount[] {
-  const mounts = localMountsIn({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
+export function listTaskMounts(task: ReplicaIdentity & Pick<Task, 'spec'>): readonly LocalMount[] {
+  const mounts = listSpecMounts({ Labels: task.serviceAnnotations.labels, TaskTemplate: task.spec })
   if (!mounts.some(isTemplate)) return mounts
   return mounts
-    .map((mount) => ({ ...mount, source: sourceFor(mount.source, task) }))
+    .map((mount) => ({ ...mount, source: expandSource(mount.source, task) }))
     .filter(({ source }) => source !== '' && !source.includes(anyTaskId))
 }
 
 /** Builds the task fields that mount templates need for one slot. A service without an ID uses its name instead. */
-export function replicaOf(
+export function buildReplicaIdentity(
   { id, spec }: { readonly id?: string; readonly spec: ServiceSpec },
   slot: number,
 ): ReplicaIdentity & Pick<Task, 'spec'> {
@@ -232,8 +237,12 @@ export function replicaOf(
   return { spec: TaskTemplate, slot, serviceId: id ?? name, serviceAnnotations: { name, labels } }
 }
 
-export function dataIdOf({ Type, Source = '', VolumeOptions }: Mount, replica: ReplicaIdentity): DataId {
-  return { type: Type || 'bind', source: sourceFor(Source, replica), subpath: VolumeOptions?.Subpath ?? '' }
+export function getDataId({ Type, Source = '', VolumeOptions }: Mount, replica: ReplicaIdentity): DataId {
+  return {
+    type: Type || 'bind',
+    source: expandSource(Source, replica),
+    subpath: VolumeOptions?.Subpath ?? '',
+  }
 }
 
 /** The only definition of "the same data". The refusals of a deployment and the status both use it. */
@@ -242,8 +251,8 @@ export function isSameData(a: DataId, b: DataId): boolean {
   return a.type === b.type && isSame(a.source, b.source) && isSame(a.subpath, b.subpath)
 }
 
-/** Expands the node placeholders that `localMountsOf` leaves in a name. */
-export function volumeOn(
+/** Expands the node placeholders that `listTaskMounts` leaves in a name. */
+export function expandVolumeName(
   { type, source }: VolumeName,
   { id, hostname, platform }: Parameters<typeof taskTemplateContext>[1],
 ): VolumeName {
@@ -257,9 +266,13 @@ export function volumeOn(
   }
 }
 
-/** Like `volumeOn`, for a node of the store. */
+/** Like `expandVolumeName`, for a node of the store. */
 export function volumeOnNode(name: VolumeName, { id, description }: Node): VolumeName {
-  return volumeOn(name, { id, hostname: description?.Hostname ?? id, platform: description?.Platform ?? {} })
+  return expandVolumeName(name, {
+    id,
+    hostname: description?.Hostname ?? id,
+    platform: description?.Platform ?? {},
+  })
 }
 
 /** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */

@@ -1,7 +1,7 @@
 // Each local mount is data or scratch. `manager/data/DESIGN.md` says what follows from that.
 import { memoize } from '../../env/memoize.js'
 import { readValidLabel } from '../labels/index.js'
-import { isTemplate, localMountsIn, volumeKey, type LocalMount } from './local-volumes.js'
+import { isTemplate, listSpecMounts, volumeKey, type LocalMount } from './local-volumes.js'
 import { isGlobal } from '../services/service-mode.js'
 import type { ServiceSpec } from '../spec/index.js'
 
@@ -53,17 +53,17 @@ function isOfAnyReplica(spec: ServiceSpec, target: string): boolean {
 /** Cached, because each task asks for each of its mounts. `e2e/attacks/users` has 5,000 of them. */
 const commonTargetsOf = memoize(
   (spec: ServiceSpec): ReadonlySet<string> =>
-    new Set(localMountsIn(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.target))),
+    new Set(listSpecMounts(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.target))),
 )
 
 /** Returns the local mounts of a spec that are data. Templates are not expanded. */
-export function dataMountsIn(spec: ServiceSpec): readonly LocalMount[] {
-  return localMountsIn(spec).filter((mount) => isData(spec, mount))
+export function listDataMounts(spec: ServiceSpec): readonly LocalMount[] {
+  return listSpecMounts(spec).filter((mount) => isData(spec, mount))
 }
 
 /** Returns the `volumeKey` of the data that all tasks of a service share, because its name is not a template. */
 export function commonVolumeKeys(spec: ServiceSpec): readonly string[] {
-  return dataMountsIn(spec)
+  return listDataMounts(spec)
     .filter((mount) => !isTemplate(mount))
     .map(volumeKey)
 }

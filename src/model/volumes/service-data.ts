@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import { tryParseJson } from '../text/json.js'
-import { localMountsIn, targetOf } from './local-volumes.js'
+import { listSpecMounts, getMountTarget } from './local-volumes.js'
 import { isData, isDeclaredScratch } from './mount-kinds.js'
 import { commandLine } from '../text/shell.js'
 import type { Mount, ServiceSpec } from '../spec/index.js'
@@ -48,7 +48,7 @@ export interface ServiceData {
 
 /** Returns the mounts in which a service can store files that outlive its tasks, on a node or elsewhere. */
 export function writableMounts(spec: ServiceSpec): readonly Mount[] {
-  const local = localMountsIn(spec)
+  const local = listSpecMounts(spec)
   return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? []).filter((mount, at) => {
     const { Type: type, Source: source = '', ReadOnly, VolumeOptions: options } = mount
     if (ReadOnly === true || source === '' || source.includes('.Task.ID')) return false
@@ -59,12 +59,12 @@ export function writableMounts(spec: ServiceSpec): readonly Mount[] {
 
 /** Returns the writable mounts that a deployment protects: all but the declared scratch. */
 export function protectedMounts(spec: ServiceSpec): readonly Mount[] {
-  return writableMounts(spec).filter((mount) => !isDeclaredScratch(spec, targetOf(mount)))
+  return writableMounts(spec).filter((mount) => !isDeclaredScratch(spec, getMountTarget(mount)))
 }
 
 /** Returns the `Target` of each mount that is data, on a node or elsewhere. */
 export function dataTargets(spec: ServiceSpec): readonly string[] {
-  const [local, kept] = [localMountsIn(spec), protectedMounts(spec)]
+  const [local, kept] = [listSpecMounts(spec), protectedMounts(spec)]
   return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
     .filter((mount, at) => {
       const onNode = local.find(({ index }) => index === at)
@@ -74,7 +74,7 @@ export function dataTargets(spec: ServiceSpec): readonly string[] {
 }
 
 export function mountAt({ TaskTemplate: task }: ServiceSpec, target: string): Mount | undefined {
-  return task?.ContainerSpec?.Mounts?.find((mount) => targetOf(mount) === target)
+  return task?.ContainerSpec?.Mounts?.find((mount) => getMountTarget(mount) === target)
 }
 
 /** Returns a mount's type, source and target, with the paths normalised. */

@@ -7,7 +7,7 @@ import type { ManagerContext, ManagerPart } from '../../manager/part.js'
 import { isOnDataPath, tunnelPort } from '../../model/networks/data-path.js'
 import { sendsEncrypted } from '../../model/networks/encryption.js'
 import type { Recovery } from '../../manager/bootstrap.js'
-import { hostnameOf, type Cluster } from '../../model/objects.js'
+import { getHostname, type Cluster } from '../../model/objects.js'
 import type { Store, View } from '../../store/store.js'
 import { reachabilityCall, tunnelCall, writeCall } from '../../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
@@ -118,7 +118,7 @@ export class ManagerServer {
       const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
       const calleeOf: CalleeOf = (nodeId) => {
         const node = replica.store.view.nodes.get(nodeId)
-        return tunnels.calleeOf(nodeId, node === undefined ? nodeId : hostnameOf(node))
+        return tunnels.calleeOf(nodeId, node === undefined ? nodeId : getHostname(node))
       }
       const manager = newManager(env, replica, { leader, calleeOf }, { ...options, state })
       followUnlockKey(env, replica.store, keys)

@@ -1,8 +1,8 @@
 import { DatabaseError } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { isFull, pressureOn, pressureText, type DiskPressure } from '../../model/nodes/disk.js'
+import { isFull, findWorstPressure, pressureText, type DiskPressure } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
-import { hostnameOf, type Task } from '../../model/objects.js'
+import { getHostname, type Task } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 
 export const diskPollMs = 2000
@@ -24,7 +24,7 @@ export function orphanedTasks({ tasks, services }: View): readonly Task[] {
 /** Names the other nodes that still have tasks of removed services, except nodes that are down. */
 export function hostsWithOrphans(view: View, ownId: string): readonly string[] {
   const nodes = new Set(orphanedTasks(view).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []))
-  return [...nodes].filter(({ id, status }) => id !== ownId && status.state !== 'down').map(hostnameOf)
+  return [...nodes].filter(({ id, status }) => id !== ownId && status.state !== 'down').map(getHostname)
 }
 
 /** The error for a removal that is committed, but could not be carried out. */
@@ -56,7 +56,7 @@ export class FullDiskPause {
   }
 
   get pressure(): DiskPressure | undefined {
-    return pressureOn([{ ...this.#env.files.space(this.#path), path: this.#path }])
+    return findWorstPressure([{ ...this.#env.files.space(this.#path), path: this.#path }])
   }
 
   get isDiskFull(): boolean {

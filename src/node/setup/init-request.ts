@@ -8,7 +8,7 @@ import {
   initialSwarmSpec,
 } from '../../model/cluster/cluster-defaults.js'
 import { formatIpSubnet, parseIpSubnet } from '../../model/networks/ip.js'
-import { reservedSubnetIn } from '../../model/networks/reserved-ranges.js'
+import { findReservedSubnet } from '../../model/networks/reserved-ranges.js'
 import type { CAConfig, SwarmInitRequest, SwarmSpec } from '../../model/spec/index.js'
 import { availabilityOf } from './join-request.js'
 
@@ -68,7 +68,7 @@ function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | '
   for (const pool of pools ?? []) {
     const parsed = parseIpSubnet(pool)
     if (parsed?.family !== 4) throw badRequest(`invalid CIDR address: ${pool}`)
-    const reserved = reservedSubnetIn(parsed)
+    const reserved = findReservedSubnet(parsed)
     if (reserved !== undefined) {
       throw badRequest(
         `address pool ${pool} overlaps with ${formatIpSubnet(reserved)}, which the swarm itself uses between its nodes`,

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import type { NetworkInterface } from '../../env/io.js'
-import { clusterOf } from '../../model/cluster/cluster-of.js'
+import { getCluster } from '../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../model/errors.js'
 import { mergedSwarmSpec } from '../../model/cluster/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../../model/objects.js'
@@ -105,7 +105,7 @@ export async function mergeSettings(
   request: SwarmInitRequest,
   plan: InitPlan,
 ): Promise<void> {
-  const cluster = clusterOf(view)
+  const cluster = getCluster(view)
   if (cluster === undefined) throw new SwarmError('Internal', 'the new cluster has no cluster object')
   const spec = mergedSwarmSpec(cluster.spec, request.Spec, request.AutoLockManagers ?? false)
   const addressing = {

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { wrongState } from '../../model/errors.js'
-import { localMountsOf, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import { taskName } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -102,12 +102,12 @@ async function refuseEndedTask(
       (taskName(task) === reference.replace(/^\//, '') || container?.containerId.startsWith(reference)),
   )
   if (ended === undefined) return
-  const written = localMountsOf(ended.task).flatMap((mount) => (mount.isReadOnly ? [] : volumeKey(mount)))
+  const written = listTaskMounts(ended.task).flatMap((mount) => (mount.isReadOnly ? [] : volumeKey(mount)))
   const successor = tasks.find(
     ({ task, status: { state } }) =>
       (state === TaskState.Starting || state === TaskState.Running) &&
       replicaName(task) === replicaName(ended.task) &&
-      localMountsOf(task).some(
+      listTaskMounts(task).some(
         (mount) =>
           written.includes(volumeKey(mount)) &&
           task.data?.expected?.some(({ index }) => index === mount.index),

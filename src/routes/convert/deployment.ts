@@ -10,7 +10,7 @@ import {
 import { listDeployments, isAttempted, type Attempted } from '../../manager/policy/deployments.js'
 import type { Attempt } from '../../model/stacks/deployment.js'
 import { isOneOff } from '../../model/services/one-off.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { formatTime } from '../../model/text/time.js'
 import type { TimedView, View } from '../../store/store.js'
 import type { DeploymentResponse } from '../schema/types.js'
@@ -39,7 +39,7 @@ export function toDeployment({ stack, number, attempt }: Attempted): DeploymentR
 }
 
 export function stackNames(view: View): readonly string[] {
-  const names = view.services.unsorted().flatMap((one) => (!isOneOff(one.spec) && stackOf(one)) || [])
+  const names = view.services.unsorted().flatMap((one) => (!isOneOff(one.spec) && getStackName(one)) || [])
   return [...new Set(names)].sort()
 }
 

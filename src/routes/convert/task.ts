@@ -1,7 +1,7 @@
 import { memoize } from '../../env/memoize.js'
 import type { ContainerStatus, Network, Task, TaskNetwork } from '../../model/objects.js'
 import type { TaskSpec } from '../../model/spec/index.js'
-import { awaitsPorts, portFaultOf } from '../../model/tasks/task-predicates.js'
+import { awaitsPorts, getPortFault } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { formatTime } from '../../model/text/time.js'
 import { toPorts } from './service.js'
@@ -67,7 +67,7 @@ const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
 
 function shownStatus(task: Task): Task['status'] {
   if (!awaitsPorts(task)) return task.status
-  return { ...task.status, state: TaskState.Starting, message: portFaultOf(task)?.text ?? 'starting' }
+  return { ...task.status, state: TaskState.Starting, message: getPortFault(task)?.text ?? 'starting' }
 }
 
 function toTaskStatus(task: Task): object {

@@ -180,8 +180,8 @@ function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
     filters.allows('image', event.id) &&
     objectKeys.every(
       (key) =>
-        filters.allowsPrefixOf(key, event.id) ||
-        filters.allowsPrefixOf(key, event.attributes.name ?? '') ||
+        filters.allowsPrefix(key, event.id) ||
+        filters.allowsPrefix(key, event.attributes.name ?? '') ||
         (event.type === 'task' && isOf(key, event, filters)),
     ) &&
     filters.allowsLabels('label', event.attributes)
@@ -190,7 +190,7 @@ function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
 
 function isOf(key: string, { attributes }: SwarmEvent, filters: Filters): boolean {
   return [ownValue(attributes, key), attributes[`${key}.name`]].some(
-    (value) => value !== undefined && filters.allowsPrefixOf(key, value),
+    (value) => value !== undefined && filters.allowsPrefix(key, value),
   )
 }
 

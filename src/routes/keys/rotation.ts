@@ -4,7 +4,7 @@ import type { RotationRequest } from '../../manager/keys/key-state.js'
 import { stateHolders } from '../../manager/keys/own-keys.js'
 import { existingCluster } from '../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../model/errors.js'
-import { hostnameOf } from '../../model/objects.js'
+import { getHostname } from '../../model/objects.js'
 import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/schema.js'
 import { dataKeyCall } from '../../wire/calls/data-key-call.js'
@@ -32,7 +32,7 @@ async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
       .calleeOf(node.id)
       .call(dataKeyCall, null, { purpose: 'skep keys rotate' })
       .catch((cause: unknown) => {
-        const text = `manager ${hostnameOf(node)} has not replaced its data key: ${errorText(cause)}`
+        const text = `manager ${getHostname(node)} has not replaced its data key: ${errorText(cause)}`
         throw new SwarmError('Unavailable', text, { cause })
       })
   }

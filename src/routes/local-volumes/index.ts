@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findNode } from '../../manager/control/lookup.js'
 import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
-import { secondOf, toMarker } from '../../model/volumes/data-check.js'
+import { formatSecond, toMarker } from '../../model/volumes/data-check.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import {
   parseVolumeName,
@@ -9,7 +9,7 @@ import {
   volumeKey,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import { hostnameOf, type Node, type DataMarker } from '../../model/objects.js'
+import { getHostname, type Node, type DataMarker } from '../../model/objects.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
@@ -71,8 +71,8 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     })
     const lastUsedMs = marker.atMs || oldSinceMs
     return sendJson(reply, {
-      node: { nodeId: node.id, hostname: hostnameOf(node) },
-      ...(lastUsedMs !== undefined && { lastUsedAt: secondOf(lastUsedMs) }),
+      node: { nodeId: node.id, hostname: getHostname(node) },
+      ...(lastUsedMs !== undefined && { lastUsedAt: formatSecond(lastUsedMs) }),
       former,
     })
   })
@@ -107,7 +107,7 @@ export function findReadyNode(view: View, ref: string): Node {
 /** Asks a node for its copy. @throws {SwarmError} Unavailable if it does not answer; NotFound if it has no copy. */
 async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): Promise<DataMarker> {
   const [facts] = (await inspect(node, [volume])) ?? []
-  const subject = `${volumeKey(volume)} on ${hostnameOf(node)}`
+  const subject = `${volumeKey(volume)} on ${getHostname(node)}`
   if (facts === undefined)
     throw new SwarmError(
       'Unavailable',
@@ -162,10 +162,11 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
       ),
     )
   const restored = restore && {
-    restoredFrom: secondOf(restore.snapshot.atMs),
+    restoredFrom: formatSecond(restore.snapshot.atMs),
     ...(lacking.length > 0 && { lacking }),
     warnings: restoreWarnings(view, move),
-    ...(state === 'stopping' && leaseEnds.length > 0 && { leaseEndsAt: secondOf(Math.max(...leaseEnds)) }),
+    ...(state === 'stopping' &&
+      leaseEnds.length > 0 && { leaseEndsAt: formatSecond(Math.max(...leaseEnds)) }),
     ...(recovery && {
       recovery: {
         replica: restore.replica ?? '',

@@ -1,17 +1,17 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { secondOf } from '../../model/volumes/data-check.js'
+import { formatSecond } from '../../model/volumes/data-check.js'
 import {
   anonymousName,
   isChosen,
   isCurrent,
   isTemplate,
   parseVolumeName,
-  serviceNameIn,
+  parseServiceName,
   replicaName,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
-import { hostnameOf, type LocalVolume, type Node } from '../../model/objects.js'
+import { getHostname, type LocalVolume, type Node } from '../../model/objects.js'
 import { listBackups, findCopy, isUnknown, tasksUsing } from '../../manager/data/copies.js'
 import type { View } from '../../store/schema.js'
 import { findActiveMove } from '../../manager/data/moves.js'
@@ -95,7 +95,7 @@ async function askNode(
   node: Node,
   request: { readonly paths: readonly string[]; readonly skipSizes: boolean },
 ): Promise<NodeReport> {
-  const hostname = hostnameOf(node)
+  const hostname = getHostname(node)
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
   try {
@@ -117,7 +117,7 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   )
   const users = [...new Set([...(copy?.users ?? []), ...running])].toSorted()
   const removedUsers = users.filter(
-    (replica) => view.services.countBy('name', serviceNameIn(replica).toLowerCase()) === 0,
+    (replica) => view.services.countBy('name', parseServiceName(replica).toLowerCase()) === 0,
   )
   const move = findActiveMove(view, volume.source)
   const recorded = copy !== undefined && isChosen(copy)
@@ -128,7 +128,7 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   else if (move?.to.nodeId === nodeId) status = `arriving from ${move.from.hostname}`
   else if (left !== undefined && users.length === 0) status = left
   else if (copy?.isNewer) status = 'newer copy from before the swarm was restored'
-  else if (copy?.oldSinceMs !== undefined) status = `old copy from ${secondOf(copy.oldSinceMs)}`
+  else if (copy?.oldSinceMs !== undefined) status = `old copy from ${formatSecond(copy.oldSinceMs)}`
   else if (!recorded && users.length === 0 && !isUnknown(view, volume)) status = 'other copy'
   else if (removedUsers.length > 0 && removedUsers.length === users.length)
     status = `kept for the removed ${removedUsers.join(', ')}`
@@ -144,7 +144,7 @@ function describeBackups(
   const { last } = listBackups(view, source).find(({ id }) => replicas.includes(id)) ?? {}
   const hasFailed = replicas.some((replica) => view.backups.get(replica)?.failure !== undefined)
   return {
-    ...(last && { lastBackupAt: secondOf(last.snapshot?.atMs ?? last.atMs) }),
+    ...(last && { lastBackupAt: formatSecond(last.snapshot?.atMs ?? last.atMs) }),
     ...(hasFailed && { hasBackupFailed: true }),
   }
 }

@@ -1,9 +1,9 @@
 // Decides which volumes a stack's removal may delete. Pure.
 import { isNamedAfter } from '../../model/access/access.js'
-import { serviceNameIn } from '../../model/volumes/local-volumes.js'
+import { parseServiceName } from '../../model/volumes/local-volumes.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
-import { stackLabel, stackOf } from '../../model/stacks/stack.js'
+import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import type { StackVolume } from '../schema/lifecycle.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
@@ -15,7 +15,7 @@ export function specsOfStack(view: View, stack: string): readonly WithName<Servi
   const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
   return [
     ...view.services.by('stack', stack).flatMap(liveReleases),
-    ...removed.filter((one) => stackOf(one) === stack),
+    ...removed.filter((one) => getStackName(one) === stack),
   ].map(({ spec }) => spec)
 }
 
@@ -36,7 +36,7 @@ export function fateOf(
   { stack, specs, isConfined }: VolumeOwner,
   { name, stackName, users, containers, driver, absence }: ListedVolume,
 ): Pick<StackVolume, 'action' | 'note'> | undefined {
-  const isOwn = (replica: string) => specs.some(({ Name }) => Name === serviceNameIn(replica))
+  const isOwn = (replica: string) => specs.some(({ Name }) => Name === parseServiceName(replica))
   if ((stackName !== stack && !users.some(isOwn)) || name.includes('{{')) return undefined
   const leave = (note: string) => ({ action: 'leave', note }) as const
   if (driver === 'bind') return leave('it is a path of the host')
@@ -48,7 +48,7 @@ export function fateOf(
   if (mounts.length === 0 && (stackName !== stack || !isNamedAfter(stack, name)))
     return leave('the stack no longer declares it')
   if (isConfined && !isNamedAfter(stack, name)) return leave('only an administrator can delete it')
-  const isShared = servicesMounting(view, name).some((one) => stackOf(one) !== stack)
+  const isShared = servicesMounting(view, name).some((one) => getStackName(one) !== stack)
   const hasOtherUsers = users.some((replica) => !isOwn(replica) && !isNamedAfter(stack, replica))
   if (isShared || hasOtherUsers || (stackName ?? stack) !== stack)
     return leave('it is shared outside the stack')

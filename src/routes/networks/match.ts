@@ -3,7 +3,7 @@ import { hasErrno, tryOr } from '../../env/expected-errors.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import { predefinedNetworks } from '../../model/validation/names.js'
 import type { NetworkInspect } from '../convert/network.js'
-import { booleanOf, type Filters } from '../../model/filters.js'
+import { parseBooleanFilter, type Filters } from '../../model/filters.js'
 
 export const listFilterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type']
 
@@ -48,7 +48,7 @@ export function selectNetworks(
 export function wantsDangling(filters: Filters): boolean | undefined {
   const values = filters.get('dangling')
   if (values.length === 0) return undefined
-  const isDangling = booleanOf(values)
+  const isDangling = parseBooleanFilter(values)
   if (isDangling === undefined) {
     throw badRequest(`invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`)
   }

@@ -19,7 +19,7 @@ import {
   type Attempted,
 } from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
-import { outcomeOf, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
+import { toOutcome, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
 import { notFound } from '../../model/errors.js'
 import { monitorPeriodMs } from '../../model/services/monitor-period.js'
 import type { Service, Task } from '../../model/objects.js'
@@ -183,7 +183,7 @@ function progressOf(
   const { view, nowMs } = facts
   const { open, warnings } = findProblems(facts, scopeOf(view, name, shown))
   const progress = {
-    outcome: outcomeOf(state),
+    outcome: toOutcome(state),
     ...(cause && { cause }),
     services: describeServices(env, facts, shown, true),
     problems: open,
@@ -199,7 +199,7 @@ function progressOf(
   // A verdict that needs no monitor period is ahead of the services' own outcomes.
   const services = progress.services.map((one) =>
     one.outcome === 'running' && names.includes(one.serviceName)
-      ? { ...one, outcome: outcomeOf(state) }
+      ? { ...one, outcome: toOutcome(state) }
       : one,
   )
   return { ...progress, services, ...conclude(progress, names, mayBeStarting) }

@@ -1,4 +1,4 @@
-import { clusterOf, type ClusterView } from '../../model/cluster/cluster-of.js'
+import { getCluster, type ClusterView } from '../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../model/errors.js'
 
 /**
@@ -10,7 +10,7 @@ const remoteAccessLabel = 'skep.remote-access'
 
 /** @throws {SwarmError} PermissionDenied if the swarm has the label `skep.remote-access=off`. */
 export function mustAllowRemoteAccess(view: ClusterView): void {
-  if (clusterOf(view)?.spec.Labels?.[remoteAccessLabel] !== 'off') return
+  if (getCluster(view)?.spec.Labels?.[remoteAccessLabel] !== 'off') return
   throw new SwarmError(
     'PermissionDenied',
     `containers on other nodes cannot be reached, because the swarm's label ${remoteAccessLabel} is off`,

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../../manager/control/lookup.js'
-import { cronRulesOf, nextRunMs, type EndedRun } from '../../model/services/cron.js'
+import { parseCronRules, nextRunMs, type EndedRun } from '../../model/services/cron.js'
 import type { Service } from '../../model/objects.js'
 import { formatTime } from '../../model/text/time.js'
 import { sendJson } from '../http/response.js'
@@ -19,7 +19,7 @@ export function runRoute(app: FastifyInstance): void {
 
 /** Describes a cron job for `/skep/v1/status`. Undefined for other services, and while it is stopped. @param nowMs Unix time. */
 export function cronStateOf({ spec, cron, isStopped }: Service, nowMs: number): CronState | undefined {
-  const rules = cron && cronRulesOf(spec.Labels)
+  const rules = cron && parseCronRules(spec.Labels)
   if (cron === undefined || rules === undefined || isStopped) return undefined
   const { handled, run, lastRun } = cron
   return {

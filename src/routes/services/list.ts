@@ -5,7 +5,7 @@ import type { NodeOf } from '../../manager/orchestrator/node.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { runsNoTasks } from '../../model/services/releases.js'
 import type { Node, Service, Task } from '../../model/objects.js'
-import { isGlobal, modeOf } from '../../model/services/service-mode.js'
+import { isGlobal, getServiceMode } from '../../model/services/service-mode.js'
 import { awaitsPorts, hasCompleted } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isSeenRunning } from '../../manager/orchestrator/status/slot-state.js'
@@ -51,9 +51,9 @@ function selectServices(services: readonly Service[], filters: Filters): readonl
   const runtimes = filters.has('runtime') ? filters.get('runtime') : ['container']
   const selected = services.filter(
     ({ id, spec }) =>
-      filters.allowsPrefixOf('id', id) &&
-      filters.allowsPrefixOf('name', spec.Name) &&
-      filters.allows('mode', modeOf(spec)) &&
+      filters.allowsPrefix('id', id) &&
+      filters.allowsPrefix('name', spec.Name) &&
+      filters.allows('mode', getServiceMode(spec)) &&
       runtimes.includes(spec.TaskTemplate?.Runtime ?? 'container') &&
       filters.allowsLabels('label', spec.Labels),
   )

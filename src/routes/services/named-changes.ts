@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { listDeployments } from '../../manager/policy/deployments.js'
 import { hidden } from '../../model/access/visibility.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { SpecChange } from '../schema/types.js'
 
@@ -23,7 +23,7 @@ export function namedChanges(
   planned?: PlannedRelease,
 ): readonly SpecChange[] {
   function releaseOf(spec: ServiceSpec) {
-    const first = listDeployments(view, stackOf({ spec })).find(({ services }) =>
+    const first = listDeployments(view, getStackName({ spec })).find(({ services }) =>
       services.some((one) => one.Name === spec.Name && imageOf(one) === imageOf(spec)),
     )
     return first && { deployment: first.number, ...(first.message && { message: first.message }) }

@@ -138,7 +138,7 @@ export class Agent {
     this.#reporter = new Reporter(env)
     const serviceOf = (key: string) => this.#running?.worker.managers.get(key)?.task.serviceId ?? key
     this.#errors = new LoopErrors(env.log, serviceOf, () => this.redescribe())
-    this.sink = this.#errors.sinkOf('agent')
+    this.sink = this.#errors.createSink('agent')
     const { parts = [] } = options
     this.#helpers = {
       images: parts.find((part) => part.images)?.images,

@@ -1,7 +1,7 @@
 import { Condition } from '../../env/condition.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { LogQueue, oldestOf } from '../../model/logs/log-queue.js'
+import { LogQueue, findOldest } from '../../model/logs/log-queue.js'
 import type {
   LogMessage,
   LogPosition,
@@ -98,7 +98,7 @@ export class LogFeed {
     const errors: string[] = []
     const readers = logs.map((log) => new TaskLogReader(log, errors))
     await Promise.all(readers.map((reader) => reader.fill()))
-    for (let next = oldestOf(readers); next !== undefined; next = oldestOf(readers)) {
+    for (let next = findOldest(readers); next !== undefined; next = findOldest(readers)) {
       const { owner, untilNs } = next
       for (const message of owner.queue.take(untilNs)) {
         this.#put(message)

@@ -17,7 +17,7 @@ import {
   isDesired,
   isMonitored,
   isServing,
-  portFaultOf,
+  getPortFault,
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
@@ -435,7 +435,7 @@ export class TaskManager {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
     const isFirstStart = isMonitored(this.#task) && !this.#status.isHealthy
     if (isInNetwork && this.#controller !== undefined)
-      this.#listening.start(this.#controller, portFaultOf(this), isFirstStart)
+      this.#listening.start(this.#controller, getPortFault(this), isFirstStart)
     else this.#reportServing(undefined)
   }
 

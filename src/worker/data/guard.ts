@@ -2,10 +2,15 @@ import { isDeepStrictEqual } from 'node:util'
 import { abortable } from '../../env/abortable.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
-import { mismatchText, obstacleOf, writerText } from '../../model/volumes/data-check.js'
+import { mismatchText, findBlockingDifference, writerText } from '../../model/volumes/data-check.js'
 import { isDatabaseFolder } from '../../model/volumes/database-folders.js'
 import { errorText } from '../../model/errors.js'
-import { localMountsOf, volumeKey, volumeOn, type LocalMount } from '../../model/volumes/local-volumes.js'
+import {
+  listTaskMounts,
+  volumeKey,
+  expandVolumeName,
+  type LocalMount,
+} from '../../model/volumes/local-volumes.js'
 import {
   taskName,
   type DataFault,
@@ -80,7 +85,7 @@ export class DataGuard {
     this.#node = node
     this.#task = task
     this.#hasEnded = hasEnded
-    this.#mounts = localMountsOf(task)
+    this.#mounts = listTaskMounts(task)
     this.#assignedAtMs = env.nowMs()
   }
 
@@ -118,7 +123,7 @@ export class DataGuard {
       if (
         data.isBlank === false &&
         this.#mayBeFromImage(mount) &&
-        obstacleOf({ ...data, isBlank: true }, expected.marker)
+        findBlockingDifference({ ...data, isBlank: true }, expected.marker)
       )
         await this.#step(signal, this.#inspector.mark(data))
     this.#check(found, { isPrepared: true })
@@ -127,7 +132,7 @@ export class DataGuard {
         !data.exists && spec.ContainerSpec?.Mounts?.[mount.index]?.BindOptions?.CreateMountpoint,
     )
     for (const { mount } of missing)
-      await this.#step(signal, this.#inspector.createFolder(volumeOn(mount, this.#node).source))
+      await this.#step(signal, this.#inspector.createFolder(expandVolumeName(mount, this.#node).source))
     if (missing.length > 0) found = await this.#inspect(signal)
     const markers = await this.#step(signal, this.#firstMarkers(found))
     const files = await this.#step(signal, this.#takeFingerprints(found))
@@ -277,7 +282,7 @@ export class DataGuard {
     return this.#step(
       signal,
       this.#inspector.inspect(
-        this.#mounts.map((mount) => volumeOn(mount, this.#node)),
+        this.#mounts.map((mount) => expandVolumeName(mount, this.#node)),
         this.#hasEnded,
       ),
     )

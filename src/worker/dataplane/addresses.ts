@@ -1,5 +1,5 @@
 import { badRequest } from '../../model/errors.js'
-import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, sizeOf } from '../../model/networks/ip.js'
+import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, countAddresses } from '../../model/networks/ip.js'
 import { reservedPrefix6 as prefix6 } from '../../model/networks/reserved-ranges.js'
 
 /**
@@ -78,7 +78,7 @@ export function halvesOf(text: string): readonly string[] {
   const subnet = parseIpSubnet(text)
   if (subnet === undefined) return []
   const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
-  return [lower, { ...lower, base: lower.base + sizeOf(lower) }].map(formatIpSubnet)
+  return [lower, { ...lower, base: lower.base + countAddresses(lower) }].map(formatIpSubnet)
 }
 
 /** Returns the MAC address that Docker derives from an IPv4 address. */

@@ -1,7 +1,7 @@
 import { rmdir } from 'node:fs/promises'
 import type { Env } from '../../env/env.js'
 import type { Files } from '../../env/io.js'
-import { hexOf } from '../../model/images/local-images.js'
+import { stripAlgorithm } from '../../model/images/local-images.js'
 import type { EngineInfo } from '../../client/responses.js'
 
 /** The folders in which an engine keeps its data. They may be on different file systems. */
@@ -45,12 +45,12 @@ export function manifestPaths(
   imageId: string,
   digest: string,
 ): readonly string[] {
-  const blob = `io.containerd.content.v1.content/blobs/sha256/${hexOf(digest)}`
+  const blob = `io.containerd.content.v1.content/blobs/sha256/${stripAlgorithm(digest)}`
   return [
     `${root}/containerd/daemon/${blob}`,
     `${hostContainerdFolder(files)}/${blob}`,
-    `${root}/content/data/blobs/sha256/${hexOf(digest)}`,
-    `${root}/${Driver}-images/${hexOf(imageId)}/=${Buffer.from(`manifest-${digest}`).toString('base64')}`,
+    `${root}/content/data/blobs/sha256/${stripAlgorithm(digest)}`,
+    `${root}/${Driver}-images/${stripAlgorithm(imageId)}/=${Buffer.from(`manifest-${digest}`).toString('base64')}`,
   ]
 }
 

@@ -1,5 +1,5 @@
 // The requests of the deployer of `shop`, and the mutations with which a search makes them more costly.
-import { labelNamesOf } from '../../../src/model/labels/index.js'
+import { listLabelNames } from '../../../src/model/labels/index.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { merged, specFields, type SpecField } from '../api/spec-bounds.js'
@@ -46,8 +46,8 @@ const parameters =
   'follow tail since until limit lastHour revision deployment leaveData message url stack'.split(' ')
 const filterKeys = ['name', 'id', 'label', 'service', 'node', 'type', 'event', 'desired-state', '_up-to-date']
 const labelNames = [
-  ...labelNamesOf('service'),
-  ...labelNamesOf('container'),
+  ...listLabelNames('service'),
+  ...listLabelNames('container'),
   'traefik.http.routers.shop_a.rule',
 ]
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { formatUnlockKey } from '../../../src/ca/index.js'
 import type { Manager } from '../../../src/manager/manager.js'
 import type { Problem } from '../../../src/manager/problems/problem.js'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../../src/model/errors.js'
 import type { Build } from './builds.js'
 import type { SimulatedStorage } from './csi-storage.js'
@@ -34,7 +34,7 @@ export class Cluster {
     this.network = new SimulatedNetwork(world)
     this.observers.push(() => {
       for (const { view } of this.managers) {
-        const key = clusterOf(view)?.unlockKey
+        const key = getCluster(view)?.unlockKey
         if (key !== undefined) this.#unlockKeys.add(formatUnlockKey(Buffer.from(key, 'base64')))
       }
     })

@@ -1,6 +1,6 @@
 import { planSteps } from '../../../src/features/csi/manager/steps.js'
 import type { Manager } from '../../../src/manager/manager.js'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import { clusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { hasEnded } from '../../../src/model/volumes/volume-move.js'
@@ -33,7 +33,7 @@ function* ofMachine({ node, membership, manager }: Machine, leader: Manager): Ge
   }
   const { nodeId, role } = membership.identity
   const stored = leader.view.nodes.get(nodeId)
-  const { rootCa, unlockKey } = clusterOf(leader.view) ?? {}
+  const { rootCa, unlockKey } = getCluster(leader.view) ?? {}
   if (stored?.status.state !== 'ready') {
     yield `is ${stored?.status.state ?? 'unknown to the leader'}`
     return

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { hexOf, localDigestOf } from '../../../src/model/images/local-images.js'
+import { stripAlgorithm, getLocalDigest } from '../../../src/model/images/local-images.js'
 import type { Service } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import type { Cluster } from './cluster.js'
@@ -136,8 +136,8 @@ export class Honesty {
     }
     const isOverdue = ({ name }: { name: string }) =>
       world.clock.nowMs - (this.#seenAtMs.get(name) ?? 0) > cronPeriodMs
-    const digest = localDigestOf(spec)
-    const hasImage = machines.some(({ disk }) => disk.has(`${heldImages}/${hexOf(digest ?? '')}`))
+    const digest = getLocalDigest(spec)
+    const hasImage = machines.some(({ disk }) => disk.has(`${heldImages}/${stripAlgorithm(digest ?? '')}`))
     return [
       running.length < (Mode?.Replicated?.Replicas ?? 0) && 'lacks a replica',
       service === filesName && this.#writtenOn.size > 1 && 'has left its data behind',

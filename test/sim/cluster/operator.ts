@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { StackSpec } from '../../../src/manager/control/interface.js'
 import type { Manager } from '../../../src/manager/manager.js'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import type { Cluster as ClusterObject } from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec, SwarmSpec } from '../../../src/model/spec/index.js'
 import { openDeployment } from '../../../src/manager/policy/deployments.js'
@@ -41,7 +41,7 @@ export class Operator {
   /** @returns whether the node reported success. */
   async join(build: Build, role: Role | 'witness'): Promise<boolean> {
     const cluster = this.#cluster
-    const managers = cluster.machines.filter(({ manager }) => manager && clusterOf(manager.view))
+    const managers = cluster.machines.filter(({ manager }) => manager && getCluster(manager.view))
     if (managers.length === 0) return false
     const { address, manager } = cluster.world.chance.pick(managers)
     const JoinToken = settingsOf(manager).joinTokens[role === 'worker' ? role : 'manager']
@@ -292,7 +292,7 @@ export class Operator {
 }
 
 function settingsOf(manager: Manager | undefined): ClusterObject {
-  const settings = manager && clusterOf(manager.view)
+  const settings = manager && getCluster(manager.view)
   assert.ok(settings !== undefined, 'a manager that serves the API has no cluster object')
   return settings
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Control } from '../../../src/manager/control/interface.js'
 import type { Manager } from '../../../src/manager/manager.js'
-import { stackOf } from '../../../src/model/stacks/stack.js'
+import { getStackName } from '../../../src/model/stacks/stack.js'
 import { isDesired } from '../../../src/model/tasks/task-predicates.js'
 import type { Cluster } from './cluster.js'
 import { pause } from './world.js'
@@ -37,7 +37,7 @@ export async function checkRepetition(cluster: Cluster, deployment: Deployment):
     const { view } = cluster.leader?.manager ?? assert.fail('a swarm at rest has no leader')
     return view.services
       .list()
-      .filter((service) => stackOf(service) === name)
+      .filter((service) => getStackName(service) === name)
       .map(({ id, spec, specVersion, cron }) => {
         // A cron job gets new tasks from its schedule.
         const tasks = cron === undefined ? view.tasks.by('service', id).filter(isDesired) : []

@@ -1,7 +1,7 @@
 import { changeService } from '../../../src/manager/control/services/update.js'
 import { recordChangedFiles } from '../../../src/manager/data/changed-files.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import { nodeMatches, constraintsIn } from '../../../src/model/placement/constraint.js'
+import { nodeMatches, parseStoredConstraints } from '../../../src/model/placement/constraint.js'
 import {
   tableNames,
   type Cluster,
@@ -579,7 +579,7 @@ export class Harness {
   }
 
   #chooseNode(tx: View, task: Task): string | undefined {
-    const constraints = constraintsIn(task.spec.Placement)
+    const constraints = parseStoredConstraints(task.spec.Placement)
     const usable = tx.nodes.list().filter((node) => {
       const active = (node.spec.Availability ?? 'active') === 'active'
       return active && node.status.state === 'ready' && nodeMatches(constraints, node)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { awaitEncryption, changedLabels, labelCommand } from '../../../src/cli/label/command.js'
-import { labelNamesOf } from '../../../src/model/labels/index.js'
+import { listLabelNames } from '../../../src/model/labels/index.js'
 import { replyTo } from '../../lib/api/replies.js'
 
 test('skep label adds, replaces and removes labels, and keeps the others', () => {
@@ -14,7 +14,7 @@ test('skep label adds, replaces and removes labels, and keeps the others', () =>
 
 test('the help of skep label names every label that Skep reads', () => {
   const named = [...labelCommand.description().matchAll(/^ {2}(skep\.\S+):/gm)].map(([, name]) => name)
-  assert.deepEqual(new Set(named), new Set(labelNamesOf('swarm')))
+  assert.deepEqual(new Set(named), new Set(listLabelNames('swarm')))
 })
 
 test('skep label names a node that is down, because it has not confirmed the encryption', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { noVerdict, type Rule } from '../../../src/manager/deployer-rules/rule.js'
 import { fileRule, networkRule, serviceRule } from '../../../src/manager/deployer-rules/spec-rules.js'
-import { labelNamesOf } from '../../../src/model/labels/index.js'
+import { listLabelNames } from '../../../src/model/labels/index.js'
 import { checkServiceOrNetworkName } from '../../../src/model/validation/names.js'
 import { NetworkSpecSchema, SecretSpecSchema, ServiceSpecSchema } from '../../../src/model/spec/index.js'
 import { emptyTables } from '../../../src/store/schema.js'
@@ -61,7 +61,7 @@ test('viewers and tasks can call only routes that read', () => {
 })
 
 test('every field of a spec and every label has a verdict', () => {
-  const labelled = [...labelNamesOf('service'), ...labelNamesOf('container')].map((name) => ({
+  const labelled = [...listLabelNames('service'), ...listLabelNames('container')].map((name) => ({
     Labels: { [name]: 'x' },
   }))
   const services = [...samplesOf(ServiceSpecSchema), ...labelled]

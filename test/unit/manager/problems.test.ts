@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { createControl } from '../../../src/manager/control/index.js'
 import { acknowledgementLoop } from '../../../src/manager/problems/acknowledgement-loop.js'
 import { findProblems } from '../../../src/manager/problems/index.js'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import type { LocalVolume, Node, PortFault, Task, VolumeMove } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
@@ -481,7 +481,7 @@ test('an acknowledgement survives an election, and ends with its problem', async
   assert.deepEqual([kinds(), problems().acknowledged.length], [[], 1])
   await leave([])
   await h.run(100)
-  assert.equal(clusterOf(h.store.view)?.acknowledgements, undefined)
+  assert.equal(getCluster(h.store.view)?.acknowledgements, undefined)
   await leave(['db.1'])
   assert.deepEqual(kinds(), ['data-left-behind'])
 })

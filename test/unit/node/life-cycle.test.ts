@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Duplex } from 'node:stream'
 import { mock, test } from 'node:test'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { clusterError, SwarmError } from '../../../src/model/errors.js'
 import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
@@ -45,7 +45,8 @@ const sameAddresses = { listenAddr: '', advertiseAddr: '' }
 const nodeOf = ({ node }: Machine): Node => node ?? assert.fail('no node runs')
 const stateOf = (machine: Machine) => nodeOf(machine).status().state
 const idOf = ({ membership }: Machine) => membership?.identity.nodeId ?? ''
-const settingsOf = ({ manager }: Machine) => (manager && clusterOf(manager.view)) ?? assert.fail('no manager')
+const settingsOf = ({ manager }: Machine) =>
+  (manager && getCluster(manager.view)) ?? assert.fail('no manager')
 const managersOf = (machine: Machine) => nodeOf(machine).membership?.managers ?? assert.fail('no member')
 const keyOf = (machine: Machine) =>
   formatUnlockKey(Buffer.from(settingsOf(machine).unlockKey ?? '', 'base64'))

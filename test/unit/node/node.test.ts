@@ -10,7 +10,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { readAll } from '../../../src/client/connection.js'
 import type { Files } from '../../../src/env/io.js'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import { errorText } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/node/node.js'
 import { noManagerText } from '../../../src/node/membership/refusals.js'
@@ -57,7 +57,7 @@ test(
     const [one, two] = [newNode(t), newNode(t)]
     await one.init(anyPort)
     const { view, control } = await one.manager()
-    const cluster = clusterOf(view)
+    const cluster = getCluster(view)
     const RemoteAddrs = one.status().remoteManagers.map(({ addr }) => addr)
     await two.join({ ...anyPort, RemoteAddrs, JoinToken: cluster?.joinTokens.worker ?? '' })
     const id = two.status().nodeId ?? assert.fail('the node has no ID')
@@ -140,7 +140,7 @@ test('a promoted node whose port is taken can be demoted', { timeout: 60_000 }, 
   await one.init(anyPort)
   const { view, control } = await one.manager()
   const RemoteAddrs = one.status().remoteManagers.map((manager) => manager.addr)
-  const JoinToken = clusterOf(view)?.joinTokens.worker ?? ''
+  const JoinToken = getCluster(view)?.joinTokens.worker ?? ''
   await two.join({ ListenAddr: addr, AdvertiseAddr: addr, RemoteAddrs, JoinToken })
   const id = two.status().nodeId ?? assert.fail('the node has no ID')
   for (const Role of ['manager', 'worker'] as const) {
@@ -194,7 +194,7 @@ test('a worker deletes the data that an interrupted demotion has left', { timeou
   const [manager, before] = [newNode(t), newNode(t, directory)]
   await manager.init(anyPort)
   const RemoteAddrs = manager.status().remoteManagers.map(({ addr }) => addr)
-  const JoinToken = clusterOf((await manager.manager()).view)?.joinTokens.worker ?? ''
+  const JoinToken = getCluster((await manager.manager()).view)?.joinTokens.worker ?? ''
   await before.join({ ...anyPort, RemoteAddrs, JoinToken })
   await before.stop()
   await (await directory.loadKeys())?.createDataKey(env)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test, type TestContext } from 'node:test'
-import { clusterOf } from '../../../src/model/cluster/cluster-of.js'
+import { getCluster } from '../../../src/model/cluster/cluster-of.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import type { TableName, Tables } from '../../../src/model/objects.js'
 import { aNetwork, aNode, aService, aTask } from '../../lib/fakes/builders.js'
@@ -454,7 +454,7 @@ describe('swarm', () => {
     })
     assert.equal((await app.inject('/swarm/unlockkey')).body, '{"UnlockKey":""}\n')
     const body = { EncryptionConfig: { AutoLockManagers: true } }
-    const version = clusterOf(store.view)?.version
+    const version = getCluster(store.view)?.version
     assert.equal(
       await refused(tested, `/swarm/update?version=${version}&rotateWorkerToken=maybe`, 'POST', body),
       '400 invalid value for rotateWorkerToken: maybe',

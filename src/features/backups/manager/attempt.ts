@@ -8,9 +8,14 @@ import { imagesToSave } from '../../../manager/policy/local-images.js'
 import { prepareSuccessors, type SuccessorContext } from '../../../manager/transfer/successors.js'
 import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
 import { existingCluster } from '../../../model/cluster/cluster-of.js'
-import { faultOf } from '../../../model/volumes/data-check.js'
+import { describeDifference } from '../../../model/volumes/data-check.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
-import { serviceNameIn, replicaName, volumeKey, volumeOn } from '../../../model/volumes/local-volumes.js'
+import {
+  parseServiceName,
+  replicaName,
+  volumeKey,
+  expandVolumeName,
+} from '../../../model/volumes/local-volumes.js'
 import {
   createdClusterMs,
   type BackupRun,
@@ -195,7 +200,8 @@ export class BackupAttempt {
   /** Runs `skep.backup.before` in the replica's container. Without it, the files would lack the latest writes. */
   async #runBefore(plan: DataPlan, command: string): Promise<void> {
     await this.#waitForReplica(plan)
-    const isOwn = (task: Task) => task.serviceAnnotations.name === serviceNameIn(plan.id) && isRunning(task)
+    const isOwn = (task: Task) =>
+      task.serviceAnnotations.name === parseServiceName(plan.id) && isRunning(task)
     const containerId = this.#listUsingTasks(plan.copies).find(isOwn)?.status.container?.containerId
     if (containerId === undefined)
       throw new Error(
@@ -217,7 +223,7 @@ export class BackupAttempt {
     const step = baseAtMs === undefined ? 'copying' : 'copying changes'
     const { Hostname: hostname = '', Platform: platform = {} } =
       view.nodes.get(this.#nodeId)?.description ?? {}
-    const names = copies.map((copy) => volumeOn(copy, { id: this.#nodeId, hostname, platform }))
+    const names = copies.map((copy) => expandVolumeName(copy, { id: this.#nodeId, hostname, platform }))
     const markers = copies.map((copy) => view.localVolumes.get(copy.id)?.marker)
     const facts = await this.#callee.call(volumeCalls.inspect, names, { signal })
     const volumes = copies.map((copy, at) => {
@@ -225,7 +231,7 @@ export class BackupAttempt {
       const fault =
         rules.mode !== 'live' && found.writer !== undefined
           ? `is being written by container ${found.writer}`
-          : faultOf(found, markers[at] ?? { atMs: 0 })
+          : describeDifference(found, markers[at] ?? { atMs: 0 })
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
       return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
     })

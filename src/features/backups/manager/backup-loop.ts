@@ -6,11 +6,11 @@ import { findActiveMove } from '../../../manager/data/moves.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { FairQueue, withinLimit } from '../../../manager/transfer/fair-queue.js'
 import { maxClockStepMs } from '../../../model/backups/backups.js'
-import { clusterOf, existingCluster } from '../../../model/cluster/cluster-of.js'
+import { getCluster, existingCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, hasReason } from '../../../model/errors.js'
 import type { BackupJob, BackupTarget, Service } from '../../../model/objects.js'
-import { authSecretOf, guardsOf } from '../../../model/services/sites.js'
-import { timetableOf } from '../../../model/services/timetable.js'
+import { getAuthSecret, guardsOf } from '../../../model/services/sites.js'
+import { createTimetable } from '../../../model/services/timetable.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -141,7 +141,7 @@ export function backupLoop(
       const copies = plan.kind === 'data' ? plan.copies.map(({ id }) => id) : []
       const state = view.nodes.get(getNodeId(plan))?.status.state
       const yields = yieldsToMove(view, plan) || (plan.kind === 'swarm' && awaitsBackupKey(view))
-      return [clusterOf(view)?.backupTarget?.setAtMs, state, yields, ...copies].join()
+      return [getCluster(view)?.backupTarget?.setAtMs, state, yields, ...copies].join()
     }
 
     return {
@@ -162,7 +162,7 @@ export function backupLoop(
         const { view } = store
         for (const one of [queue, records]) one.take()
         if (view.backups.size === 0) return
-        const target = clusterOf(view)?.backupTarget
+        const target = getCluster(view)?.backupTarget
         if (target !== undefined) queue.addAfter(wholeCluster, recheckMs)
         const { guard } = queue.errors
         const plans = new Map(
@@ -228,7 +228,7 @@ function followAccess(tx: Tx): void {
     sites.map(({ id, spec: { Labels = {} } }) => [
       id,
       Object.entries(Labels).filter(([name]) => name.startsWith('skep.http')),
-      tx.secrets.by('name', authSecretOf(Labels)?.toLowerCase()).map((secret) => secret.id),
+      tx.secrets.by('name', getAuthSecret(Labels)?.toLowerCase()).map((secret) => secret.id),
     ]),
   ]
   const accessHash = createHash('sha256').update(JSON.stringify(rules)).digest('hex')
@@ -257,7 +257,7 @@ function isDue(
 ): boolean {
   if (isRequested === true || run !== undefined || (failure && awaitsStart(tx, plan))) return false
   return (
-    timetableOf({ schedule: plan.schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
+    createTimetable({ schedule: plan.schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
     scheduledAfterMs > tx.nowMs + maxClockStepMs ||
     (failure?.retryAtMs ?? Infinity) <= tx.clusterMs
   )

@@ -4,7 +4,7 @@ import { isMissing } from '../../../manager/data/copies.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { ManagerContext } from '../../../manager/part.js'
 import { repositoryAccess, replicaTag, snapshotPath, subjectTag } from '../../../model/backups/backups.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { LocalVolume } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { Callee } from '../../../wire/rpc/index.js'
@@ -68,7 +68,7 @@ export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory
         answers.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })
       }
       await store.update((tx) => {
-        if (clusterOf(tx)?.backupTarget?.setAtMs !== setAtMs || !needsCatalogue(tx, copy.id)) return
+        if (getCluster(tx)?.backupTarget?.setAtMs !== setAtMs || !needsCatalogue(tx, copy.id)) return
         for (const { job, isSaved, subject, usable } of answers) {
           recordName(tx, job, copy.source, isSaved)
           recordNewest(tx, job.id, subject, usable)
@@ -118,7 +118,7 @@ export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory
 
 function needsCatalogue(view: View, copyId: string): boolean {
   const copy = view.localVolumes.get(copyId)
-  if (copy === undefined || copy.users.length === 0 || clusterOf(view)?.backupTarget === undefined)
+  if (copy === undefined || copy.users.length === 0 || getCluster(view)?.backupTarget === undefined)
     return false
   return isMissing(view, copy) || isRebuilding(view)
 }

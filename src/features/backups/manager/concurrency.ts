@@ -1,5 +1,5 @@
 import { mayStartCopy } from '../../../manager/transfer/fair-queue.js'
-import { overlaps, serviceNameIn } from '../../../model/volumes/local-volumes.js'
+import { overlaps, parseServiceName } from '../../../model/volumes/local-volumes.js'
 import type { BackupPlan } from './plans.js'
 
 /** Decides which backups run side by side. */
@@ -47,7 +47,7 @@ const getQueueName = (plan: BackupPlan) =>
  */
 function conflicts(a: BackupPlan, b: BackupPlan): boolean {
   if (a.kind !== 'data' || b.kind !== 'data') return a.repository === b.repository
-  if (a.rules.mode !== 'live' && serviceNameIn(a.id) === serviceNameIn(b.id)) return true
+  if (a.rules.mode !== 'live' && parseServiceName(a.id) === parseServiceName(b.id)) return true
   return a.copies.some((one) =>
     b.copies.some((other) => one.id === other.id || (one.nodeId === other.nodeId && overlaps(one, other))),
   )

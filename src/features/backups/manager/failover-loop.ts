@@ -10,7 +10,7 @@ import type { ManagerContext } from '../../../manager/part.js'
 import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
 import { MoveStep } from '../../../manager/transfer/volumes/move-step.js'
 import { errorText, hasCode, SwarmError, wrongState } from '../../../model/errors.js'
-import { hostnameOf, type BackupJob, type Node } from '../../../model/objects.js'
+import { getHostname, type BackupJob, type Node } from '../../../model/objects.js'
 import type { Tx } from '../../../store/store.js'
 import { backupCalls } from '../calls.js'
 import {
@@ -236,7 +236,7 @@ async function rehearseCandidates(
     replace: true,
   }
   for (const node of failoverCandidates(view, plan).slice(0, maxRehearsals)) {
-    const to = { nodeId: node.id, hostname: hostnameOf(node) }
+    const to = { nodeId: node.id, hostname: getHostname(node) }
     try {
       await new MoveStep(
         { env, store, obstaclesOn: listNodeObstacles, calleeOf },

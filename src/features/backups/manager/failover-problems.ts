@@ -11,8 +11,8 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
-import { secondOf } from '../../../model/volumes/data-check.js'
-import { parseVolumeName, serviceNameIn } from '../../../model/volumes/local-volumes.js'
+import { formatSecond } from '../../../model/volumes/data-check.js'
+import { parseVolumeName, parseServiceName } from '../../../model/volumes/local-volumes.js'
 import type { NodeRef, VolumeMove } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
@@ -54,12 +54,12 @@ function restoreNotes(view: View, move: VolumeMove): readonly Warning[] {
   return [
     ...(replica && endsAtMs
       ? [
-          `the restore of ${replica} waits until ${secondOf(endsAtMs)}, when ${from.hostname} must have stopped its tasks`,
+          `the restore of ${replica} waits until ${formatSecond(endsAtMs)}, when ${from.hostname} must have stopped its tasks`,
         ]
       : []),
     ...(recovery && outage?.mayStillWrite && isStillDown ? [oldWriterText(move)] : []),
     ...(recovery?.awaited ? [`the restore of ${replica} still waits for ${recovery.awaited}`] : []),
-  ].map((text) => ({ text, services: [serviceNameIn(replica)] }))
+  ].map((text) => ({ text, services: [parseServiceName(replica)] }))
 }
 
 function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
@@ -69,9 +69,9 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
   return {
     id: lostWritesId(move),
     kind: 'failover',
-    text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${secondOf(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${secondOf(lostAtMs)}`,
+    text: `${replica} has failed over from ${from.hostname} to ${to.hostname}, with its backup of ${formatSecond(snapshot.atMs)}. It lacks the later writes on ${from.hostname}, which went down at ${formatSecond(lostAtMs)}`,
     remedies: [suggestRecovery(view, from, names)],
-    services: [serviceNameIn(replica)],
+    services: [parseServiceName(replica)],
   }
 }
 
@@ -96,7 +96,7 @@ function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): R
 function checkReadiness(view: View, plan: FailoverPlan, nowMs: number): Findings {
   const reason = whyNotReady(view, plan, nowMs)
   if (reason === undefined) return {}
-  const name = serviceNameIn(plan.id)
+  const name = parseServiceName(plan.id)
   const finding = { text: `${plan.id} could not fail over now: ${reason}`, services: [name] }
   const { unready, run, failure } = view.backups.get(plan.id) ?? {}
   const needsBackup = lackOfBackup(view, plan, nowMs) !== undefined
@@ -121,7 +121,7 @@ function checkReadiness(view: View, plan: FailoverPlan, nowMs: number): Findings
 
 function readinessFindings(view: View, plan: FailoverPlan, nowMs: number): Findings {
   const { id, nodeId, hostname, delayMs } = plan
-  const [services, names] = [[serviceNameIn(id)], plan.copies.map(({ source }) => source)]
+  const [services, names] = [[parseServiceName(id)], plan.copies.map(({ source }) => source)]
   const warn = (text: string) => ({ warnings: [{ text, services }] })
   const { state = 'down', sinceMs } = view.nodes.get(nodeId)?.status ?? {}
   if (state !== 'down') return checkReadiness(view, plan, nowMs)

@@ -3,10 +3,10 @@ import { ownValue } from '../../../env/own.js'
 import { hostnameOfCopy, serviceOfReplica } from '../../../manager/data/copies.js'
 import { mayMount } from '../../../manager/data/mounts.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
-import { overlaps, slotIn } from '../../../model/volumes/local-volumes.js'
+import { overlaps, parseSlot } from '../../../model/volumes/local-volumes.js'
 import { restartGraceMs } from '../../../model/nodes/node-absence.js'
 import type { LocalVolume, Node } from '../../../model/objects.js'
-import { timetableOf } from '../../../model/services/timetable.js'
+import { createTimetable } from '../../../model/services/timetable.js'
 import type { View } from '../../../store/store.js'
 import { backupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
 import { listRestoreAttempts, fittingNodes } from './writes.js'
@@ -32,7 +32,7 @@ export function failoverPlans(view: View, guard = skipFailing): readonly Failove
     if (plan.kind !== 'data' || plan.rules.failoverMs === undefined) return []
     const [first] = plan.copies
     const { Replicas = Infinity } = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated ?? {}
-    if (first === undefined || (slotIn(plan.id) ?? 0) > Replicas) return []
+    if (first === undefined || (parseSlot(plan.id) ?? 0) > Replicas) return []
     const { nodeId } = first
     return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname: hostnameOfCopy(view, first) }
   }
@@ -67,7 +67,7 @@ export function hasMissedBackups(view: View, plan: FailoverPlan, lostAtMs: numbe
   const { id, schedule } = plan
   const snapshot = view.backups.get(id)?.last?.snapshot
   if (snapshot?.subject !== getBackupSubject(plan)) return false
-  const timetable = timetableOf({ schedule, timezone: 'UTC' })
+  const timetable = createTimetable({ schedule, timezone: 'UTC' })
   let staleAtMs = snapshot.atMs
   for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = timetable.after(staleAtMs)
   // A node may have been away for this long before it is marked as down.

@@ -11,34 +11,34 @@ import {
 } from '../../../manager/data/copies.js'
 import { asRunBy, declaringSpec } from '../../../manager/data/mounts.js'
 import {
-  backupRulesOf,
+  parseBackupRules,
   isLeftOut,
-  repositoryOf,
+  getRepository,
   swarmJobId,
   swarmRepository,
   type BackupRules,
 } from '../../../model/backups/backups.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { hasReached } from '../../../model/cluster/key-rotation.js'
 import {
   isBelow,
-  localMountsOf,
+  listTaskMounts,
   parseVolumeName,
   readsPath,
   replicaName,
-  replicaOf,
-  serviceNameIn,
-  slotIn,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
   volumeKey,
   type VolumeName,
 } from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import type { BackupJob, BackupTarget, LocalVolume, Service, Task } from '../../../model/objects.js'
 import type { Mount } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { isActiveTask, mayRun } from '../../../model/tasks/task-predicates.js'
-import { timetableOf } from '../../../model/services/timetable.js'
+import { createTimetable } from '../../../model/services/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
@@ -92,8 +92,8 @@ interface ReplicaData {
 
 /** Returns the first replica of each service that uses a copy. */
 function firstReplicas({ users }: LocalVolume): readonly string[] {
-  return [...groupBy(users, serviceNameIn).values()].flatMap((replicas) =>
-    replicas.toSorted((a, b) => (slotIn(a) ?? 0) - (slotIn(b) ?? 0)).slice(0, 1),
+  return [...groupBy(users, parseServiceName).values()].flatMap((replicas) =>
+    replicas.toSorted((a, b) => (parseSlot(a) ?? 0) - (parseSlot(b) ?? 0)).slice(0, 1),
   )
 }
 
@@ -122,8 +122,8 @@ export function findMount(
   replica: string,
   volume: VolumeName,
 ): Mount | undefined {
-  const task = replicaOf(asRunBy(view, service, replica), slotIn(replica) ?? 0)
-  const found = localMountsOf(task).find(
+  const task = buildReplicaIdentity(asRunBy(view, service, replica), parseSlot(replica) ?? 0)
+  const found = listTaskMounts(task).find(
     (mount) => volumeKey(mount) === volumeKey(volume) && !readsPath(mount),
   )
   return found && task.spec.ContainerSpec?.Mounts?.[found.index]
@@ -142,7 +142,7 @@ export function copiesToHold(
   const isSubfolder = ({ source }: VolumeName) => copies.some((copy) => isBelow(source, copy.source))
   for (const task of view.tasks.by('node', nodeId).filter(mayRun)) {
     const { Labels = {} } = declaringSpec(view, task)
-    const mount = localMountsOf(task)
+    const mount = listTaskMounts(task)
       .filter(({ isReadOnly, target }) => !isReadOnly && !isDeclaredScratch({ Labels }, target))
       .find((one) => isSubfolder(one) && findCopy(view, one, nodeId) === undefined)
     if (mount !== undefined)
@@ -158,7 +158,7 @@ export function copiesToHold(
 
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
 export function backupPlans(view: View, guard = unguarded): readonly BackupPlan[] {
-  if (clusterOf(view)?.backupTarget === undefined) return []
+  if (getCluster(view)?.backupTarget === undefined) return []
   const data = replicaData(view, guard).flatMap((one) => guard(one.replica, () => dataPlan(one)) ?? [])
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
@@ -170,8 +170,8 @@ export function backupPlans(view: View, guard = unguarded): readonly BackupPlan[
 }
 
 function dataPlan({ replica: id, service, copies: all }: ReplicaData): DataPlan | undefined {
-  const rules = backupRulesOf(service.spec.Labels)
-  const repository = repositoryOf(service.spec.Name, stackOf(service))
+  const rules = parseBackupRules(service.spec.Labels)
+  const repository = getRepository(service.spec.Name, getStackName(service))
   const copies = all.filter((copy) => !isLeftOut(service, id, copy))
   if (rules === undefined || copies.length === 0) return undefined
   return { kind: 'data', id, repository, schedule: rules.schedule, rules, copies }
@@ -202,7 +202,7 @@ export function awaitedRestores(view: View, plan: BackupPlan): readonly LocalVol
  * because this may be a recovery drill.
  */
 export function isRebuilding(view: View): boolean {
-  return clusterOf(view)?.awaitsTakeOver === true
+  return getCluster(view)?.awaitsTakeOver === true
 }
 
 export const rebuildingText =
@@ -217,13 +217,13 @@ export function checkTakeOver(view: View): void {
 
 /** Whether the swarm's state has new keys, while the target still has the key that an attacker may know. */
 export function awaitsBackupKey(view: View): boolean {
-  const rotation = clusterOf(view)?.keyRotation
+  const rotation = getCluster(view)?.keyRotation
   return rotation !== undefined && !hasReached(rotation, 'backups')
 }
 
 /** Returns the milliseconds between a job's next two runs. */
 export function computePeriod({ schedule }: BackupPlan, afterMs: number): number {
-  const timetable = timetableOf({ schedule, timezone: 'UTC' })
+  const timetable = createTimetable({ schedule, timezone: 'UTC' })
   const nextMs = timetable.after(afterMs)
   return timetable.after(nextMs) - nextMs
 }
@@ -249,7 +249,7 @@ export function backupFault(view: View, plan: BackupPlan, nowMs: number): string
 
 /** @throws {SwarmError} FailedPrecondition if the swarm has no target. */
 export function requiredTarget(view: View): BackupTarget {
-  const target = clusterOf(view)?.backupTarget
+  const target = getCluster(view)?.backupTarget
   if (target !== undefined) return target
   throw wrongState("the swarm has no backup target: set one with 'skep backup target'")
 }
@@ -260,7 +260,7 @@ export function possibleJobs(view: View, copy: LocalVolume): readonly JobName[] 
     const service = serviceOfReplica(view, id)
     return (
       view.backups.get(id) ??
-      (service ? { id, repository: repositoryOf(serviceNameIn(id), stackOf(service)) } : [])
+      (service ? { id, repository: getRepository(parseServiceName(id), getStackName(service)) } : [])
     )
   })
 }

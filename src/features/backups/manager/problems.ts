@@ -5,14 +5,14 @@ import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { suggestDataWaitRemedies } from '../../../manager/problems/data.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
 import { backupLabel } from '../../../model/backups/backups.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
-import { secondOf } from '../../../model/volumes/data-check.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
+import { formatSecond } from '../../../model/volumes/data-check.js'
 import { readLabel } from '../../../model/labels/index.js'
 import {
-  localMountsOf,
-  replicaOf,
-  serviceNameIn,
-  slotIn,
+  listTaskMounts,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
   volumeKey,
 } from '../../../model/volumes/local-volumes.js'
 import type { Service } from '../../../model/objects.js'
@@ -99,7 +99,7 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
               command: argv('skep volume restore --lost'),
             },
           ],
-    services: [serviceNameIn(plan.id)],
+    services: [parseServiceName(plan.id)],
   }))
 }
 
@@ -109,11 +109,11 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
   const fault = backupFault(view, plan, nowMs)
   if (fault === undefined) return []
   const [subject, command] = {
-    data: [`backup of ${id}`, argv('skep backup now', serviceNameIn(id))] as const,
+    data: [`backup of ${id}`, argv('skep backup now', parseServiceName(id))] as const,
     swarm: ['backup of the swarm', argv('skep backup now')] as const,
     check: [`check of the repository ${repository}`, argv('skep backup check')] as const,
   }[kind]
-  const age = job?.last === undefined ? 'no success yet' : `no success since ${secondOf(job.last.atMs)}`
+  const age = job?.last === undefined ? 'no success yet' : `no success since ${formatSecond(job.last.atMs)}`
   let remedy: Remedy = { text: 'Remove the cause, and try again.', command }
   if (awaitsStart(view, plan)) remedy = { text: 'Start the service, and try again.', command }
   else if (job?.run !== undefined)
@@ -126,7 +126,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
       kind: awaitsStart(view, plan) ? 'no-backup' : 'backup',
       text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
       remedies: [remedy],
-      services: kind === 'data' ? [serviceNameIn(id)] : [],
+      services: kind === 'data' ? [parseServiceName(id)] : [],
       ...blameDownNode(view, plan.kind === 'data' ? plan.copies.map(({ nodeId }) => nodeId) : []),
     },
   ]
@@ -140,7 +140,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
     const hasLabel = spec.Labels?.[backupLabel] !== undefined
     if (job === undefined || job.volumes.length === 0) return []
     if (hasLabel && (job.last !== undefined || job.dueSinceMs !== undefined)) return []
-    const name = serviceNameIn(replica)
+    const name = parseServiceName(replica)
     const [text, remedy] = hasLabel
       ? [
           `${replica} has had no backup since the target was set`,
@@ -157,8 +157,8 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
 
 /** Finds the services whose label promises a backup that nothing will make. */
 function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
-  const planned = groupBy(plans, ({ id }) => serviceNameIn(id))
-  const hasTarget = clusterOf(view)?.backupTarget !== undefined
+  const planned = groupBy(plans, ({ id }) => parseServiceName(id))
+  const hasTarget = getCluster(view)?.backupTarget !== undefined
   return view.services.unsorted().flatMap((service): Problem | readonly [] => {
     const { Name, Labels } = service.spec
     if (Labels?.[backupLabel] === undefined) return []
@@ -188,7 +188,7 @@ function unsavedPath(view: View, service: Service, plans: readonly BackupPlan[])
   if (plans.some(({ id }) => asRunBy(view, service, id).spec !== service.spec)) return undefined
   const saved = plans.flatMap((plan) => {
     const keys = plan.kind === 'data' ? plan.copies.map(volumeKey) : []
-    return localMountsOf(replicaOf(service, slotIn(plan.id) ?? 0)).filter((mount) =>
+    return listTaskMounts(buildReplicaIdentity(service, parseSlot(plan.id) ?? 0)).filter((mount) =>
       keys.includes(volumeKey(mount)),
     )
   })
@@ -199,7 +199,7 @@ function unsavedPath(view: View, service: Service, plans: readonly BackupPlan[])
 
 /** Finds a backup target whose image names a restic with known vulnerabilities. */
 export function resticWarnings(view: View): readonly Warning[] {
-  const image = clusterOf(view)?.backupTarget?.image ?? ''
+  const image = getCluster(view)?.backupTarget?.image ?? ''
   const version = versionInTag(restic, image)
   if (version === undefined || !isUnsafe(restic, version)) return []
   const command = isFollowed(restic, image)

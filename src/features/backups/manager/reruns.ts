@@ -8,8 +8,8 @@ import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { isAwaited } from '../../../manager/policy/completion.js'
 import { createdClusterMs, type Service, type Task, type VolumeRestore } from '../../../model/objects.js'
 import { oneOffLabel, oneOffSpec } from '../../../model/services/one-off.js'
-import { fallbackOf } from '../../../model/services/releases.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getFallbackRelease } from '../../../model/services/releases.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import {
   hasCompleted,
   isActiveTask,
@@ -25,7 +25,7 @@ const suffix = 'after-restore'
 /** Lists the services of a replica's stack, or only its own if it has none. */
 export function stackAround(view: View, replica: string): readonly Service[] {
   const owner = serviceOfReplica(view, replica)
-  const stack = owner && stackOf(owner)
+  const stack = owner && getStackName(owner)
   return stack ? view.services.by('stack', stack) : [owner ?? []].flat()
 }
 
@@ -48,7 +48,7 @@ export function jobsUndoneBy(view: View, replica: string, snapshot: Snapshot): r
     const successes = view.tasks.by('service', job.id).filter(hasCompleted)
     if (successes.length > 0) return successes.some((task) => endedAfter(task, snapshot))
     // The job's successful task is no longer in the history, so use the time at which its release was replaced.
-    return (fallbackOf(job)?.untilMs ?? 0) > (snapshot.clusterMs ?? snapshot.atMs)
+    return (getFallbackRelease(job)?.untilMs ?? 0) > (snapshot.clusterMs ?? snapshot.atMs)
   })
 }
 
@@ -61,7 +61,7 @@ export function hasRunSince(view: View, job: Service, sinceMs: number, nowMs: nu
 /** Finds the one-off job that `rerun` has created in the place of `job`. */
 export function findRerunJob(view: View, job: Service): Service | undefined {
   return view.services
-    .by('stack', stackOf(job) ?? '')
+    .by('stack', getStackName(job) ?? '')
     .find(({ spec }) => spec.Labels?.[oneOffLabel] === job.spec.Name && spec.Name.endsWith(suffix))
 }
 

@@ -7,7 +7,7 @@ import { serviceOfReplica } from '../../../manager/data/copies.js'
 import { hasReturned, mayRestoreDump, sourceCopies } from '../../../manager/data/leases.js'
 import { abandonMove } from '../../../manager/data/moves.js'
 import type { Loop, LoopContext } from '../../../manager/loop/loop.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { RestoreRecovery, VolumeMove, VolumeRestore } from '../../../model/objects.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
@@ -36,7 +36,7 @@ export function restoreLoop(
     const isDump = mayRestoreDump(tx, restore.replica, move)
     if (isDump) postponeBackup(tx, restore.replica, move)
     if (recovery === undefined) return giveWay(tx, move)
-    if (failover && clusterOf(tx)?.acknowledgements?.some((one) => one.id === lostWritesId(move)))
+    if (failover && getCluster(tx)?.acknowledgements?.some((one) => one.id === lostWritesId(move)))
       tx.update('volumeMoves', id, { failover: undefined })
     if (recovery.step === 'ended') return
     const next = recover(env, parts, tx, restore, recovery, isDump)

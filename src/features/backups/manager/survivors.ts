@@ -2,9 +2,9 @@ import { findCopy, copyUsedBy, isMissing } from '../../../manager/data/copies.js
 import { askNodes, type Answer } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
-import { secondOf } from '../../../model/volumes/data-check.js'
+import { formatSecond } from '../../../model/volumes/data-check.js'
 import { parseVolumeName, volumeKey } from '../../../model/volumes/local-volumes.js'
-import { hostnameOf, type LocalVolume } from '../../../model/objects.js'
+import { getHostname, type LocalVolume } from '../../../model/objects.js'
 import type { View } from '../../../store/schema.js'
 import type { InspectData } from '../../../wire/calls/inspect-data.js'
 import { errorWithRemedies, option, otherStep } from '../../../model/problems/remedies.js'
@@ -34,7 +34,7 @@ export async function mustBeLost(
   if (objection !== undefined)
     throw errorWithRemedies(
       'FailedPrecondition',
-    )`the backup is from ${secondOf(atMs)}, and ${objection.fact}: ${objection.remedy}${objection.goal}, or add ${option('replace')} to restore the backup anyway`
+    )`the backup is from ${formatSecond(atMs)}, and ${objection.fact}: ${objection.remedy}${objection.goal}, or add ${option('replace')} to restore the backup anyway`
 }
 
 /**
@@ -42,7 +42,7 @@ export async function mustBeLost(
  * older than the backup, because markers are renewed only every few minutes.
  */
 function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) {
-  const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || hostnameOf(node) === copy.hostname
+  const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || getHostname(node) === copy.hostname
   const survivors = answers.filter((answer) => {
     const { hasFiles, marker } = answer.facts ?? {}
     const record = findCopy(view, copy, answer.node.id)
@@ -64,10 +64,10 @@ function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) 
     )
   }
   const { node, facts: { marker } = {} } = found
-  const age = marker === undefined ? 'of unknown age' : `in use at ${secondOf(marker.atMs)} or later`
+  const age = marker === undefined ? 'of unknown age' : `in use at ${formatSecond(marker.atMs)} or later`
   const use = otherStep('use that copy', useCommand(view, copy, nodeArgument(view, node)))
   return {
-    fact: `${hostnameOf(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}`,
+    fact: `${getHostname(node)} ${own ? 'still has' : 'has another'} ${volumeKey(copy)}, ${age}`,
     remedy: use,
     goal: ' to keep these files',
   }

@@ -18,7 +18,7 @@ import { findActiveMove, mustNotBeMoving } from '../../../manager/data/moves.js'
 import { cutOffNodeIds } from '../../../manager/policy/broken-networks.js'
 import { isLeftOut, snapshotPath } from '../../../model/backups/backups.js'
 import { existingCluster } from '../../../model/cluster/cluster-of.js'
-import { constraintsIn, nodeMatches } from '../../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import {
   isBelow,
@@ -26,12 +26,12 @@ import {
   isPlainVolume,
   overlaps,
   parseVolumeName,
-  serviceNameIn,
+  parseServiceName,
   volumeKey,
 } from '../../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
-import { hostnameOf, type LocalVolume, type Node, type VolumeMove } from '../../../model/objects.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getHostname, type LocalVolume, type Node, type VolumeMove } from '../../../model/objects.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { restoredNamePattern } from '../../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../../store/store.js'
 import {
@@ -90,7 +90,9 @@ export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): 
   if (isRebuilding(tx)) throw wrongState(rebuildingText)
   const named = all.filter(({ id, kind }) => {
     const spec = kind === 'data' ? serviceOfReplica(tx, id)?.spec : undefined
-    return name === '' || (spec !== undefined && [serviceNameIn(id), stackOf({ spec })].includes(name))
+    return (
+      name === '' || (spec !== undefined && [parseServiceName(id), getStackName({ spec })].includes(name))
+    )
   })
   if (named.length === 0)
     throw new SwarmError('NotFound', `no service or stack ${name} has local data and the label skep.backup`)
@@ -147,7 +149,7 @@ export function planRestore(
     )`skep.backup.paths leaves out ${volumeKey(unsaved)}, so ${replica} must not start on an earlier backup of it: restore that with ${option('as')}`
   const target = node === '' ? chooseNode(view, replica, replaced, used[0], clusterMs) : findNode(view, node)
   checkTarget(view, target)
-  const to = { nodeId: target.id, hostname: hostnameOf(target) }
+  const to = { nodeId: target.id, hostname: getHostname(target) }
   const [source] = as === '' ? used : []
   if (source !== undefined) checkWholeReplica(view, replica, used, source, target)
   const resident = findOtherReplica(view, replica, replaced, target)
@@ -213,7 +215,7 @@ function checkWholeReplica(
   const left = (replicaData(view).find((data) => data.replica === replica)?.copies ?? []).filter(
     (copy) => copy.nodeId === source.nodeId && !used.includes(copy),
   )
-  const need = `${replica} needs all its data on ${hostnameOf(target)}`
+  const need = `${replica} needs all its data on ${getHostname(target)}`
   const saved = left.flatMap((copy) => (isRestorable(view, replica, copy) ? copy.source : []))
   if (saved.length > 0) throw wrongState(`${need}: also name ${saved.join(' ')}`)
   // Lost data without a backup keeps its record. So the task waits until a user gives that data up.
@@ -255,7 +257,7 @@ export function listRestoreAttempts(view: View, { nodeId, source }: LocalVolume)
 
 /** Lists the nodes that could take a replica and its data. Some may be reconnecting. */
 export function fittingNodes(view: View, replica: string, names: readonly string[]): readonly Node[] {
-  const constraints = constraintsIn(specOfReplica(view, replica)?.TaskTemplate?.Placement)
+  const constraints = parseStoredConstraints(specOfReplica(view, replica)?.TaskTemplate?.Placement)
   return view.nodes
     .list()
     .filter(
@@ -300,7 +302,7 @@ function chooseNode(
   const node =
     fitting.find(({ id }) => view.localVolumes.by('replica', replica).some(({ nodeId }) => nodeId === id)) ??
     fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
-    healthy.find((one) => hostnameOf(one) === (used ?? view.backups.get(replica)?.last)?.hostname) ??
+    healthy.find((one) => getHostname(one) === (used ?? view.backups.get(replica)?.last)?.hostname) ??
     healthy.toSorted((a, b) => load(a) - load(b))[0] ??
     fitting[0]
   if (node !== undefined) return node

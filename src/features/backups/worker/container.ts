@@ -2,7 +2,7 @@ import { open, readFile, readlink, stat } from 'node:fs/promises'
 import { withDeadline } from '../../../env/deadline.js'
 import { newId } from '../../../env/id.js'
 import { O_PATH } from '../../../env/libc.js'
-import { locationOf, variablesOf } from '../../../model/backups/backups.js'
+import { getRepositoryUrl, toEnvironment } from '../../../model/backups/backups.js'
 import { errorText, wrongState } from '../../../model/errors.js'
 import { isBelow } from '../../../model/volumes/local-volumes.js'
 import { asBind } from '../../../worker/engine/host-paths.js'
@@ -86,9 +86,9 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
       throw wrongState('backups need a real engine, but this node simulates one')
     const { url, path, password, image } = repository
     const Env = [
-      `RESTIC_REPOSITORY=${locationOf({ url: url.startsWith('/') ? targetFolder : url, path })}`,
+      `RESTIC_REPOSITORY=${getRepositoryUrl({ url: url.startsWith('/') ? targetFolder : url, path })}`,
       `RESTIC_PASSWORD=${password}`,
-      ...variablesOf(repository),
+      ...toEnvironment(repository),
     ]
     owner ??= newId(env)
     for (const { Id, Labels } of await api.listContainers(helperLabel))

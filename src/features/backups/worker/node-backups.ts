@@ -2,7 +2,7 @@ import { join, posix } from 'node:path'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { IoEnv } from '../../../env/io.js'
-import { chooseSnapshot, locationOf, swarmTag } from '../../../model/backups/backups.js'
+import { chooseSnapshot, getRepositoryUrl, swarmTag } from '../../../model/backups/backups.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/volumes/local-volumes.js'
 import { maxCopyMs } from '../../../wire/calls/volume-calls.js'
@@ -129,7 +129,7 @@ export class NodeBackups {
    * concurrent runs of `restic init` would damage it.
    */
   async #create(repository: Repository, signal: AbortSignal): Promise<null> {
-    const name = locationOf(repository)
+    const name = getRepositoryUrl(repository)
     const creation = Promise.allSettled([this.#creations.get(name)]).then(() =>
       this.#with({ repository }, { onlyLists: true }, signal, async (restic) => {
         await restic.checkFolder()

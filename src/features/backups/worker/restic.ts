@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import Type, { type Static } from 'typebox'
-import { locationOf } from '../../../model/backups/backups.js'
+import { getRepositoryUrl } from '../../../model/backups/backups.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import type { CopyProgress } from '../../../model/objects.js'
 import { Shape } from '../../../model/validation/shape.js'
@@ -327,7 +327,7 @@ export class Restic {
   }
 
   get #name(): string {
-    return locationOf(this.#repository)
+    return getRepositoryUrl(this.#repository)
   }
 
   async #succeeds(...command: readonly string[]): Promise<boolean> {

@@ -4,7 +4,11 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { AssignedTask } from '../../../model/tasks/assigned-task.js'
-import { isPluginOf, type AttachedVolume, type CsiVolume } from '../../../model/volumes/cluster-volumes.js'
+import {
+  isVolumePlugin,
+  type AttachedVolume,
+  type CsiVolume,
+} from '../../../model/volumes/cluster-volumes.js'
 import { errorText, wrongState } from '../../../model/errors.js'
 import type { NodeDescription } from '../../../model/spec/index.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
@@ -166,7 +170,7 @@ export class NodeCsi implements ClusterVolumeMounts {
 
   async #getPlugin(volume: CsiVolume, role: CsiPlugin['roles'][number]): Promise<CsiPlugin | undefined> {
     const plugins = await this.#listPlugins()
-    return plugins.find(({ name, roles }) => isPluginOf(volume, name) && roles.includes(role))
+    return plugins.find(({ name, roles }) => isVolumePlugin(volume, name) && roles.includes(role))
   }
 
   async #calls(

@@ -5,12 +5,12 @@ import { certificateInSecret } from '../../../manager/policy/certificate-secret.
 import { usersInSecret } from '../../../manager/policy/password-secret.js'
 import { hidden } from '../../../model/access/visibility.js'
 import { defaultSubnetSize } from '../../../model/cluster/cluster-defaults.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { badRequest } from '../../../model/errors.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { predefinedNetworkLabel, type Service } from '../../../model/objects.js'
 import {
-  authSecretOf,
+  getAuthSecret,
   isProxy,
   matchesHost,
   sitePrefixes,
@@ -19,11 +19,11 @@ import {
   isSite,
   joinsProxyNetwork,
   proxyNetwork,
-  tlsSecretOf,
+  getTlsSecret,
   type UrlPrefix,
 } from '../../../model/services/sites.js'
 import type { NetworkSpec, ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
 import { trustRemedy, trustFaults } from './site-clients.js'
 import { checkProxyMemory } from './site-memory.js'
@@ -52,13 +52,15 @@ export function admitSite(tx: Tx, service: Service, before: ServiceSpec = {}): v
   for (const site of isProxy(service.spec.Labels) ? tx.services.by('http', 'site') : [service])
     for (const proxy of tx.services.by('http', 'proxy')) checkSeesClients(proxy.spec, site.spec)
   for (const other of tx.services.list()) if (other.id !== service.id) checkClaims(tx, service, before, other)
-  const ofStack = tx.services.by('http', 'site').filter((site) => stackOf(site) === stackOf(service))
+  const ofStack = tx.services
+    .by('http', 'site')
+    .filter((site) => getStackName(site) === getStackName(service))
   checkProtectedWildcards(
     service.spec,
     ofStack.map(({ spec }) => spec),
   )
   if (tx.networks.get(proxyNetwork.id) !== undefined) return
-  const Subnet = `0.0.0.0/${(clusterOf(tx)?.subnetSize || defaultSubnetSize) - extraAddressBits}`
+  const Subnet = `0.0.0.0/${(getCluster(tx)?.subnetSize || defaultSubnetSize) - extraAddressBits}`
   const spec = normaliseNetworkSpec({ Name: proxyNetwork.name, IPAM: { Config: [{ Subnet }] } })
   tx.create('networks', { id: proxyNetwork.id, spec: { ...spec, Name: proxyNetwork.name } })
 }
@@ -102,14 +104,14 @@ function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
 }
 
 function checkUsers(view: View, { spec: { Labels } }: Service): void {
-  const secret = authSecretOf(Labels)
+  const secret = getAuthSecret(Labels)
   const users = secret === undefined ? [] : usersInSecret(view, secret)
   if (typeof users === 'string')
     throw badRequest(`${users}. Create one with: htpasswd -nB USER | docker secret create NAME -`)
 }
 
 function checkCertificate(view: View, { spec: { Labels } }: Service): void {
-  const secret = tlsSecretOf(Labels)
+  const secret = getTlsSecret(Labels)
   if (secret === undefined) return
   const certificate = certificateInSecret(view, secret)
   if (typeof certificate === 'string')
@@ -128,12 +130,12 @@ function checkCertificate(view: View, { spec: { Labels } }: Service): void {
  * may add a path to it then.
  */
 function checkClaims(tx: Tx, service: Service, before: ServiceSpec, other: Service): void {
-  const isSameStack = stackOf(service) === stackOf(other)
+  const isSameStack = getStackName(service) === getStackName(other)
   const claimed = (isSameStack ? [other.spec] : siteSpecs(tx, other)).flatMap(({ Labels }) =>
     sitePrefixes(Labels),
   )
   if (claimed.length === 0) return
-  const name = tx.visibility.includes(stackOf(other)) ? other.spec.Name : hidden
+  const name = tx.visibility.includes(getStackName(other)) ? other.spec.Name : hidden
   const isAdministrator = tx.visibility.includes(undefined)
   const earlier = sitePrefixes(before.Labels)
   for (const route of sitePrefixes(service.spec.Labels)) {

@@ -5,7 +5,7 @@ import { updateRules } from '../../../manager/orchestrator/spec.js'
 import { applyVerdict, canaries } from '../../../manager/orchestrator/update/canary.js'
 import { readLabel } from '../../../model/labels/index.js'
 import type { Node, Service } from '../../../model/objects.js'
-import { hasRoute, routesOf } from '../../../model/services/sites.js'
+import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
 import { servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
@@ -82,11 +82,11 @@ function trialFacts(view: View, service: Service, nowMs: number): TrialFacts {
   const { id, spec, previousSpec = spec, previousSpecVersion = 0 } = service
   const getNode = (nodeId: string | undefined) => view.nodes.get(nodeId)
   const serving = view.tasks.by('service', id).filter(servesAsDesired)
-  const routes = routesOf(spec.Labels)
+  const routes = parseRoutes(spec.Labels)
   const old = serving.filter(
     (task) =>
       isTaskDirty(service, task, getNode(task.nodeId)) &&
-      routesOf(task.serviceAnnotations.labels).some((route) => hasRoute(routes, route)),
+      parseRoutes(task.serviceAnnotations.labels).some((route) => hasRoute(routes, route)),
   )
   // Prefer the tasks of the previous spec as the baseline. Other old tasks may be canaries of an earlier bad release.
   const previous = { spec: previousSpec, specVersion: previousSpecVersion }

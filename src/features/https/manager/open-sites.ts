@@ -1,7 +1,7 @@
 // Finds the ways around the sites' passwords and allow lists.
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
-import { hostnameOf, type Node } from '../../../model/objects.js'
+import { getHostname, type Node } from '../../../model/objects.js'
 import { guardsOf } from '../../../model/services/sites.js'
 import type { View } from '../../../store/schema.js'
 import { protectionsOf } from './proxy-state.js'
@@ -25,7 +25,7 @@ export function missingProtections({
         id: problemId('protection', service.id, node.id, hash),
         // A deployment waits for a `not-listening` problem to end.
         kind: node.status.state === 'down' ? 'site' : 'not-listening',
-        text: `the proxy on ${hostnameOf(node)} may still serve ${name} without its current ${guardNames[guard]}`,
+        text: `the proxy on ${getHostname(node)} may still serve ${name} without its current ${guardNames[guard]}`,
         remedies: suggestRemedies(view, node),
         services: [name],
       }))

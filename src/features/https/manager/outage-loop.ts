@@ -1,8 +1,8 @@
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import type { Service } from '../../../model/objects.js'
-import { releaseOf } from '../../../model/services/releases.js'
-import { isSite, routesOf } from '../../../model/services/sites.js'
+import { getRelease } from '../../../model/services/releases.js'
+import { isSite, parseRoutes } from '../../../model/services/sites.js'
 import { isLive, newestTask, servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { isUpdating } from '../../../model/services/update-state.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -52,7 +52,7 @@ export function outageLoop(calleeOf: CalleeOf): LoopFactory {
       if (newest === undefined || isUpdating(service)) return watch.restart()
       const answers: RouteAnswer[] = []
       // An update that is held back may have routes that no task serves yet.
-      for (const route of routesOf(releaseOf(service, newest).spec.Labels))
+      for (const route of parseRoutes(getRelease(service, newest).spec.Labels))
         answers.push(await probe(view, calleeOf, service, route, 1))
       signal.throwIfAborted()
       const outage = watch.judge(service, answers, clock.nowMs())

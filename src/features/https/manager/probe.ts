@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../../model/errors.js'
-import { hostnameOf, type Service } from '../../../model/objects.js'
+import { getHostname, type Service } from '../../../model/objects.js'
 import { liveReleases } from '../../../model/services/releases.js'
 import { isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
-import { routesOf, urlOf, type SiteOutage, type UrlPrefix } from '../../../model/services/sites.js'
+import { parseRoutes, formatSiteUrl, type SiteOutage, type UrlPrefix } from '../../../model/services/sites.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -37,7 +37,7 @@ export async function probe(
     .map(async (node): Promise<ProxyAnswer | readonly []> => {
       // A simulated node has no network, and its tasks succeed at everything.
       if (isSimulatedNode(node)) return {}
-      const proxy = `the proxy on ${hostnameOf(node)}`
+      const proxy = `the proxy on ${getHostname(node)}`
       try {
         const { fault, status } = await calleeOf(node.id).call(probeCall, { host, path, taskIds })
         return { ...(status && { status }), ...(fault && { fault: failureText(`${proxy} ${fault}`) }) }
@@ -48,13 +48,13 @@ export async function probe(
     })
   const results = (await Promise.all(asked)).flat()
   const worst = results.find(({ fault }) => fault) ?? results.find(isError) ?? results[0]
-  return { ...(worst ?? { fault: silence }), url: urlOf({ host, path }, spec.Labels) }
+  return { ...(worst ?? { fault: silence }), url: formatSiteUrl({ host, path }, spec.Labels) }
 }
 
 /** Lists the URLs of all releases that a site may run. */
 export function listUrls(service: Service): readonly string[] {
-  const routes = liveReleases(service).flatMap(({ spec }) => routesOf(spec.Labels))
-  return [...new Set(routes.map((route) => urlOf(route, service.spec.Labels)))]
+  const routes = liveReleases(service).flatMap(({ spec }) => parseRoutes(spec.Labels))
+  return [...new Set(routes.map((route) => formatSiteUrl(route, service.spec.Labels)))]
 }
 
 /** Whether a 5xx from this URL counts as a fault. Some healthy applications always answer their root with 5xx. */

@@ -9,7 +9,7 @@ import {
 } from '../../../manager/problems/problem.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
 import { grantsOfKind } from '../../../model/access/access.js'
-import { hostnameOf, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
+import { getHostname, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
 import {
   followedImage,
   isFollowed,
@@ -23,20 +23,20 @@ import {
   isSamePrefix,
   isSite,
   outageText,
-  routesOf,
+  parseRoutes,
   sitePrefixes,
-  tlsOf,
-  urlOf,
+  parseTls,
+  formatSiteUrl,
   type CertificateState,
   type siteFailures,
   type SiteState,
   isProxy,
   proxyName,
 } from '../../../model/services/sites.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import {
   isPortless,
-  portFaultOf,
+  getPortFault,
   runsAsDesired,
   servesAsDesired,
   isRunning,
@@ -62,12 +62,12 @@ export function siteStates(
 ): readonly SiteState[] {
   const { id, spec } = service
   if (!isSite(spec.Labels)) return []
-  const tls = tlsOf(spec.Labels)
+  const tls = parseTls(spec.Labels)
   const running = view.tasks.by('service', id).filter(runsAsDesired)
-  const serving = running.filter((task) => servesAsDesired(task) && portFaultOf(task) === undefined)
-  const served = serving.flatMap(({ serviceAnnotations }) => routesOf(serviceAnnotations.labels))
+  const serving = running.filter((task) => servesAsDesired(task) && getPortFault(task) === undefined)
+  const served = serving.flatMap(({ serviceAnnotations }) => parseRoutes(serviceAnnotations.labels))
   const hasProxy = hasServingProxy(view)
-  const portFault = serving.length === 0 ? running.map(portFaultOf).find(Boolean) : undefined
+  const portFault = serving.length === 0 ? running.map(getPortFault).find(Boolean) : undefined
   const users = siteUsers(view, service)
   return sitePrefixes(spec.Labels).map((route) => {
     const { host, redirectTo } = route
@@ -77,7 +77,7 @@ export function siteStates(
         : tls.mode === 'auto'
           ? issuedState(view.certificates.get(host) ?? {}, unixMs)
           : { certificate: 'off' }
-    const url = urlOf(route, spec.Labels)
+    const url = formatSiteUrl(route, spec.Labels)
     const errorStatus = service.errorAnswers?.find((answer) => answer.url === url)?.status
     return {
       host,
@@ -162,7 +162,7 @@ export function siteProblems(
     if (isUrgent)
       found.problems.push({
         id,
-        topic: problemId('site', host, stackOf(service)),
+        topic: problemId('site', host, getStackName(service)),
         kind: isTaskFault ? 'not-listening' : 'site',
         remedies: suggestRemedies(cause, host, name),
         ...common,
@@ -181,7 +181,7 @@ export function sharedHostWarnings(view: View, service: Service): readonly Warni
       .list()
       .filter(
         ({ id, grants }) =>
-          id !== stackOf(service) &&
+          id !== getStackName(service) &&
           grantsOfKind(grants, 'host').includes(host) &&
           view.services.by('stack', id).some((other) => listHosts(other).includes(host)),
       )
@@ -253,7 +253,7 @@ export function proxyProblems(view: View): readonly Problem[] {
     .map(({ id, nodeId = '', status, serviceAnnotations: { name } }): Problem => ({
       id: problemId('not-listening', id),
       kind: 'not-listening',
-      text: `the proxy on ${hostnameOf(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'answer'}`,
+      text: `the proxy on ${getHostname(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'answer'}`,
       remedies: [
         { text: 'Read its log.', command: argv('skep logs', name) },
         {

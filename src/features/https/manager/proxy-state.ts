@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { unguarded } from '../../../env/error-boundary.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { liveReleases } from '../../../model/services/releases.js'
@@ -11,9 +11,9 @@ import {
   guards,
   isSamePrefix,
   maxProtections,
-  routesOf,
+  parseRoutes,
   sitePrefixes,
-  tlsOf,
+  parseTls,
   type ChainAndKey,
   type Guard,
   type ServedSite,
@@ -65,11 +65,11 @@ function listPrefixes(view: View, service: Service): readonly UrlPrefix[] {
 /** Lists the names of a site whose certificates the leader orders. */
 export const orderedHosts = (view: View, service: Service): readonly string[] =>
   specsInUse(view, service).flatMap(({ Labels }) =>
-    tlsOf(Labels).mode === 'auto' ? sitePrefixes(Labels).map(({ host }) => host) : [],
+    parseTls(Labels).mode === 'auto' ? sitePrefixes(Labels).map(({ host }) => host) : [],
   )
 
 function summarizeService({ id, spec: { Name, Labels } }: Service) {
-  return { serviceId: id, name: Name, prefixes: sitePrefixes(Labels), tls: tlsOf(Labels).mode }
+  return { serviceId: id, name: Name, prefixes: sitePrefixes(Labels), tls: parseTls(Labels).mode }
 }
 
 function servedSite(view: View, service: Service, nodes: readonly NodeAddress[]): ServedSite {
@@ -90,7 +90,7 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
 /** Returns a hash for each guard of a site. It changes with the guard's value and with the site's routes. */
 export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, string> {
   const values = { allow: getAllowList(view, service), auth: siteUsers(view, service) }
-  const prefixes = routesOf(service.spec.Labels).map(({ host, path }) => host + path)
+  const prefixes = parseRoutes(service.spec.Labels).map(({ host, path }) => host + path)
   const hashOf = (guard: Guard) =>
     createHash('sha256')
       .update(JSON.stringify([prefixes.sort(), values[guard]]))
@@ -103,7 +103,7 @@ export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, 
 export function collectSites(view: View, guard = unguarded): Sites {
   const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
   const pairs = sites.flatMap((service) => guard(service.id, () => listSiteCertificates(view, service)) ?? [])
-  const accountKeyPem = clusterOf(view)?.acmeKeyPem
+  const accountKeyPem = getCluster(view)?.acmeKeyPem
   return {
     services: sites.map(
       (service) =>
@@ -131,7 +131,7 @@ function listSiteCertificates(view: View, service: Service): readonly ChainAndKe
 }
 
 function listSpecCertificates(view: View, { Labels }: Service['spec']): readonly ChainAndKey[] {
-  const tls = tlsOf(Labels)
+  const tls = parseTls(Labels)
   if (tls.mode === 'auto')
     return sitePrefixes(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
   const own = tls.mode === 'secret' && certificateInSecret(view, tls.secret)

@@ -1,9 +1,15 @@
 import type { DeploymentCheck, CheckFailure } from '../../../manager/deployments/check.js'
 import type { ManagerContext } from '../../../manager/part.js'
 import { hasChanged } from '../../../manager/policy/deployments.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { Deployment, Service } from '../../../model/objects.js'
-import { isSite, isUnavailable, routesOf, urlOf, type SiteOutage } from '../../../model/services/sites.js'
+import {
+  isSite,
+  isUnavailable,
+  parseRoutes,
+  formatSiteUrl,
+  type SiteOutage,
+} from '../../../model/services/sites.js'
 import { covers, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordAnswers, works, type RouteAnswer } from './probe.js'
 import { siteStates } from './problems.js'
@@ -22,7 +28,7 @@ export function siteCheck({
 }: Pick<ManagerContext, 'env' | 'store' | 'calleeOf'>): DeploymentCheck {
   const { view } = store
   const isAccepted = (service: Service) =>
-    clusterOf(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
+    getCluster(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
 
   /** Skips the routes without tasks or a proxy, because the status already names that. */
   async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly RouteAnswer[]> {
@@ -31,7 +37,7 @@ export function siteCheck({
       .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
       .map(({ url }) => url)
     const answers = []
-    for (const route of routesOf(Labels).filter((one) => served.includes(urlOf(one, Labels)))) {
+    for (const route of parseRoutes(Labels).filter((one) => served.includes(formatSiteUrl(one, Labels)))) {
       answers.push(await probe(view, calleeOf, service, route))
       signal.throwIfAborted()
     }

@@ -7,13 +7,13 @@ import {
   isSubnetWithin,
   parseIp,
   parseIpOrSubnet,
-  sizeOf,
+  countAddresses,
   subnetsWithout,
   type IpAddress,
   type IpSubnet,
 } from '../../../model/networks/ip.js'
 import { subnets } from '../../../model/labels/http.js'
-import { hostnameOf, type Node } from '../../../model/objects.js'
+import { getHostname, type Node } from '../../../model/objects.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/schema.js'
 
@@ -41,7 +41,7 @@ const resolveAddresses = memoize((first: Node, ...others: readonly Node[]) =>
 
 const parseAll = (list: readonly string[]) =>
   [...new Set(list)].flatMap((item) => parseIpOrSubnet(item) ?? [])
-const isOneAddress = (subnet: IpSubnet) => sizeOf(subnet) === 1n
+const isOneAddress = (subnet: IpSubnet) => countAddresses(subnet) === 1n
 
 /**
  * Removes the nodes' addresses from a list of subnets. An explicitly listed address stays, unless it is a gateway
@@ -90,7 +90,7 @@ export function trustFaults(view: View, proxy: ServiceSpec): readonly string[] {
     return list.flatMap((subnet) => {
       const found = nodeAddresses(view).find((address) => isInSubnet(subnet, address) && !isNamed(address))
       if (found === undefined) return []
-      return `${option} ${formatIpSubnet(subnet)} includes ${formatIp(found)} of ${hostnameOf(found.node)}, so each container there can pose as any client`
+      return `${option} ${formatIpSubnet(subnet)} includes ${formatIp(found)} of ${getHostname(found.node)}, so each container there can pose as any client`
     })
   })
 }

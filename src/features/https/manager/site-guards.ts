@@ -3,8 +3,8 @@ import { specsInUse } from '../../../manager/policy/good-release.js'
 import { userName, usersInSecret } from '../../../manager/policy/password-secret.js'
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
-import { createdClusterMs, hostnameOf, type Node, type Service, type Task } from '../../../model/objects.js'
-import { authSecretOf, guardId, guardsOf, type Guard } from '../../../model/services/sites.js'
+import { createdClusterMs, getHostname, type Node, type Service, type Task } from '../../../model/objects.js'
+import { getAuthSecret, guardId, guardsOf, type Guard } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -56,7 +56,7 @@ function findCommon<T>(
   return { clients, ids }
 }
 
-const readUsers = (view: View, labels: Labels) => usersInSecret(view, authSecretOf(labels) ?? '')
+const readUsers = (view: View, labels: Labels) => usersInSecret(view, getAuthSecret(labels) ?? '')
 const readList = (labels: Labels) => allowListIn(labels ?? {}) ?? []
 
 /** Compares users by name, because each new hash has a new salt. They keep their newest passwords. */
@@ -133,7 +133,7 @@ export function guardWarnings(view: View, { Name = '', Labels }: ServiceSpec): r
   const isNew = (label: string) => Labels?.[label] !== current?.spec.Labels?.[label]
   if (!guardsOf(Labels).some((guard) => isNew(`skep.http.${guard}`) || isNew('skep.http'))) return []
   const away = loadedProxies(view).flatMap(({ node }) =>
-    node.status.state === 'ready' ? [] : hostnameOf(node),
+    node.status.state === 'ready' ? [] : getHostname(node),
   )
   return [...new Set(away)].map(
     (host) =>

@@ -10,12 +10,12 @@ import {
   defaultProxyMemoryBytes,
   isSamePrefix,
   sitePrefixes,
-  tlsSecretOf,
-  wildcardFor,
+  getTlsSecret,
+  toWildcard,
   type UrlPrefix,
 } from '../../../model/services/sites.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { byteText } from '../../../model/text/units.js'
 import type { View } from '../../../store/store.js'
 import { nodeAddresses, trustedSubnets, withoutNodes } from './site-clients.js'
@@ -79,7 +79,7 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
         (isGuarded ? spellingBytes(prefix) : 0)
       )
     }
-    const secret = tlsSecretOf(Labels)
+    const secret = getTlsSecret(Labels)
     const certificate = secret && certificateInSecret(view, secret)
     const ofChain = typeof certificate === 'object' ? certificate.chainPem.length * bytesPer.character : 0
     return { bytes: sum(prefixes.map(ofPrefix)) + ofChain, prefixes, isGuarded }
@@ -90,7 +90,7 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
 export function totalBytes(sites: readonly Footprint[]): number {
   const names = groupBy(
     new Set(sites.flatMap(({ prefixes }) => prefixes.map(({ host }) => host))),
-    wildcardFor,
+    toWildcard,
   )
   const guarded = sites.flatMap(({ isGuarded, prefixes }) => (isGuarded ? prefixes : []))
   const repeats = ({ host, path }: UrlPrefix) => (path === '' ? 0 : (names.get(host)?.length ?? 1) - 1)
@@ -130,9 +130,9 @@ export function checkProxyMemory(
         'InvalidArgument',
       )`the sites ${whose} would take ${byteText(bytes)} of each proxy's memory, and may take ${byteText(fraction * memory)}: use fewer routes or replicas, or shorter protected paths. To make room, an administrator can ${otherStep('give the proxy more memory', argv('skep http on --memory SIZE'))}`
   }
-  const stack = stackOf(site)
+  const stack = getStackName(site)
   const others = view.services.unsorted().filter(({ id }) => id !== site.id)
-  const ofStack = others.filter((other) => stackOf(other) === stack)
+  const ofStack = others.filter((other) => getStackName(other) === stack)
   check(stack === undefined ? 'without a stack' : `of stack ${stack}`, ofStack, fractions.stack)
   check('of all stacks', others, fractions.swarm)
 }

@@ -7,9 +7,9 @@ import {
   isSite,
   isWildcardHost,
   publishedRoute,
-  routesOf,
+  parseRoutes,
   shadows,
-  tlsOf,
+  parseTls,
 } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
@@ -54,7 +54,7 @@ export function checkSeesClients(proxy: ServiceSpec, site: ServiceSpec): void {
  * @throws {SwarmError} InvalidArgument if that takes a protected path to another service, and no route asks for it.
  */
 export function checkProtectedWildcards(changed: ServiceSpec, sites: readonly ServiceSpec[]): void {
-  const routes = sites.flatMap((site) => routesOf(site.Labels).map((route) => ({ ...route, site })))
+  const routes = sites.flatMap((site) => parseRoutes(site.Labels).map((route) => ({ ...route, site })))
   const prefixes = new Set(routes.map(({ host, path }) => host + path))
   // Only pairs with the changed site are compared, because a deployer may have thousands of routes.
   const own = routes.filter(({ site }) => site.Name === changed.Name)
@@ -114,9 +114,9 @@ function checkPorts(spec: ServiceSpec): void {
 }
 
 function checkNames({ Labels }: ServiceSpec): void {
-  const hosts = routesOf(Labels).map(({ host }) => host)
+  const hosts = parseRoutes(Labels).map(({ host }) => host)
   const wildcard = hosts.find(isWildcardHost)
-  if (wildcard !== undefined && tlsOf(Labels).mode === 'auto')
+  if (wildcard !== undefined && parseTls(Labels).mode === 'auto')
     throw refusal(
       'skep.http',
       `has the wildcard ${wildcard}, for which Skep cannot order a certificate: bring your own with skep.http.tls=secret:NAME`,

@@ -1,7 +1,7 @@
 import { mapLimit } from '../../../env/map-limit.js'
 import { statusTimeMs } from '../../../manager/orchestrator/spec.js'
 import { errorText } from '../../../model/errors.js'
-import { hostnameOf, type Node } from '../../../model/objects.js'
+import { getHostname, type Node } from '../../../model/objects.js'
 import { addSeries } from '../../series.js'
 import { isSite } from '../../../model/services/sites.js'
 import { isRunning } from '../../../model/tasks/task-predicates.js'
@@ -23,7 +23,7 @@ import { proxyNodes, proxyTasks } from './proxy-state.js'
 const nodesAtOnce = 32
 
 const noCountsText = (node: Node, error: unknown) =>
-  failureText(`the proxy on ${hostnameOf(node)} gives no counts: ${errorText(error)}`)
+  failureText(`the proxy on ${getHostname(node)} gives no counts: ${errorText(error)}`)
 
 /** Asks a node for the counts of its proxies. @returns them, or the reason why they are missing. */
 export async function askProxy(
@@ -70,7 +70,7 @@ export function gapsSince(view: View, sinceMs: number): readonly string[] {
     const hasGap = isRunning(task)
       ? state === 'disconnected' || readyMs > sinceMs
       : statusTimeMs(task) > sinceMs
-    return hasGap ? hostnameOf(node) : []
+    return hasGap ? getHostname(node) : []
   })
   return [...new Set(hostnames)].map((name) => `the proxy on ${name} was not counted all the time`)
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { hostnameOf, type CopyProgress, type LocalImage, type Node } from '../../../model/objects.js'
+import { getHostname, type CopyProgress, type LocalImage, type Node } from '../../../model/objects.js'
 import { acceptsImageCalls, holdersOf, setPresence } from '../../../manager/policy/local-images.js'
 import type { Store, Tx } from '../../../store/store.js'
 import { copyPollMs, imageCalls } from '../calls.js'
@@ -52,7 +52,7 @@ export class ImageCopy {
     if ((mayHave || !holders.some(acceptsImageCalls)) && (await this.#copy(image))) return
     const reasons = holders
       .filter((node) => !acceptsImageCalls(node))
-      .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)
+      .map((node) => `${getHostname(node)} has the image, but is ${node.status.state}`)
     // Managers come first, because they need no relay. The random order spreads the load, and keeps one slow holder
     // from delaying every attempt.
     const ranked = holders

@@ -6,13 +6,13 @@ import { SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/images/image-reference.js'
 import {
   imageSourceLabel,
-  localDigestOf,
+  getLocalDigest,
   localImageTag,
   ownRegistry,
   usesLocalImage,
   type FoundImage,
 } from '../../../model/images/local-images.js'
-import { hostnameOf, type LocalImage, type Service } from '../../../model/objects.js'
+import { getHostname, type LocalImage, type Service } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'
 import type { ImageSource, FindOptions } from '../image-source.js'
@@ -75,7 +75,7 @@ async function pinAll(
     if (!usesLocalImage(spec.Labels)) {
       const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
       // If the update removes `skep.image=local`, drop the pinned digest too, because no registry knows that digest.
-      const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
+      const losesLabel = digest !== undefined && digest === getLocalDigest(existing?.spec)
       specs.push(losesLabel ? withImage(spec, name, []) : spec)
     } else if (known !== undefined) {
       if (use !== 'plan') images.push(...(await takeBack(finder, known)))
@@ -126,7 +126,7 @@ async function find(
     if (image !== undefined) return { ...image, nodeId }
   }
   const node = view.nodes.get(nodeId)
-  const host = node === undefined ? 'this manager' : hostnameOf(node)
+  const host = node === undefined ? 'this manager' : getHostname(node)
   throw new SwarmError(
     'InvalidArgument',
     `service ${service} has the label ${imageSourceLabel}=local, but ${host} has no image ${name}: build or load the image on ${host}, or remove the label to pull it from a registry`,
@@ -152,12 +152,12 @@ function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platfor
  * @throws {SwarmError} FailedPrecondition.
  */
 export function checkImageExists(view: View, { spec }: Service, current?: ServiceSpec): void {
-  const digest = localDigestOf(spec)
-  if (digest === undefined || digest === localDigestOf(current)) return
+  const digest = getLocalDigest(spec)
+  if (digest === undefined || digest === getLocalDigest(current)) return
   const { holders = [], cachedOn = [] } = view.localImages.get(digest) ?? {}
   const nodes = [...new Set([...holders, ...cachedOn])].flatMap((id) => view.nodes.get(id) ?? [])
   if (nodes.some(({ status }) => status.state !== 'down')) return
-  const down = nodes.map(hostnameOf).sort().join(' or ')
+  const down = nodes.map(getHostname).sort().join(' or ')
   const reason = down ? `only nodes that are down have: bring ${down} back, or` : 'no node has any longer:'
   throw new SwarmError(
     'FailedPrecondition',

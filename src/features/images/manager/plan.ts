@@ -10,11 +10,11 @@ import {
 } from '../../../manager/policy/local-images.js'
 import { recentSpecs } from '../../../manager/policy/revisions.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/nodes/disk.js'
-import { localDigestOf, minHolders } from '../../../model/images/local-images.js'
+import { getLocalDigest, minHolders } from '../../../model/images/local-images.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
-import { pinnedImageOf, pinnedImageOfTask, type PinnedImage } from '../../../model/images/pinned-images.js'
+import { getPinnedImage, pinnedImageOfTask, type PinnedImage } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
 import { liveReleases, storedSpecs } from '../../../model/services/releases.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -56,34 +56,34 @@ export function imageUse(view: View): ImageUse {
     .unsorted()
     .flatMap((service) => storedSpecs(service).map((spec) => ({ serviceId: service.id, spec })))
   const specs = [...current, ...view.revisions.unsorted()].filter(
-    ({ spec }) => localDigestOf(spec) !== undefined,
+    ({ spec }) => getLocalDigest(spec) !== undefined,
   )
   const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
   const all = [...specs.map(({ spec }) => spec), ...deployed]
   const idle = view.services
     .unsorted()
     .filter(({ spec, isStopped }) => isStopped || isJob(spec) || spec.Mode?.Replicated?.Replicas === 0)
-  const built = new Set(all.flatMap((spec) => localDigestOf(spec) ?? []))
+  const built = new Set(all.flatMap((spec) => getLocalDigest(spec) ?? []))
   const recent = recentSpecs(view)
   const withCacheKeys = view.localImages.unsorted().filter(({ cacheKeys }) => cacheKeys !== undefined)
   const pinned = (withCacheKeys.length === 0 ? [] : recent).flatMap((spec) => {
-    const cacheKey = pinnedImageOf(spec)?.cacheKey ?? ''
+    const cacheKey = getPinnedImage(spec)?.cacheKey ?? ''
     return withCacheKeys.flatMap(({ id, cacheKeys }) =>
       cacheKeys?.includes(cacheKey) ? { id, owner: ownerOfService(spec) } : [],
     )
   })
   const pinnedIds = pinned.map(({ id }) => id)
   return {
-    idle: new Set(idle.flatMap(liveReleases).flatMap(({ spec }) => localDigestOf(spec) ?? [])),
+    idle: new Set(idle.flatMap(liveReleases).flatMap(({ spec }) => getLocalDigest(spec) ?? [])),
     digests: new Set([...built, ...pinnedIds]),
-    recent: new Set([...recent.flatMap((spec) => localDigestOf(spec) ?? []), ...pinnedIds]),
+    recent: new Set([...recent.flatMap((spec) => getLocalDigest(spec) ?? []), ...pinnedIds]),
     standIns: new Set(pinnedIds.filter((id) => !built.has(id))),
     hasCacheKeys: withCacheKeys.length > 0,
     serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
     owners: new Map([
       ...pinned.map(({ id, owner }) => [id, owner] as const),
       ...all.flatMap((spec) =>
-        spec === undefined ? [] : [[localDigestOf(spec) ?? '', ownerOfService(spec)] as const],
+        spec === undefined ? [] : [[getLocalDigest(spec) ?? '', ownerOfService(spec)] as const],
       ),
     ]),
   }
@@ -135,7 +135,7 @@ export function hasImages({ localImages, stacks }: View): boolean {
 /** Returns the images that a node may hold. A node that is short of room gives up those of older revisions. */
 export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
   const makesRoom =
-    diskPressure !== undefined && cleanAbovePercent(clusterOf(view)?.spec.Labels) !== undefined
+    diskPressure !== undefined && cleanAbovePercent(getCluster(view)?.spec.Labels) !== undefined
   return makesRoom ? use.recent : use.digests
 }
 

@@ -1,8 +1,8 @@
-import { localDigestOf, minHolders } from '../../../model/images/local-images.js'
-import { hostnameOf, type LocalImage, type Node, type Service } from '../../../model/objects.js'
+import { getLocalDigest, minHolders } from '../../../model/images/local-images.js'
+import { getHostname, type LocalImage, type Node, type Service } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
 import { copyText, holdersOf, isDrained, storesImages } from '../../../manager/policy/local-images.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
@@ -12,15 +12,15 @@ import { problemId, type Problem, type Warning } from '../../../manager/problems
 /** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
 export function missingImage(view: View, service: Service): readonly Problem[] {
   const spec = specsInUse(view, service).find((one) => {
-    const needed = localDigestOf(one)
+    const needed = getLocalDigest(one)
     return needed !== undefined && !holdersOf(view, view.localImages.get(needed)).some(isLive)
   })
   if (spec === undefined) return []
-  const digest = localDigestOf(spec)
+  const digest = getLocalDigest(spec)
   const holders = holdersOf(view, view.localImages.get(digest))
   const { Name: name } = spec
   const image = getImageName(spec)
-  const stack = stackOf({ spec })
+  const stack = getStackName({ spec })
   const down = holders
     .map((node) => nodeArgument(view, node))
     .sort()
@@ -60,9 +60,9 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
 export function imageWarnings(view: View, service: Service): readonly Warning[] {
   const { spec, previousSpec } = service
   const { Name: name } = spec
-  const [digest, previous] = [localDigestOf(spec), localDigestOf(previousSpec)]
+  const [digest, previous] = [getLocalDigest(spec), getLocalDigest(previousSpec)]
   const risks = specsInUse(view, service).flatMap((used) => {
-    const image = view.localImages.get(localDigestOf(used))
+    const image = view.localImages.get(getLocalDigest(used))
     const risk = image && describeRisk(view, image)
     return risk === undefined ? [] : `the image ${getImageName(used)} of ${name} ${risk}`
   })
@@ -89,10 +89,10 @@ function describeRisk(view: View, image: LocalImage): string | undefined {
   if (others.length === 0) return undefined
   const [attempt = ''] = others.flatMap((node) => {
     const text = copyText(image, node.id)
-    return text === '' ? [] : `; next: ${hostnameOf(node)}${text}`
+    return text === '' ? [] : `; next: ${getHostname(node)}${text}`
   })
-  if (isLeaving) return `is only on drained nodes: ${live.map(hostnameOf).sort().join(', ')}${attempt}`
-  return `has only one copy, on ${hostnameOf(only)}${attempt}`
+  if (isLeaving) return `is only on drained nodes: ${live.map(getHostname).sort().join(', ')}${attempt}`
+  return `has only one copy, on ${getHostname(only)}${attempt}`
 }
 
 const isLive = ({ status }: Node) => status.state !== 'down'

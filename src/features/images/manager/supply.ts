@@ -2,11 +2,11 @@ import type { Static } from 'typebox'
 import { inTime, withDeadline } from '../../../env/deadline.js'
 import { acceptsImageCalls, holdersOf, recordHolder } from '../../../manager/policy/local-images.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
-import { localDigestOf } from '../../../model/images/local-images.js'
-import { hostnameOf, type LocalImage, type Node } from '../../../model/objects.js'
+import { getLocalDigest } from '../../../model/images/local-images.js'
+import { getHostname, type LocalImage, type Node } from '../../../model/objects.js'
 import {
-  nameHashOf,
-  pinnedImageOf,
+  hashImageName,
+  getPinnedImage,
   provenConfigs,
   type PinnedImage,
 } from '../../../model/images/pinned-images.js'
@@ -55,11 +55,11 @@ export class ImageSupply {
     const { env, store } = this.#context
     const node = store.view.nodes.get(nodeId)
     const spec = listRequestableSpecs(store.view, nodeId).find(
-      (one) => (pinnedImageOf(one)?.cacheKey ?? localDigestOf(one)) === key,
+      (one) => (getPinnedImage(one)?.cacheKey ?? getLocalDigest(one)) === key,
     )
     if (node === undefined || spec === undefined)
       throw new SwarmError('PermissionDenied', 'this node has no task with that image')
-    const pinned = pinnedImageOf(spec)
+    const pinned = getPinnedImage(spec)
     const image = pinned === undefined ? store.view.localImages.get(key) : this.#held(pinned, node)
     if (image !== undefined) return this.#copy(image.id, nodeId)
     if (pinned === undefined) return missing
@@ -111,7 +111,7 @@ export class ImageSupply {
   /** Asks all possible sources at once, and tries them in the order of their replies. So a silent node delays no copy. */
   async #import(pinned: PinnedImage, target: Node, progress: Import['progress']): Promise<boolean> {
     const { env, store, calleeOf } = this.#context
-    const query = { nameHash: nameHashOf(pinned.name), cacheKey: pinned.cacheKey }
+    const query = { nameHash: hashImageName(pinned.name), cacheKey: pinned.cacheKey }
     const ask = async (node: Node) => {
       try {
         return { node, offer: await calleeOf(node.id).call(imageCalls.offer, query) }
@@ -131,7 +131,7 @@ export class ImageSupply {
         env.log.info({ image: pinned.name, from: node.id }, 'took an image from a node after a failed pull')
         return true
       } catch (error) {
-        reasons.push(`${hostnameOf(node)} has it, but: ${errorText(error)}`)
+        reasons.push(`${getHostname(node)} has it, but: ${errorText(error)}`)
         env.log.warn({ image: pinned.name, from: node.id, err: errorText(error) }, 'cannot take an image')
       }
     }

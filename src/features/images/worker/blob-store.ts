@@ -7,7 +7,7 @@ import { replaceFile, type IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { requireRoom } from '../../../model/nodes/disk.js'
 import { SwarmError } from '../../../model/errors.js'
-import { hexOf } from '../../../model/images/local-images.js'
+import { stripAlgorithm } from '../../../model/images/local-images.js'
 import { listBlobs, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
 
 export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
@@ -50,7 +50,7 @@ export class BlobStore {
   /** Returns an image's manifest, even if a blob is missing. */
   getManifest(image: string): ManifestFile | undefined {
     const { files } = this.#env
-    const digest = files.read(join(this.#held, hexOf(image)))
+    const digest = files.read(join(this.#held, stripAlgorithm(image)))
     const text = digest === undefined ? undefined : files.read(this.#getPath(digest))
     const manifest = text === undefined ? undefined : parseManifest(Buffer.from(text))
     return manifest?.digest === digest ? manifest : undefined
@@ -97,7 +97,7 @@ export class BlobStore {
       if (leftBytes > 0) yield chunk
       else last = Buffer.from(chunk)
     }
-    if (hash.digest('hex') !== hexOf(digest)) {
+    if (hash.digest('hex') !== stripAlgorithm(digest)) {
       await this.#env.files.remove(this.#getPath(digest))
       throw new SwarmError('FailedPrecondition', `${this.#getPath(digest)} was damaged, and is now deleted`)
     }
@@ -130,7 +130,7 @@ export class BlobStore {
       await this.put([manifest.bytes])
       await files.syncFolder(this.#blobs)
       // Two deployments may add the same image at once.
-      const path = join(this.#held, hexOf(manifest.config.digest))
+      const path = join(this.#held, stripAlgorithm(manifest.config.digest))
       await this.#changes.run(() => replaceFile(files, path, manifest.digest, 0o600))
       return manifest
     } finally {
@@ -181,7 +181,7 @@ export class BlobStore {
     filesInUse?.add(name)
     await files.write(temporary, observed(content, note), 0o600)
     const digest = `sha256:${hash.digest('hex')}`
-    filesInUse?.add(hexOf(digest))
+    filesInUse?.add(stripAlgorithm(digest))
     // An unused blob of this name may be being deleted.
     await this.#changes.idle()
     await files.rename(temporary, this.#getPath(digest))
@@ -191,7 +191,7 @@ export class BlobStore {
 
   /** Removes images, and deletes the blobs that no other image uses. */
   async remove(images: readonly string[]): Promise<void> {
-    await Promise.all(images.map((image) => this.#env.files.remove(join(this.#held, hexOf(image)))))
+    await Promise.all(images.map((image) => this.#env.files.remove(join(this.#held, stripAlgorithm(image)))))
     await this.#collect()
   }
 
@@ -214,6 +214,6 @@ export class BlobStore {
   }
 
   #getPath(digest: string): string {
-    return join(this.#blobs, hexOf(digest))
+    return join(this.#blobs, stripAlgorithm(digest))
   }
 }

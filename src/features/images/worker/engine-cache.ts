@@ -2,7 +2,12 @@ import { join } from 'node:path'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { requireRoom } from '../../../model/nodes/disk.js'
 import { errorText } from '../../../model/errors.js'
-import { builtImageLabel, hexOf, localImageTag, ownRegistry } from '../../../model/images/local-images.js'
+import {
+  builtImageLabel,
+  stripAlgorithm,
+  localImageTag,
+  ownRegistry,
+} from '../../../model/images/local-images.js'
 import type { ImageEnv } from './blob-store.js'
 import type { EngineImages, ListedImage } from './engine-images.js'
 import type { EngineLink } from './engine-link.js'
@@ -77,7 +82,8 @@ export class EngineCache {
   async load(source: LoadSource, signal: AbortSignal): Promise<void> {
     const { config, layers } = source.manifest
     const suspects = (this.#suspects ??= new Set(this.#env.files.list(this.#markers)))
-    const suspected = () => layers.map(({ digest }) => hexOf(digest)).filter((hex) => suspects.has(hex))
+    const suspected = () =>
+      layers.map(({ digest }) => stripAlgorithm(digest)).filter((hex) => suspects.has(hex))
     if (suspected().length > 0) await this.#repairs.run(() => this.#repair(source, suspected(), signal))
     await this.#pull(source, signal, (reference) =>
       this.#tagging.run(async () => {
@@ -136,7 +142,7 @@ export class EngineCache {
     const requested = new Map<string, number>()
     const unflushed = new Set<string>()
     const read = async (blob: Descriptor) => {
-      const hex = hexOf(blob.digest)
+      const hex = stripAlgorithm(blob.digest)
       if (!requested.has(hex)) {
         const bytes = estimateEngineBytes(blob) + (source.alsoStores ? blob.size : 0)
         requested.set(hex, bytes)

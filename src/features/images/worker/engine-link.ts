@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { errorText, isTransient } from '../../../model/errors.js'
-import { hexOf, localImageTag } from '../../../model/images/local-images.js'
+import { stripAlgorithm, localImageTag } from '../../../model/images/local-images.js'
 import { engineFolders } from '../../../worker/engine/folders.js'
 import type { ImageEnv } from './blob-store.js'
 import type { EngineImages, ImageDetails } from './engine-images.js'
@@ -81,7 +81,7 @@ export class RegistryLink implements EngineLink {
       await useOnce(`${session.name}@${digest}`)
     })
     if (isPulled) return
-    const [name, suffix] = [`127.0.0.1:0/${repository}`, `:${hexOf(digest)}`]
+    const [name, suffix] = [`127.0.0.1:0/${repository}`, `:${stripAlgorithm(digest)}`]
     await this.#withReference(name, suffix, async () => {
       await this.#images.load(streamArchive(source, name + suffix), signal)
       await useOnce(name + suffix)

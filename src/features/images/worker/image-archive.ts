@@ -8,7 +8,7 @@ import { observed } from '../../../env/chunks.js'
 import { memoize } from '../../../env/memoize.js'
 import { readTar, writeTar, type TarEntry } from '../../../env/tar.js'
 import { errorText, SwarmError, badRequest } from '../../../model/errors.js'
-import { hexOf } from '../../../model/images/local-images.js'
+import { stripAlgorithm } from '../../../model/images/local-images.js'
 import { Shape } from '../../../model/validation/shape.js'
 import type { Platform } from '../../../model/spec/index.js'
 import { byteText } from '../../../model/text/units.js'
@@ -175,10 +175,10 @@ export function streamArchive(source: PullSource, reference: string): AsyncGener
       size += chunk.length
       yield chunk
     }
-    if (size !== blob.size || hash.digest('hex') !== hexOf(blob.digest))
+    if (size !== blob.size || hash.digest('hex') !== stripAlgorithm(blob.digest))
       throw new SwarmError('FailedPrecondition', `the blob ${blob.digest} has not arrived intact`)
   }
-  const named = listBlobs(source.manifest).map((blob) => [hexOf(blob.digest), blob] as const)
+  const named = listBlobs(source.manifest).map((blob) => [stripAlgorithm(blob.digest), blob] as const)
   const files = Array.from(new Map(named), ([name, blob]) => ({
     name,
     content: { sizeBytes: blob.size, pieces: checked(blob) },

@@ -3,7 +3,7 @@ import { tryOr } from '../../../env/expected-errors.js'
 import type { Files } from '../../../env/io.js'
 import { isTransient } from '../../../model/errors.js'
 import { localImageTag } from '../../../model/images/local-images.js'
-import { manifestsIn, nameHashOf } from '../../../model/images/pinned-images.js'
+import { listManifests, hashImageName } from '../../../model/images/pinned-images.js'
 import { progressText } from '../../../model/images/pull-progress.js'
 import { byteText } from '../../../model/text/units.js'
 import { maxOfferedManifests, type ImageOffer, type RequestState } from '../calls.js'
@@ -45,7 +45,7 @@ export async function buildOffer(
   { nameHash, cacheKey }: { readonly nameHash: string; readonly cacheKey: string },
 ): Promise<ImageOffer | null> {
   const all = await images.list()
-  const isAsked = (name: string) => nameHashOf(name) === nameHash
+  const isAsked = (name: string) => hashImageName(name) === nameHash
   // The containerd store may list a name with a digest among the tags.
   const findName = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
   const image =
@@ -59,7 +59,7 @@ export async function buildOffer(
       .slice(0, 1)
       .map((path) => Buffer.from(files.read(path) ?? ''))
   const top = read(findName(image)?.split('@')[1])
-  const manifests = [...top, ...top.flatMap(manifestsIn).flatMap(read)].slice(0, maxOfferedManifests)
+  const manifests = [...top, ...top.flatMap(listManifests).flatMap(read)].slice(0, maxOfferedManifests)
   return { id: image.id, manifests: manifests.map((bytes) => bytes.toString('base64')) }
 }
 

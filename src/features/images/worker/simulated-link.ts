@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { SwarmError } from '../../../model/errors.js'
-import { hexOf } from '../../../model/images/local-images.js'
+import { stripAlgorithm } from '../../../model/images/local-images.js'
 import type { SimWorld } from '../../../worker/engine/index.js'
 import type { ImageDetails } from './engine-images.js'
 import type { EngineLink } from './engine-link.js'
@@ -35,7 +35,7 @@ export class SimulatedLink implements EngineLink {
       throw new Error('the config does not match its digest')
     const id = content.slice(configPrefix.length)
     const image = images.find(id) ?? { id, createdAtMs: env.nowMs(), tags: [], digests: [] }
-    const reference = `${repository}:${hexOf(digest)}`
+    const reference = `${repository}:${stripAlgorithm(digest)}`
     images.restore(image)
     images.tag(image, reference)
     await use(reference).finally(() => images.remove(images.find(id) ?? image, reference))

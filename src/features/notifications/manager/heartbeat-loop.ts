@@ -2,7 +2,7 @@ import type { Web } from '../../../env/web.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import { findProblems } from '../../../manager/problems/index.js'
 import { leaderFacts, type ProblemSource } from '../../../manager/problems/problem.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText } from '../../../model/errors.js'
 import { lookEveryMs, send } from './post.js'
 import { heartbeatProblemId } from './problems.js'
@@ -28,7 +28,7 @@ export function heartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
       if (error !== undefined && failures < maxFailures) return
       dueAtMs = startMs + beatEveryMs
       await store.update((tx) => {
-        const cluster = clusterOf(tx)
+        const cluster = getCluster(tx)
         if (cluster?.heartbeat?.url === url && cluster.heartbeat.error !== error)
           tx.update('clusters', cluster.id, { heartbeat: { url, ...(error !== undefined && { error }) } })
       })
@@ -46,7 +46,7 @@ export function heartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
       },
       tick() {
         queue.take()
-        const { heartbeat, awaitsTakeOver } = clusterOf(store.view) ?? {}
+        const { heartbeat, awaitsTakeOver } = getCluster(store.view) ?? {}
         if (heartbeat === undefined) return
         queue.addAfter(wholeCluster, lookEveryMs)
         // A swarm restored for a recovery drill must not send the original's heartbeat, which would hide its failure.

@@ -4,8 +4,8 @@ import { WorkQueue } from '../../../env/work-queue.js'
 import type { LeaderWatch, WatchingNode } from '../../../manager/part.js'
 import { noLeaderProblem } from '../../../manager/problems/nodes.js'
 import { problemId } from '../../../manager/problems/problem.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
-import { hostnameOf } from '../../../model/objects.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
+import { getHostname } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
 import { lastsMs, postBackoff, postNotification, remindAfterMs } from './post.js'
 
@@ -49,13 +49,13 @@ export class LeaderLossNotifier implements LeaderWatch {
 
   #announce(): void {
     const { nodeId, pauseReason, remember } = this.#node
-    const [cluster, node] = [this.#view && clusterOf(this.#view), this.#view?.nodes.get(nodeId)]
+    const [cluster, node] = [this.#view && getCluster(this.#view), this.#view?.nodes.get(nodeId)]
     if (!this.#queue.delete(key) || cluster?.notify === undefined || node === undefined) return
     const isLost = this.#isLost === true
     const isReminder = isLost && this.#node.isAnnounced()
     const notification = {
       id: problemId(nodeId, this.#changedAtMs, this.#posts),
-      remark: `This is the view of manager ${hostnameOf(node)}. ${pauseReason()}`.trim(),
+      remark: `This is the view of manager ${getHostname(node)}. ${pauseReason()}`.trim(),
       begun: isLost && !isReminder ? [noLeader] : [],
       lasting: isReminder ? [noLeader] : [],
       ended: isLost ? [] : [noLeader],

@@ -8,7 +8,7 @@ import {
   type Problem,
   type ProblemSource,
 } from '../../../manager/problems/problem.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { Cluster, NotifyState } from '../../../model/objects.js'
 import { cutText } from '../../../wire/index.js'
@@ -69,7 +69,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
     /** Stores the next state, unless a user has changed the URL meanwhile. */
     const record = (notify: NotifyState) =>
       store.update((tx) => {
-        const cluster = clusterOf(tx)
+        const cluster = getCluster(tx)
         if (cluster?.notify?.url === notify.url) tx.update('clusters', cluster.id, { notify })
       })
 
@@ -108,7 +108,7 @@ export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
       },
       tick() {
         queue.take()
-        const cluster = clusterOf(store.view)
+        const cluster = getCluster(store.view)
         if (cluster?.notify === undefined) return
         const state = cluster.notify
         queue.addAfter(wholeCluster, lookEveryMs)

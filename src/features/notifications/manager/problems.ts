@@ -1,4 +1,4 @@
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem } from '../../../manager/problems/problem.js'
@@ -7,7 +7,7 @@ export const undeliveredId = (count: number | undefined): string => problemId('n
 export const heartbeatProblemId = problemId('heartbeat')
 
 export function heartbeatProblems(view: View): readonly Problem[] {
-  const error = clusterOf(view)?.heartbeat?.error
+  const error = getCluster(view)?.heartbeat?.error
   if (error === undefined) return []
   const remedies = [
     { text: "Repair the monitor, or set another URL with 'skep label skep.notify.heartbeat=URL'." },
@@ -24,7 +24,7 @@ export function heartbeatProblems(view: View): readonly Problem[] {
 }
 
 export function notifyProblems(view: View): readonly Problem[] {
-  const { error, count } = clusterOf(view)?.notify ?? {}
+  const { error, count } = getCluster(view)?.notify ?? {}
   if (error === undefined) return []
   return [
     {

@@ -1,7 +1,7 @@
 import { groupBy } from '../../../env/group-by.js'
 import { sumReservations } from '../../../manager/scheduler/index.js'
 import { errorText } from '../../../model/errors.js'
-import { hostnameOf, type Node } from '../../../model/objects.js'
+import { getHostname, type Node } from '../../../model/objects.js'
 import { splitIntoRuns, totalOfSeries } from '../../series.js'
 import { isDead, isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
@@ -67,7 +67,7 @@ async function ask(
   node: Node,
   serviceIds: string[] | undefined,
 ): Promise<{ readonly report?: UsageReport; readonly warning?: string }> {
-  const name = hostnameOf(node)
+  const name = getHostname(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
   try {
     // The call names no purpose, because an open dashboard would flood the node's log with its polling.
@@ -96,7 +96,7 @@ function nodeRow(view: View, node: Node, report: UsageReport | undefined): Usage
   const reserved = sumReservations(view, node.id)
   return {
     nodeId: node.id,
-    hostname: hostnameOf(node),
+    hostname: getHostname(node),
     nanoCpus: resource(report?.node.nanoCpus, reserved.nanoCpus, NanoCPUs),
     memoryBytes: resource(report?.node.memoryBytes, reserved.memoryBytes, MemoryBytes),
     ...(report?.disk !== undefined && { disk: report.disk }),
@@ -122,7 +122,7 @@ function taskRows(view: View, node: Node, report: UsageReport | undefined): read
       taskName: `${service.spec.Name}${slot === 0 ? '' : `.${slot}`}`,
       serviceId: service.id,
       nodeId: node.id,
-      hostname: hostnameOf(node),
+      hostname: getHostname(node),
       nanoCpus: resource(use?.nanoCpus, Reservations?.NanoCPUs, Limits?.NanoCPUs),
       memoryBytes: resource(use?.memoryBytes, Reservations?.MemoryBytes, Limits?.MemoryBytes),
     }

@@ -1,8 +1,8 @@
-import { cronLabel, cronRulesOf } from '../../../model/services/cron.js'
+import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
 import type { Service } from '../../../model/objects.js'
 import { argv } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { timetableOf } from '../../../model/services/timetable.js'
+import { createTimetable } from '../../../model/services/timetable.js'
 import type { Tx } from '../../../store/transaction.js'
 import { startRun } from '../../policy/cron-runs.js'
 import type { WriteArgs } from '../interface.js'
@@ -21,12 +21,12 @@ export function scheduleJob(
   nowMs: number,
   before?: Service,
 ): Required<Pick<Service, 'cron' | 'updateStatus'>> | undefined {
-  const [rules, former] = [cronRulesOf(spec.Labels), cronRulesOf(before?.spec.Labels)]
+  const [rules, former] = [parseCronRules(spec.Labels), parseCronRules(before?.spec.Labels)]
   if (rules === undefined) return undefined
   const isSame = rules.schedule === former?.schedule && rules.timezone === former.timezone
   const kept = isSame && !before?.isStopped ? before?.cron?.handled : undefined
   return {
-    cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: timetableOf(rules).after(nowMs) }] },
+    cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: createTimetable(rules).after(nowMs) }] },
     // Report the update as completed, because the Docker CLI would otherwise block until the job's tasks have run.
     updateStatus: {
       state: 'completed',
@@ -49,7 +49,7 @@ export function runJob(tx: Tx, { id, replace = false }: WriteArgs<'runJob'>): { 
   }
   if (service.isStopped)
     throw clusterError('FailedPrecondition', `service ${spec.Name} is stopped: start it first`)
-  if (cron.run !== undefined && !replace && cronRulesOf(spec.Labels)?.overlap === 'skip') {
+  if (cron.run !== undefined && !replace && parseCronRules(spec.Labels)?.overlap === 'skip') {
     throw errorWithRemedies(
       'AlreadyExists',
     )`run ${cron.run.iteration} of ${name} is still in progress; wait for it, or stop it with ${option('replace')}`

@@ -2,7 +2,7 @@
 import { splitIntoChunks } from '../../../env/chunks.js'
 import { waitingText } from '../../../model/stacks/dependencies.js'
 import { wrongState } from '../../../model/errors.js'
-import { hostnameOf, type Service, type Task } from '../../../model/objects.js'
+import { getHostname, type Service, type Task } from '../../../model/objects.js'
 import { dataTargets } from '../../../model/volumes/service-data.js'
 import { argv, inline } from '../../../model/text/shell.js'
 import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
@@ -105,7 +105,7 @@ function mustReachFiles(view: View, service: Service): void {
   if (paths.length === 0 || node === undefined) return
   if (node.status.state !== 'down' && (node.spec.Availability ?? 'active') === 'active') return
   throw wrongState(
-    `${spec.Name} has its files in ${paths.join(', ')} on ${hostnameOf(node)}, which takes no tasks. Start it when that node is ready and active. To start without the files, run ${inline(argv('docker service update --force', spec.Name))}`,
+    `${spec.Name} has its files in ${paths.join(', ')} on ${getHostname(node)}, which takes no tasks. Start it when that node is ready and active. To start without the files, run ${inline(argv('docker service update --force', spec.Name))}`,
   )
 }
 

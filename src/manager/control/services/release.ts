@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Release, Service } from '../../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { hasFailed, isLive } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import type { Patch } from '../../../store/action.js'
@@ -74,7 +74,7 @@ function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean 
 /** Whether the service, or its stack, is on its way back to an earlier release. */
 function isReturning(tx: Tx, service: Service): boolean {
   if (!isUpdating(service)) return false
-  return isRollback(service) || runningDeployment(tx, stackOf(service))?.attempt.isRollback === true
+  return isRollback(service) || runningDeployment(tx, getStackName(service))?.attempt.isRollback === true
 }
 
 /** Sets or clears `isScaled` for a write that leaves an update paused. */
@@ -95,7 +95,7 @@ function noteScaling(tx: Tx, service: Service, { Mode }: ServiceSpec): Patch<Ser
  */
 function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
   const { spec } = service
-  const deployment = runningDeployment(tx, stackOf(service))
+  const deployment = runningDeployment(tx, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, spec.Name)) return false
   const { cause } = deployment.attempt
   return sameRelease(next, spec) || (cause?.kind === 'site' && cause.serviceName === spec.Name)

@@ -2,12 +2,12 @@ import { removeRevisions } from '../../policy/revisions.js'
 import { rememberService } from '../../data/services.js'
 import type { Tx } from '../../../store/store.js'
 import { findService } from '../lookup.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { forgetRemovedStack } from '../stack-history.js'
 
 export function removeService(tx: Tx, { id: ref }: { readonly id: string }): void {
   const service = findService(tx, ref)
-  const stack = stackOf(service)
+  const stack = getStackName(service)
   deleteService(tx, service.id)
   if (stack !== undefined) forgetRemovedStack(tx, stack)
 }

@@ -4,7 +4,7 @@ import { SwarmError, clusterError, wrongState } from '../../../model/errors.js'
 import { randomName } from '../../../model/validation/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
-import { isJob, modeOf } from '../../../model/services/service-mode.js'
+import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import {
@@ -73,7 +73,7 @@ export function changeService(
   if (!isDeepStrictEqual(spec.EndpointSpec, service.spec.EndpointSpec)) checkPorts(tx, spec, id)
   checkNetworksMigrated(service.spec, spec)
   checkReferencesExist(tx, spec)
-  if (modeOf(spec) !== modeOf(service.spec)) {
+  if (getServiceMode(spec) !== getServiceMode(service.spec)) {
     throw clusterError('Unimplemented', 'service mode change is not allowed')
   }
   if (spec.Name !== service.spec.Name) {

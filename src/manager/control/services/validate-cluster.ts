@@ -5,7 +5,7 @@ import { publishedText } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import type { Service } from '../../../model/objects.js'
 import type { PortConfig, ServiceSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import type { Tx, View } from '../../../store/store.js'
 import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
 
@@ -67,7 +67,7 @@ function published(ports: readonly PortConfig[] | undefined): readonly PortConfi
 }
 
 function portConflict({ visibility }: Tx, service: Service, port: PortConfig, as: string) {
-  const user = visibility.includes(stackOf(service))
+  const user = visibility.includes(getStackName(service))
     ? `service '${service.spec.Name}' (${service.id})`
     : foreignService
   return clusterError(

@@ -1,5 +1,5 @@
 import { checkDiscovery } from '../../../model/services/discovery.js'
-import { cronLabel, cronRulesOf } from '../../../model/services/cron.js'
+import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
 import { badSpec } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/validation/names.js'
 import { mountAt } from '../../../model/volumes/service-data.js'
@@ -75,7 +75,7 @@ export function checkDeclaredData(spec: ServiceSpec, before?: ServiceSpec): void
 }
 
 function validateCron(spec: ServiceSpec): void {
-  const rules = cronRulesOf(spec.Labels)
+  const rules = parseCronRules(spec.Labels)
   if (rules === undefined) return
   checkTimetable(rules)
   if (!isJob(spec))

@@ -2,12 +2,12 @@ import { createHmac } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access/access.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { Config, Secret } from '../../../model/objects.js'
 import { siteSecrets } from '../../../model/services/sites.js'
 import type { ConfigSpec, SecretSpec, WithName } from '../../../model/spec/index.js'
-import { hashedStart, hashLength, isVersionOf, stackOf } from '../../../model/stacks/stack.js'
+import { hashedStart, hashLength, isVersionOf, getStackName } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
@@ -47,7 +47,7 @@ export function placeFiles(
     const { Name: base } = spec
     const versions = tx[table]
       .list()
-      .filter((object) => stackOf(object) === stack && isVersionOf(object.spec.Name, base))
+      .filter((object) => getStackName(object) === stack && isVersionOf(object.spec.Name, base))
     const same = versions.find((object) => hasSameData(object.spec, spec))
     // An explicit name from the Compose file gets no hash suffix.
     const name = same?.spec.Name ?? (isNamedAfter(stack, base) ? hashedName(tx, stack, spec) : base)
@@ -81,7 +81,7 @@ function checkNameIsFree(
 ): void {
   if (existing === undefined) return
   const { Name: name } = existing.spec
-  if (stackOf(existing) !== stack) throw nameConflict(tx.visibility, kind, name, stackOf(existing))
+  if (getStackName(existing) !== stack) throw nameConflict(tx.visibility, kind, name, getStackName(existing))
   throw new SwarmError(
     'AlreadyExists',
     `${kind} ${name} already exists with other data, which cannot change: give it a new \`name\`, or remove that key`,
@@ -98,7 +98,7 @@ export function* dropUnusedFiles(
   const table = kind === 'config' ? 'configs' : 'secrets'
   const candidates = tx[table]
     .list()
-    .filter((object) => stackOf(object) === stack && hashedPattern.test(object.spec.Name))
+    .filter((object) => getStackName(object) === stack && hashedPattern.test(object.spec.Name))
     .filter(({ id }) => !placed.has(id) && tx.services.by(kind, id).length === 0)
   if (candidates.length === 0) return
   const earlier = [
@@ -124,7 +124,7 @@ function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
 
 /** Appends a hash of the data to the name. The hash is an HMAC, so that the name does not reveal a weak secret. */
 function hashedName(tx: Tx, stack: string, { Name: base, Data, Templating }: WithName<SecretSpec>): string {
-  const key = clusterOf(tx)?.joinTokens.manager ?? ''
+  const key = getCluster(tx)?.joinTokens.manager ?? ''
   const hash = createHmac('sha256', key)
     .update(JSON.stringify([stack, Data, Templating]))
     .digest('hex')

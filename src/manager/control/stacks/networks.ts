@@ -5,7 +5,7 @@ import { getStackVisibility } from '../../../model/access/visibility.js'
 import { wrongState } from '../../../model/errors.js'
 import type { Network } from '../../../model/objects.js'
 import type { NetworkSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import type { Tx } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { StackChange, WriteArgs } from '../interface.js'
@@ -33,7 +33,7 @@ export function applyNetwork(
     addNetwork(tx, { id: newId(env), spec }, networkPlugins.includes(spec.Driver ?? ''))
     return { kind: 'network', name, action: 'create' }
   }
-  const owner = stackOf(existing)
+  const owner = getStackName(existing)
   if (owner !== stack && isNamedAfter(stack, name)) throw nameConflict(tx.visibility, 'network', name, owner)
   checkSameSettings(existing, spec)
   const { Labels = {}, Attachable = false } = spec
@@ -88,7 +88,7 @@ export function* dropNetworks(
   { name: stack, stack: { networks }, prune }: Args,
 ): Generator<StackChange> {
   const names = new Set(networks.map(({ Name }) => Name))
-  for (const network of tx.networks.list().filter((one) => stackOf(one) === stack)) {
+  for (const network of tx.networks.list().filter((one) => getStackName(one) === stack)) {
     const { Name: name } = network.spec
     if (names.has(name)) continue
     const obstacle = prune ? obstacleToRemoval(tx, network, getStackVisibility(stack)) : undefined

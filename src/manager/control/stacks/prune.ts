@@ -9,7 +9,7 @@ import { isOneOff } from '../../../model/services/one-off.js'
 import { writableMounts } from '../../../model/volumes/service-data.js'
 import { isSamePrefix, sitePrefixes } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { type Tx, type View, timedViewOf } from '../../../store/store.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
@@ -122,7 +122,7 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
     const obstacle =
       network === undefined
         ? obstacleToPruning(tx, deployment, object.id)
-        : obstacleToRemoval(tx, network, getStackVisibility(stackOf(network)))
+        : obstacleToRemoval(tx, network, getStackVisibility(getStackName(network)))
     if (obstacle !== undefined) return { ...object, obstacle }
     if (network !== undefined) tx.remove('networks', network.id)
     return object
@@ -132,7 +132,7 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
 /** An administrator may have changed a service since a deployer asked to prune it. */
 function obstacleToPruning(view: View, { stack, attempt }: Attempted, id: string): string | undefined {
   const service = view.services.get(id)
-  if (service === undefined || stackOf(service) !== stack || !attempt.byDeployer) return undefined
+  if (service === undefined || getStackName(service) !== stack || !attempt.byDeployer) return undefined
   return obstacleToDeployer(view, service.spec)
 }
 

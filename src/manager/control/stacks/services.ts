@@ -6,12 +6,12 @@ import { badRequest, SwarmError } from '../../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../../model/images/image-reference.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { usesLocalImage } from '../../../model/images/local-images.js'
-import { networkLabelsOf } from '../../../model/networks/network-labels.js'
+import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
-import { isGlobal, isJob, modeOf } from '../../../model/services/service-mode.js'
+import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import { argv, inline } from '../../../model/text/shell.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { isActiveTask } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../../model/services/update-state.js'
 import type { Tx } from '../../../store/store.js'
@@ -120,16 +120,16 @@ function naming<T>(name: string, action: () => T): T {
 
 function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   const [existing] = tx.services.by('name', (sent.Name ?? '').toLowerCase())
-  if (existing !== undefined && stackOf(existing) !== stack)
-    throw nameConflict(tx.visibility, 'service', sent.Name ?? '', stackOf(existing))
+  if (existing !== undefined && getStackName(existing) !== stack)
+    throw nameConflict(tx.visibility, 'service', sent.Name ?? '', getStackName(existing))
   const spec =
     existing === undefined
       ? normaliseServiceSpec(sent)
       : keepOrder(normaliseServiceSpec(asBefore(sent, existing)), existing.spec)
   validateServiceSpec(spec)
-  if (existing !== undefined && modeOf(spec) !== modeOf(existing.spec)) {
+  if (existing !== undefined && getServiceMode(spec) !== getServiceMode(existing.spec)) {
     throw badRequest(
-      `its mode cannot change from ${modeOf(existing.spec)} to ${modeOf(spec)}: run ${inline(argv('skep down', spec.Name))}, and deploy again`,
+      `its mode cannot change from ${getServiceMode(existing.spec)} to ${getServiceMode(spec)}: run ${inline(argv('skep down', spec.Name))}, and deploy again`,
     )
   }
   if (existing !== undefined) checkKeepsNodes(tx, existing, spec)
@@ -150,8 +150,8 @@ function migratesAgain(tx: Tx, { existing, spec }: PlannedService): boolean {
 /** Whether the new spec takes an address from a published port. Compares addresses and subnets as text. */
 function losesAddress({ existing, spec }: PlannedService): boolean {
   if (existing === undefined) return false
-  const before = publishAddrsOfPorts(networkLabelsOf(existing.spec.Labels).publishAddr)
-  const after = publishAddrsOfPorts(networkLabelsOf(spec.Labels).publishAddr)
+  const before = publishAddrsOfPorts(parseNetworkLabels(existing.spec.Labels).publishAddr)
+  const after = publishAddrsOfPorts(parseNetworkLabels(spec.Labels).publishAddr)
   return (spec.EndpointSpec?.Ports ?? []).some(({ PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' }) => {
     const old = before(PublishedPort, TargetPort, Protocol)
     const kept = new Set(after(PublishedPort, TargetPort, Protocol))

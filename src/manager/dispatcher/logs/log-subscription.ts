@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
-import { LogQueue, oldestOf } from '../../../model/logs/log-queue.js'
+import { LogQueue, findOldest } from '../../../model/logs/log-queue.js'
 import {
   incompleteLogs,
   type LogBatch,
@@ -213,7 +213,7 @@ export class LogSubscription {
     const messages: TaskLogMessage[] = []
     for (let bytes = 0; bytes < batchBytes;) {
       if (!this.request.options.follow && this.#awaitsOlder()) return messages
-      const next = oldestOf(this.#nodes.values())
+      const next = findOldest(this.#nodes.values())
       if (next === undefined) return messages
       let taken = 0
       for (const message of next.owner.queue.take(next.untilNs)) {

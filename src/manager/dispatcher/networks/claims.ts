@@ -1,5 +1,5 @@
 import { deleteFrom, getOrInsert } from '../../../env/maps.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { DataPathNode } from '../../../model/networks/data-path.js'
 import { getEncryptionPhase } from '../../../model/networks/encryption.js'
 import type { Node } from '../../../model/objects.js'
@@ -38,7 +38,7 @@ export class Claims {
     // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
     let now = row === undefined || row.simulated === true ? [] : listClaims(row)
     // While all nodes send through the tunnel, only the key identifies a node. So they may share the address of a NAT.
-    const phase = getEncryptionPhase(clusterOf(this.#view))
+    const phase = getEncryptionPhase(getCluster(this.#view))
     if (phase === 'on' || phase === 'preparing-off') now = now.filter((claim) => claim !== row?.addr)
     for (const claim of before) deleteFrom(this.#claimants, claim, nodeId)
     this.#claims.set(nodeId, now)

@@ -1,7 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
-import { networkLabelsOf } from '../../../model/networks/network-labels.js'
+import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import type { Task } from '../../../model/objects.js'
 import type { Commit, Store, View } from '../../../store/store.js'
 import { Drains } from './drains.js'
@@ -149,7 +149,7 @@ export class NetworkFeed {
   #beginDrain(tasks: readonly Task[], waitsFor: ReadonlySet<string>): void {
     const draining = tasks.map(({ id, serviceId }) => {
       const service = this.#view.services.get(serviceId)
-      const labels = service && this.#errors.guard(service.id, () => networkLabelsOf(service.spec.Labels))
+      const labels = service && this.#errors.guard(service.id, () => parseNetworkLabels(service.spec.Labels))
       return { id, delayMs: labels?.drainDelayMs ?? 0 }
     })
     this.#drains.begin(this.#index.revision, draining, waitsFor)

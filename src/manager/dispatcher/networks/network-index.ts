@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
 import { getOrInsert, deleteFrom } from '../../../env/maps.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/networks/data-path.js'
 import { getEncryptionPhase, hasTunnels, type EncryptionPhase } from '../../../model/networks/encryption.js'
@@ -73,11 +73,11 @@ export class NetworkIndex {
 
   /** UDP port of the data path. */
   get port(): number {
-    return clusterOf(this.#view)?.dataPathPort ?? defaultDataPathPort
+    return getCluster(this.#view)?.dataPathPort ?? defaultDataPathPort
   }
 
   get encryption(): EncryptionPhase {
-    return getEncryptionPhase(clusterOf(this.#view))
+    return getEncryptionPhase(getCluster(this.#view))
   }
 
   /** Nodes that can carry traffic, by ID. */

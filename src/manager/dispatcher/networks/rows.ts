@@ -14,7 +14,7 @@ import { publishedText } from '../../../model/networks/host-ports.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
-import { networkLabelsOf } from '../../../model/networks/network-labels.js'
+import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import { awaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
 import {
   createdClusterMs,
@@ -29,16 +29,16 @@ import {
 import { statusAddress } from '../../../model/nodes/node-address.js'
 import { hostAddress } from '../../../model/networks/peer-checks.js'
 import { liveReleases } from '../../../model/services/releases.js'
-import { guardIds, isProxy, proxyNetwork, routesOf } from '../../../model/services/sites.js'
+import { guardIds, isProxy, proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import {
   isDesired,
   isOpeningPorts,
   isRunning,
   mayRun,
   mustListen,
-  portFaultOf,
+  getPortFault,
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
@@ -108,7 +108,7 @@ export function endpointRow(
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
   const guards = guardIds(labels)
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
-  const answers = !isOpeningPorts(task) && portFaultOf(task) === undefined && status.proxy?.frozen !== true
+  const answers = !isOpeningPorts(task) && getPortFault(task) === undefined && status.proxy?.frozen !== true
   const serving = isWanted && isRunning(task) && answers
   // A task whose health check has given up gets connections if no other task serves, as under Compose.
   const failsOpen = isRunning(task) || status.failure === 'unhealthy'
@@ -128,7 +128,7 @@ export function endpointRow(
     // All stacks share the proxy network, so it has no DNS names.
     ...(networkId === proxyNetwork.id && {
       names: [],
-      routes: routesOf(labels),
+      routes: parseRoutes(labels),
       createdMs: createdClusterMs(task),
       ...(staleSinceMs !== undefined && { staleSinceMs }),
       ...(guards.length > 0 && { guards }),
@@ -162,7 +162,7 @@ function publishedPorts({ endpoint: own }: Task, { endpoint }: Service): readonl
 function takesOverSoon(task: Task): boolean {
   const { state, err } = task.status
   // A server without any open port may only be slow to start.
-  const { listensElsewhere, isUnavailable } = portFaultOf(task) ?? {}
+  const { listensElsewhere, isUnavailable } = getPortFault(task) ?? {}
   const isTroubled = err || listensElsewhere || isUnavailable || task.restart?.quickFailures
   return mustListen(task) && state >= TaskState.Ready && !isTroubled
 }
@@ -222,10 +222,10 @@ export function serviceRow(
   const ports = ingress ? [...endpoint.ports, ...kept].filter(isOfMesh) : []
   if (ingress && ports.length === 0) return undefined
   const aliases = listAliases(service, networkId)
-  const { drainDelayMs: _forManagers, containerName, ...options } = networkLabelsOf(spec.Labels)
+  const { drainDelayMs: _forManagers, containerName, ...options } = parseNetworkLabels(spec.Labels)
   const ownName = ingress ? undefined : containerName
   // The label is a user's text, and every node of the network gets it.
-  const stack = ingress ? undefined : stackOf({ spec })?.slice(0, maxDnsNameLength)
+  const stack = ingress ? undefined : getStackName({ spec })?.slice(0, maxDnsNameLength)
   const forcedUpdates = ingress ? (spec.TaskTemplate?.ForceUpdate ?? 0) : 0
   const isOneContainer = ownName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1
   const isIpv4Only = ingress && servicePublishOptions(service).isIpv4Only
@@ -250,7 +250,7 @@ export function serviceRow(
  */
 function keptAddresses(service: Service, kept: readonly PortConfig[]): readonly string[] {
   return kept.flatMap((port) => {
-    const { publishAddr } = networkLabelsOf(releaseWithPort(service, port)?.spec.Labels)
+    const { publishAddr } = parseNetworkLabels(releaseWithPort(service, port)?.spec.Labels)
     return publishAddrsOfPorts(publishAddr)(
       port.PublishedPort ?? 0,
       port.TargetPort ?? 0,

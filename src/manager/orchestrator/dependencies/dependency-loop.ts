@@ -1,7 +1,7 @@
 import { waitingText, type Dependency } from '../../../model/stacks/dependencies.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isJob } from '../../../model/services/service-mode.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { isLive } from '../../../model/tasks/task-predicates.js'
 import { isRollback } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -56,7 +56,7 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
   // A service with no new tasks to start need not wait.
   if (isRollback(service) || (isSettled(own) && own.running > 0 && service.cron === undefined))
     return undefined
-  const deployment = openDeployment(view, stackOf(service))
+  const deployment = openDeployment(view, getStackName(service))
   const unmet = listDependencies(view, service, nowMs).filter((dependency) => {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
     if (deployment !== undefined && lacksNamedRelease(view, deployment, dependency)) return true
@@ -70,7 +70,7 @@ function describeWait(view: View, serviceId: string, nowMs: number): string | un
 
 /** Whether a service that began to wait now could wait forever, because of its stack's last deployment. */
 export function mayWaitForever(view: View, service: Service, nowMs: number): boolean {
-  const deployment = openDeployment(view, stackOf(service))
+  const deployment = openDeployment(view, getStackName(service))
   if (deployment === undefined) return false
   // A stop supersedes a deployment, but leaves its releases in place.
   if (deployment.attempt.state !== 'superseded') return true

@@ -1,7 +1,7 @@
 import { groupBy } from '../../../env/group-by.js'
 import type { Dependency } from '../../../model/stacks/dependencies.js'
 import type { Service, Task } from '../../../model/objects.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { isLive, isServing } from '../../../model/tasks/task-predicates.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
@@ -18,7 +18,7 @@ export function relatedServices(
     direction === 'dependents'
       ? (['dependsOn', 'serviceName'] as const)
       : (['serviceName', 'dependsOn'] as const)
-  const stack = view.services.by('stack', services[0] && stackOf(services[0]))
+  const stack = view.services.by('stack', services[0] && getStackName(services[0]))
   const edges = groupBy(
     stack.flatMap(({ dependsOn = [] }) => dependsOn.filter(follows)),
     (one) => one[from],

@@ -1,5 +1,5 @@
 import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
-import { constraintsIn, nodeMatches } from '../../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { createdClusterMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
 import { isActiveTask, isRunning } from '../../../model/tasks/task-predicates.js'
@@ -89,7 +89,7 @@ function inOrderOfKeeping(a: Task, b: Task): number {
 function constraintsHold(node: Node, task: Task, serviceOf: (id: string) => Service | undefined): boolean {
   const service = task.serviceId === undefined ? undefined : serviceOf(task.serviceId)
   return [service?.spec.TaskTemplate ?? task.spec, task.spec].some(({ Placement }) =>
-    nodeMatches(constraintsIn(Placement), node),
+    nodeMatches(parseStoredConstraints(Placement), node),
   )
 }
 

@@ -1,11 +1,11 @@
 import type { Logger } from '../../../env/log.js'
-import { cronRulesOf, nextRunMs, type RunOutcome, type TimeSpan } from '../../../model/services/cron.js'
+import { parseCronRules, nextRunMs, type RunOutcome, type TimeSpan } from '../../../model/services/cron.js'
 import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
 import type { Node, Service } from '../../../model/objects.js'
-import { modeOf } from '../../../model/services/service-mode.js'
+import { getServiceMode } from '../../../model/services/service-mode.js'
 import { endedByItself, hasCompleted, newestTask } from '../../../model/tasks/task-predicates.js'
 import { formatTime } from '../../../model/text/time.js'
-import { timetableOf, type Timetable } from '../../../model/services/timetable.js'
+import { createTimetable, type Timetable } from '../../../model/services/timetable.js'
 import { startRun, withEndedRun } from '../../policy/cron-runs.js'
 import type { Tx } from '../../../store/transaction.js'
 import { groupByNode, groupBySlot } from '../slot.js'
@@ -45,7 +45,7 @@ interface DueRun {
  */
 export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, log: Logger): number {
   const { id, cron, spec } = service
-  const rules = cronRulesOf(spec.Labels)
+  const rules = parseCronRules(spec.Labels)
   if (cron === undefined || rules === undefined) return Infinity
   const { nowMs, clusterMs } = tx
   const startedAtMs = cron.run?.startedAtClusterMs ?? Infinity
@@ -59,7 +59,7 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
     return clusterMs
   }
 
-  const due = dueRun(timetableOf(rules), cron.handled, nowMs, rules.catchUpMs)
+  const due = dueRun(createTimetable(rules), cron.handled, nowMs, rules.catchUpMs)
   if (due === undefined)
     return Math.min(timeoutAtMs, clusterMs + Math.min(nextRunMs(cron.handled, nowMs) - nowMs, maxSleepMs))
 
@@ -90,7 +90,7 @@ function mayReturn({ status: { state }, description }: Node): boolean {
 
 function getRunOutcome(view: JobView, iteration: number): RunOutcome {
   const tasks = view.tasks.filter((task) => task.jobIteration === iteration)
-  const isGlobal = modeOf(view.service.spec) === 'global-job'
+  const isGlobal = getServiceMode(view.service.spec) === 'global-job'
   if (tasks.length === 0)
     return {
       result: 'failed',

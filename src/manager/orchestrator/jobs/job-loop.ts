@@ -1,7 +1,7 @@
 import { isLostNode } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { fallbackOf, runsNoTasks } from '../../../model/services/releases.js'
-import { isJob, modeOf } from '../../../model/services/service-mode.js'
+import { getFallbackRelease, runsNoTasks } from '../../../model/services/releases.js'
+import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import { hasFailed, isDead, isDesired } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { LoopFactory } from '../../loop/loop.js'
@@ -31,7 +31,7 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
     }
     if (!isJob(after.spec)) return
     jobs.add(after.id)
-    if (modeOf(after.spec) === 'global-job') globalJobs.add(after.id)
+    if (getServiceMode(after.spec) === 'global-job') globalJobs.add(after.id)
     const fields = ['spec', 'jobStatus', 'cron', 'waitsFor', 'isStopped', 'isComplete'] as const
     if (fields.some((field) => before?.[field] !== after[field])) dirty.add(after.id)
   }
@@ -89,7 +89,7 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
     const plan = planJob(view)
     const keepsGood = service.cron !== undefined && service.waitsFor !== undefined
     if (service.good !== undefined && !keepsGood) tx.update('services', id, { good: undefined })
-    const release = (keepsGood && fallbackOf(service)) || service
+    const release = (keepsGood && getFallbackRelease(service)) || service
     const write = new TaskWriter(env, tx)
     const writeSlot = ({ slotId, promote, shutdown = [], create }: JobSlot) => {
       if (promote !== undefined) write.raise([promote.id], TaskState.Complete)

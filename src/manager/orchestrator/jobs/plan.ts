@@ -1,9 +1,9 @@
-import { constraintsIn, nodeMatches } from '../../../model/placement/constraint.js'
+import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
-import { releaseOf } from '../../../model/services/releases.js'
-import { modeOf } from '../../../model/services/service-mode.js'
+import { getRelease } from '../../../model/services/releases.js'
+import { getServiceMode } from '../../../model/services/service-mode.js'
 import {
   endedByItself,
   hasCompleted,
@@ -70,7 +70,7 @@ export function planJob(view: JobView): JobPlan {
   const old = view.tasks.filter((task) => task.jobIteration !== iteration)
   const { slots, free } = choosePlanner(view.service)(view, current, iteration)
   // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
-  const keeps = modeOf(view.service.spec) === 'replicated-job'
+  const keeps = getServiceMode(view.service.spec) === 'replicated-job'
   const stale = old.filter((task) => !isMarkedForRemoval(task) && !(keeps && isDead(task)))
   // The runs of a cron job never overlap, so a run waits until the tasks of the previous one have stopped.
   const waits =
@@ -94,7 +94,7 @@ interface ModePlan {
 
 function choosePlanner({ spec, cron }: Service): typeof planReplicatedJob {
   if (cron !== undefined && cron.run === undefined) return planIdleJob
-  return modeOf(spec) === 'global-job' ? planGlobalJob : planReplicatedJob
+  return getServiceMode(spec) === 'global-job' ? planGlobalJob : planReplicatedJob
 }
 
 /** Plans a cron job between runs: creates no tasks, and stops any left over from a run that timed out. */
@@ -121,7 +121,7 @@ function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: 
 
 function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {
   const { service, nodes, nodeOf } = view
-  const constraints = constraintsIn(service.spec.TaskTemplate?.Placement)
+  const constraints = parseStoredConstraints(service.spec.TaskTemplate?.Placement)
   const slots = [...groupByNode(tasks)].map(([nodeId, own]) => ({
     slotId: { nodeId },
     ...planSlot(own, view, jobIteration),
@@ -172,7 +172,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
  */
 function needsNewSpec(task: Task, service: Service): boolean {
   if (service.cron === undefined || task.specVersion === service.specVersion) return false
-  if (service.waitsFor !== undefined && releaseOf(service, task) !== service) return false
+  if (service.waitsFor !== undefined && getRelease(service, task) !== service) return false
   // Replace a task that no node accepts even if its own spec is unchanged, because the update may have fixed a service
   // label that prevented its placement.
   return hasPlacementError(task) || (!isAssigned(task) && isTaskDirty(service, task, undefined))
@@ -191,7 +191,7 @@ function waitOrRun(task: Task, view: JobView): SlotOutcome {
  */
 function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []
-  const groups = modeOf(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)
+  const groups = getServiceMode(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)
   const surplus: string[] = []
   for (const slotTasks of groups.values()) {
     const count = slotTasks.length - historyLimit

@@ -1,4 +1,4 @@
-import { hostnameOf, type Node, type Overlap, type Task } from '../../../model/objects.js'
+import { getHostname, type Node, type Overlap, type Task } from '../../../model/objects.js'
 import { isActiveTask, isRunning, newestTask, standsBy } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { byteText } from '../../../model/text/units.js'
@@ -95,7 +95,7 @@ function judgeOverlap(view: View, { old, node, source, target }: Survey, nowMs: 
   if (memoryBytes * margin <= target.availableBytes - promised) return { memoryBytes }
   return {
     memoryBytes,
-    obstacle: `${hostnameOf(node)} lacks the memory for a second task of ${byteText(memoryBytes)}`,
+    obstacle: `${getHostname(node)} lacks the memory for a second task of ${byteText(memoryBytes)}`,
   }
 }
 

@@ -1,5 +1,5 @@
 import { confinedLabel } from '../../../model/access/access.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -14,7 +14,7 @@ const defaultHistoryLimit = 5
 
 /** Returns the number of tasks that the cluster keeps per slot. A negative value keeps all. */
 export function historyLimit(view: Pick<View, 'clusters'>): number {
-  return clusterOf(view)?.spec.Orchestration?.TaskHistoryRetentionLimit ?? defaultHistoryLimit
+  return getCluster(view)?.spec.Orchestration?.TaskHistoryRetentionLimit ?? defaultHistoryLimit
 }
 
 /**

@@ -1,6 +1,6 @@
 import { groupBy } from '../../../env/group-by.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
-import { localMountsIn } from '../../../model/volumes/local-volumes.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
+import { listSpecMounts } from '../../../model/volumes/local-volumes.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { getPlacement, spreadDescriptors, spreadValue, type Strategy } from '../../policy/placement.js'
@@ -14,8 +14,8 @@ import { getReplicaCount } from '../spec.js'
 
 /** Reads the inputs of `planReplicated` from the store. @param tasks all tasks of the service. */
 export function replicatedView(view: View, { spec }: Service, tasks: readonly Task[]): ReplicatedView {
-  const { strategy = getPlacement(clusterOf(view)?.spec.Labels).strategy } = getPlacement(spec.Labels)
-  const hasLocalData = localMountsIn(spec).length > 0 && tasks.some((task) => followsData(view, task))
+  const { strategy = getPlacement(getCluster(view)?.spec.Labels).strategy } = getPlacement(spec.Labels)
+  const hasLocalData = listSpecMounts(spec).length > 0 && tasks.some((task) => followsData(view, task))
   return { nodeOf: (id) => view.nodes.get(id), strategy, hasLocalData }
 }
 

@@ -1,5 +1,5 @@
 import type { DeploymentCause } from '../../../model/stacks/deployment.js'
-import { hostnameOf, type Service, type Task } from '../../../model/objects.js'
+import { getHostname, type Service, type Task } from '../../../model/objects.js'
 import { registryFailure } from '../../../model/images/registry-failure.js'
 import { howItEnded } from '../../../model/tasks/task-end.js'
 import { neverStarted } from '../../../model/tasks/task-failure.js'
@@ -19,7 +19,7 @@ export function causeOfTask(view: View, service: Service, task: Task): Deploymen
     serviceName: service.spec.Name,
     text: howItEnded(task, node),
     taskId: task.id,
-    ...(node && { nodeId: node.id, hostname: hostnameOf(node) }),
+    ...(node && { nodeId: node.id, hostname: getHostname(node) }),
     ...(container && hasStarted(task) && endedByItself(task) && { exitCode: container.exitCode }),
     // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.
     ...((!container || !hasStarted(task) || task.status.failure === 'lost') && { lastLines: [] }),

@@ -1,8 +1,8 @@
 import { memoize } from '../../../env/memoize.js'
 import type { CronStatus } from '../../../model/services/cron.js'
-import { localDigestOf } from '../../../model/images/local-images.js'
+import { getLocalDigest } from '../../../model/images/local-images.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
-import { isGlobal, isJob, modeOf } from '../../../model/services/service-mode.js'
+import { isGlobal, isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import { outageText } from '../../../model/services/sites.js'
 import { isActiveTask, isDesired, isRunning, isServing } from '../../../model/tasks/task-predicates.js'
 import { counted } from '../../../model/text/units.js'
@@ -81,7 +81,7 @@ const cacheOf = memoize(
 export function serviceState(view: View, service: Service, nowMs: number): ServiceState {
   const tasks = view.tasks.by('service', service.id)
   const facts = slotFacts(view, service, nowMs)
-  const image = view.localImages.get(localDigestOf(service.spec))
+  const image = view.localImages.get(getLocalDigest(service.spec))
   const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
   const cache = cacheOf(tasks, service, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
@@ -130,7 +130,7 @@ export function listSlots(view: View, service: Service): readonly (readonly Task
 }
 
 function desiredSlots({ spec }: Service, present: number): number {
-  switch (modeOf(spec)) {
+  switch (getServiceMode(spec)) {
     case 'replicated':
       return getReplicaCount(spec)
     case 'replicated-job': {

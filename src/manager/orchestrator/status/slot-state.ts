@@ -1,8 +1,8 @@
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import { isOutOfService } from '../../../model/nodes/node-absence.js'
-import { hostnameOf, createdClusterMs, type Service, type Task } from '../../../model/objects.js'
-import { fallbackOf } from '../../../model/services/releases.js'
-import { modeOf } from '../../../model/services/service-mode.js'
+import { getHostname, createdClusterMs, type Service, type Task } from '../../../model/objects.js'
+import { getFallbackRelease } from '../../../model/services/releases.js'
+import { getServiceMode } from '../../../model/services/service-mode.js'
 import {
   endedByItself,
   hasCompleted,
@@ -13,7 +13,7 @@ import {
   isLive,
   isRunning,
   newestTask,
-  portFaultOf,
+  getPortFault,
 } from '../../../model/tasks/task-predicates.js'
 import { howItEnded } from '../../../model/tasks/task-end.js'
 import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
@@ -133,7 +133,7 @@ function findBlockedReason(
 ): SlotState['blockedReason'] {
   if (!mustBeReplaced(old, facts)) return undefined
   // The good release may have returned after its successor failed.
-  const sinceMs = fallbackOf(facts.service)?.untilMs ?? createdClusterMs(old)
+  const sinceMs = getFallbackRelease(facts.service)?.untilMs ?? createdClusterMs(old)
   const successors = tasks.filter(
     (task) => createdClusterMs(task) >= sinceMs && task.specVersion === facts.service.specVersion,
   )
@@ -162,7 +162,7 @@ function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
 /** Whether the task is outdated and must be replaced. A global service's tasks on paused nodes are not updated. */
 export function mustBeReplaced(task: Task, { service, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId)
-  const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'
+  const isLeft = getServiceMode(service.spec) === 'global' && node?.spec.Availability === 'pause'
   return !isLeft && ((task.requested?.restart === true && isLive(task)) || isTaskDirty(service, task, node))
 }
 
@@ -172,9 +172,9 @@ export function waitingReason(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>)
   if (err !== '') return `${getSlotName(task)}: ${err}`
   const node = nodeOf(task.nodeId)
   if (node?.status.state === 'down' || node?.status.state === 'disconnected')
-    return `${getSlotName(task)}: node ${hostnameOf(node)} is ${node.status.state}`
-  const onNode = node === undefined ? '' : ` on ${hostnameOf(node)}`
-  const fault = portFaultOf(task)
+    return `${getSlotName(task)}: node ${getHostname(node)} is ${node.status.state}`
+  const onNode = node === undefined ? '' : ` on ${getHostname(node)}`
+  const fault = getPortFault(task)
   if (fault !== undefined) return `${getSlotName(task)}${onNode} ${fault.text}`
   if (task.status.portWait !== undefined) return `${getSlotName(task)} accepts no connections${onNode}`
   const stateName = taskStateName(state)

@@ -1,4 +1,4 @@
-import { releaseOf } from '../../../model/services/releases.js'
+import { getRelease } from '../../../model/services/releases.js'
 import { imageWaitText } from '../../policy/local-images.js'
 import { readLabel } from '../../../model/labels/index.js'
 import { newestTask } from '../../../model/tasks/task-predicates.js'
@@ -22,7 +22,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   if (deadlineMs === undefined) return Infinity
   const slot = rollout.stalledSlot
   const task =
-    slot && newestTask(tx.tasks.by('slot', slot.key).filter((one) => releaseOf(service, one) === service))
+    slot && newestTask(tx.tasks.by('slot', slot.key).filter((one) => getRelease(service, one) === service))
   if (slot === undefined || task === undefined) return Infinity
   if (tx.clusterMs < slot.sinceMs + deadlineMs) return slot.sinceMs + deadlineMs
 

@@ -3,7 +3,7 @@ import { fieldGroup } from '../../../model/field-group.js'
 import type { Service, Task, UpdateStatus } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
 import { isPaused, isRollback, isRollingBack, isUpdating } from '../../../model/services/update-state.js'
@@ -23,7 +23,7 @@ import { causeOfTask } from '../status/cause.js'
 export function isOnTrial(view: View, service: Service): boolean {
   if (isUpdating(service) || service.updateStatus?.isUnconfirmed) return true
   // A deployment can still take back a release whose update has completed, was not needed, or was halted.
-  const deployment = openDeployment(view, stackOf(service))
+  const deployment = openDeployment(view, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, service.spec.Name)) return false
   return (deployment.attempt.state === 'running' || isPaused(service)) && mayRollBack(view, service)
 }
@@ -109,7 +109,7 @@ export function planFailure(
 function rollsBack(view: View, service: Service): boolean {
   if (updateRules(service).failureAction === 'rollback') return true
   if (service.compose?.rollsBack !== true || mustComplete(view, service)) return false
-  const deployment = openDeployment(view, stackOf(service))
+  const deployment = openDeployment(view, getStackName(service))
   if (deployment === undefined || !hasNamedRelease(view, deployment, service)) return false
   const { services = [] } = rollbackTarget(view, deployment) ?? {}
   return service.good !== undefined || services.some(({ Name }) => Name === service.spec.Name)

@@ -2,10 +2,10 @@ import { groupBy } from '../../../env/group-by.js'
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { GoodRelease, Release, Service, Task } from '../../../model/objects.js'
 import {
-  fallbackOf,
+  getFallbackRelease,
   isUnproven,
   liveReleases,
-  releaseOf,
+  getRelease,
   runsNoTasks,
 } from '../../../model/services/releases.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -65,7 +65,7 @@ export function lastGoodRelease(
  * @param tasks all tasks of one slot.
  */
 export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Task[]): Service {
-  const good = fallbackOf(service)
+  const good = getFallbackRelease(service)
   if (good === undefined) return service
   const haveRun = tasks.filter(({ status }) => status.state >= TaskState.Running)
   const versionOnData = newestOnData(service, haveRun)?.specVersion
@@ -79,7 +79,7 @@ function newestOnData(service: Service, tasks: readonly Task[]): Release | undef
     state === TaskState.Failed && failure !== 'start'
   const hasData = (task: Task) =>
     (task.data?.expected ?? task.assignment?.volumes) !== undefined ||
-    dataTargets(releaseOf(service, task).spec).length > 0
+    dataTargets(getRelease(service, task).spec).length > 0
   const versions = tasks
     .filter(
       (task) => isUnproven(service, task) && (mayHaveStarted(task) || hasCrashed(task)) && hasData(task),
@@ -132,7 +132,10 @@ function storedRelease({ spec, specVersion, registryAuth }: Release): Release {
  * @param skipsMonitor whether a task only needs to serve.
  */
 export function isUnfinished(view: View, service: Service, nowMs: number, skipsMonitor = false): boolean {
-  if (isJob(service.spec) || (fallbackOf(service) === undefined && !hasUnfinishedUpdate(view, service)))
+  if (
+    isJob(service.spec) ||
+    (getFallbackRelease(service) === undefined && !hasUnfinishedUpdate(view, service))
+  )
     return false
   const works = (task: Task) =>
     !isTaskDirty(service, task, view.nodes.get(task.nodeId)) &&

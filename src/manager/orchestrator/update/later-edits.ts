@@ -4,12 +4,12 @@ import { ownValue } from '../../../env/own.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
 import type { Route } from '../../../model/labels/http.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
-import { targetOf } from '../../../model/volumes/local-volumes.js'
-import { networkLabelsOf, publishAddrLabel } from '../../../model/networks/network-labels.js'
+import { getMountTarget } from '../../../model/volumes/local-volumes.js'
+import { parseNetworkLabels, publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { Service } from '../../../model/objects.js'
-import { hasRoute, routesOf } from '../../../model/services/sites.js'
+import { hasRoute, parseRoutes } from '../../../model/services/sites.js'
 import { canonical, ServiceSpecSchema, type ContainerSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import type { View } from '../../../store/schema.js'
 import { listDeployments, withNames } from '../../policy/deployments.js'
 import { listRevisions } from '../../policy/revisions.js'
@@ -48,7 +48,7 @@ function hasSameImage(a: Spec, b: Spec): boolean {
 
 function wasDeployed(view: View, spec: Spec): boolean {
   const named = withNames(view, spec)
-  return listDeployments(view, stackOf({ spec })).some(
+  return listDeployments(view, getStackName({ spec })).some(
     ({ attempt, services }) =>
       attempt !== undefined && services.some((other) => isDeepStrictEqual(other, named)),
   )
@@ -97,7 +97,7 @@ function applyEdit(edit: Edit<Spec>): Spec {
           (spec) => getContainerSpec(spec)?.Env,
           (entry) => entry.split('=')[0],
         ),
-        Mounts: edited((spec) => getContainerSpec(spec)?.Mounts, targetOf),
+        Mounts: edited((spec) => getContainerSpec(spec)?.Mounts, getMountTarget),
         Secrets: edited(
           (spec) => getContainerSpec(spec)?.Secrets,
           ({ File }) => File?.Name,
@@ -168,9 +168,9 @@ function editLabels(edit: Edit<Spec>): Labels {
     else labels.set(name, value)
   }
   // `withCommonGuards` keeps a new password or allow list.
-  const removed = routesOf(before).filter((route) => !hasRoute(routesOf(after), route))
-  if (routesOf(target).some((route) => hasRoute(removed, route))) {
-    const kept = routesOf(target).filter((route) => !hasRoute(removed, route))
+  const removed = parseRoutes(before).filter((route) => !hasRoute(parseRoutes(after), route))
+  if (parseRoutes(target).some((route) => hasRoute(removed, route))) {
+    const kept = parseRoutes(target).filter((route) => !hasRoute(removed, route))
     labels.set('skep.http', kept.map(formatRoute).join(','))
     if (kept.length === 0) for (const name of Object.keys(target).filter(isSiteLabel)) labels.delete(name)
   }
@@ -179,8 +179,8 @@ function editLabels(edit: Edit<Spec>): Labels {
 
 /** Whether `labels` would publish a port of the spec at a further address. Compares addresses and subnets as text. */
 function opensAddress(spec: Spec, labels: Labels): boolean {
-  const current = publishAddrsOfPorts(networkLabelsOf(spec.Labels).publishAddr)
-  const next = publishAddrsOfPorts(networkLabelsOf(labels).publishAddr)
+  const current = publishAddrsOfPorts(parseNetworkLabels(spec.Labels).publishAddr)
+  const next = publishAddrsOfPorts(parseNetworkLabels(labels).publishAddr)
   for (const { PublishedPort = 0, TargetPort = 0, Protocol = 'tcp' } of spec.EndpointSpec?.Ports ?? []) {
     const allowed = current(PublishedPort, TargetPort, Protocol)
     const wanted = next(PublishedPort, TargetPort, Protocol)

@@ -1,7 +1,7 @@
 // Gives up a deployment's automatic rollback, and brings the new release back. See DESIGN.md.
 import { fieldGroup } from '../../../model/field-group.js'
 import type { Release, Service } from '../../../model/objects.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { isLive, isServing } from '../../../model/tasks/task-predicates.js'
 import { isRollingBack } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -51,7 +51,7 @@ export function confirmRollback(tx: Tx, service: Service): Service {
 function findUndoneRelease(view: View, service: Service): Release | undefined {
   if (!isRollingBack(service) && !service.updateStatus?.isUnconfirmed) return undefined
   const last = listRevisions(view, service.id).at(-1)
-  const deployment = openDeployment(view, stackOf(service))
+  const deployment = openDeployment(view, getStackName(service))
   if (last?.replacedBy !== 'failure' || deployment === undefined) return undefined
   const { spec, specVersion } = last
   // An update by one of Docker's clients pauses, as in Docker.
@@ -86,7 +86,7 @@ function rollForward(
   }
   const { cause, startedAtMs } = updateStatus ?? {}
   const untilMs =
-    service.good?.untilMs ?? openDeployment(tx, stackOf(service))?.attempt.startedAtMs ?? tx.clusterMs
+    service.good?.untilMs ?? openDeployment(tx, getStackName(service))?.attempt.startedAtMs ?? tx.clusterMs
   keepRevision(tx, service, 'failure')
   return tx.update('services', id, {
     ...undone,

@@ -11,11 +11,11 @@ import {
   hasRoute,
   matchesHost,
   publishedRoute,
-  routesOf,
+  parseRoutes,
   type Guard,
 } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
@@ -63,7 +63,7 @@ export function withCommonGuards<S extends ServiceSpec>(view: View, current: Ser
       ? []
       : [[getLabelName(guard), value] as const]
   })
-  if (changed.length === 0 || routesOf(earlier.Labels).length === 0) return earlier
+  if (changed.length === 0 || parseRoutes(earlier.Labels).length === 0) return earlier
   return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
 }
 
@@ -98,19 +98,19 @@ export function protectionObstacle(
   const apart = guards.find((guard) => commonGuard(view, guard, current, earlier) === undefined)
   if (apart !== undefined)
     return `${getLabelName(apart)} of each version admits clients that the other refuses`
-  const routes = routesOf(current.Labels)
+  const routes = parseRoutes(current.Labels)
   const published = publishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
-  const further = !isGuarded(earlier) && routesOf(earlier.Labels).find((route) => !hasRoute(routes, route))
+  const further = !isGuarded(earlier) && parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
   if (further) return `the earlier version also serves ${further.host}${further.path}, which is public`
   // A public route may lead to the same program, as it does beside a protected `/wp-admin`.
   const longestFirst = [
     withCommonGuards(view, current, earlier),
     ...sites.filter(({ Name }) => Name !== current.Name),
   ]
-    .flatMap((site) => routesOf(site.Labels).map((route) => ({ ...route, site })))
+    .flatMap((site) => parseRoutes(site.Labels).map((route) => ({ ...route, site })))
     .sort((a, b) => b.path.length - a.path.length)
-  for (const { host, path } of routes.filter((route) => !hasRoute(routesOf(earlier.Labels), route))) {
+  for (const { host, path } of routes.filter((route) => !hasRoute(parseRoutes(earlier.Labels), route))) {
     const heir = longestFirst.find(
       (one) =>
         `${path}/`.startsWith(`${one.path}/`) && (matchesHost(one.host, host) || matchesHost(host, one.host)),
@@ -118,7 +118,7 @@ export function protectionObstacle(
     if (heir === undefined) continue
     if (guards.every((guard) => commonGuard(view, guard, current, heir) === getLabelValue(guard, heir)))
       continue
-    const isOwn = stackOf({ spec: heir }) === stackOf({ spec: current })
+    const isOwn = getStackName({ spec: heir }) === getStackName({ spec: current })
     return `${host}${path} would lead to ${isOwn ? heir.Name : foreignService}`
   }
   return undefined

@@ -1,7 +1,7 @@
 // Gives each task its verdict, once. Everything else only counts verdicts. See DESIGN.md.
 import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
-import { stackOf } from '../../../model/stacks/stack.js'
+import { getStackName } from '../../../model/stacks/stack.js'
 import {
   hasHealthCheck,
   isActiveTask,
@@ -80,7 +80,7 @@ export function failsSlot(view: View, service: Service, task: Task): boolean {
 /** Whether an update is running that no deployment has begun. It keeps Docker's rule: the first failure counts. */
 function isDockerUpdate(view: View, service: Service): boolean {
   if (!isUpdating(service)) return false
-  const deployment = service.compose && openDeployment(view, stackOf(service))
+  const deployment = service.compose && openDeployment(view, getStackName(service))
   return deployment === undefined || !(isRollback(service) || hasNamedRelease(view, deployment, service))
 }
 
@@ -103,11 +103,11 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
  * @param nowMs cluster time.
  */
 function isAnotherStarting(view: View, service: Service, nowMs: number): boolean {
-  const deployment = openDeployment(view, stackOf(service))
+  const deployment = openDeployment(view, getStackName(service))
   const dependencies = relatedServices(view, [service], 'dependencies')
   // A dependent may be waiting for this very service.
   const dependents = relatedServices(view, [service], 'dependents')
-  for (const other of view.services.by('stack', stackOf(service))) {
+  for (const other of view.services.by('stack', getStackName(service))) {
     if (dependents.includes(other) || other.cron !== undefined || isOneOff(other.spec)) continue
     // A task that an earlier deployment has left starting must not excuse the crashes of all later ones.
     const sinceMs =

@@ -1,5 +1,5 @@
 import { mayComplete } from '../../../model/stacks/compose-service.js'
-import { localMountsIn, type LocalMount } from '../../../model/volumes/local-volumes.js'
+import { listSpecMounts, type LocalMount } from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import type { Service, Task } from '../../../model/objects.js'
 import { getPlacement } from '../../policy/placement.js'
@@ -62,7 +62,7 @@ function keptOnNode(spec: ServiceSpec, tasks: readonly Task[]): string | undefin
     !isDeclaredScratch(spec, target) &&
     (running.length === 0 ||
       running.some(({ status }) => status.data?.localMounts?.includes(index) !== false))
-  const named = localMountsIn(spec).find(isLocal)
+  const named = listSpecMounts(spec).find(isLocal)
   if (named !== undefined) return `${named.type} ${named.source}`
   const [anonymous] = anonymousTargets(spec, running)
   return anonymous && `volume ${anonymous}`

@@ -1,7 +1,7 @@
 import { groupBy } from '../../../env/group-by.js'
 import { addTo } from '../../../env/maps.js'
 import { counted } from '../../../model/text/units.js'
-import { hostnameOf, taskName, type Service, type Task } from '../../../model/objects.js'
+import { getHostname, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 import { hasRoom, suits } from '../filters/index.js'
@@ -64,7 +64,7 @@ export class MovePlanner {
 
   /**
    * Returns the best move for one of the service's tasks, or undefined if none is worthwhile. The caller must first
-   * check with `obstacleOf` that the service may be rebalanced.
+   * check with `findBlockingDifference` that the service may be rebalanced.
    * @param tasks all tasks of the service.
    */
   next(service: Service, tasks: readonly Task[]): Move | undefined {
@@ -197,7 +197,7 @@ class ServiceView {
     }
     const [a, b] = [from.countActive(this.#service.id), to.countActive(this.#service.id)]
     const level = descriptors.length
-    if (a - b >= 2) return spreadGain(level, [hostnameOf(from.node), a], [hostnameOf(to.node), b])
+    if (a - b >= 2) return spreadGain(level, [getHostname(from.node), a], [getHostname(to.node), b])
     if (a - b < 1) return undefined
     return this.#loadGain(from, to, level + 1)
   }
@@ -209,7 +209,7 @@ class ServiceView {
       return {
         level,
         amount: a - b,
-        reason: `${hostnameOf(from.node)} runs ${counted(a, 'task')}, ${hostnameOf(to.node)} runs ${b}`,
+        reason: `${getHostname(from.node)} runs ${counted(a, 'task')}, ${getHostname(to.node)} runs ${b}`,
       }
     }
     const [a, b] = [from.reservedFraction, to.reservedFraction]
@@ -221,7 +221,7 @@ class ServiceView {
     return {
       level,
       amount: a - b,
-      reason: `${percent(a)} of ${hostnameOf(from.node)} is reserved, ${percent(b)} of ${hostnameOf(to.node)}`,
+      reason: `${percent(a)} of ${getHostname(from.node)} is reserved, ${percent(b)} of ${getHostname(to.node)}`,
     }
   }
 
@@ -250,9 +250,9 @@ function buildMove(service: Service, task: Task, from: NodeInfo, to: NodeInfo, r
     taskId: task.id,
     taskName: taskName(task),
     fromNodeId: from.node.id,
-    fromHostname: hostnameOf(from.node),
+    fromHostname: getHostname(from.node),
     toNodeId: to.node.id,
-    toHostname: hostnameOf(to.node),
+    toHostname: getHostname(to.node),
     reason,
   }
 }

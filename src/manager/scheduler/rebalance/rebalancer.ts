@@ -2,7 +2,7 @@ import type { Env } from '../../../env/env.js'
 import { unguarded } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
-import { clusterOf } from '../../../model/cluster/cluster-of.js'
+import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import {
   createdClusterMs,
@@ -139,7 +139,7 @@ class Rebalancer implements Loop {
   }
 
   #noteMode({ id, spec }: Service): void {
-    const cluster = clusterOf(this.#store.view)
+    const cluster = getCluster(this.#store.view)
     const { rebalance = getPlacement(cluster?.spec.Labels).rebalance } = getPlacement(spec.Labels)
     if (rebalance === 'auto') this.#automatic.add(id)
     else this.#automatic.delete(id)

@@ -5,7 +5,7 @@ import type { IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import {
   isFull,
-  pressureOn,
+  findWorstPressure,
   pressureText,
   usedPercent,
   type DiskPressure,
@@ -148,7 +148,7 @@ export class DiskKeeper {
   #isBelow(percent: number): boolean {
     const disk = this.#imageDisk()
     if (disk !== undefined && usedPercent(disk) >= percent) return false
-    return pressureOn(this.#measure(...this.engineFolders), this.#pressure) === undefined
+    return findWorstPressure(this.#measure(...this.engineFolders), this.#pressure) === undefined
   }
 
   #imageDisk(): MeasuredDisk | undefined {
@@ -157,7 +157,7 @@ export class DiskKeeper {
 
   #notePressure(): void {
     const disks = this.#measure(this.#host.own.dataRoot, ...this.engineFolders)
-    const pressure = pressureOn(disks, this.#pressure)
+    const pressure = findWorstPressure(disks, this.#pressure)
     if (isDeepStrictEqual(pressure, this.#pressure)) return
     this.#pressure = pressure
     if (pressure === undefined) this.#env.log.info({}, 'the disks of this node have room again')

@@ -7,7 +7,7 @@ import {
   parseIpSubnet,
   type IpSubnet,
 } from '../../../model/networks/ip.js'
-import { reservedSubnetIn } from '../../../model/networks/reserved-ranges.js'
+import { findReservedSubnet } from '../../../model/networks/reserved-ranges.js'
 import { hostPrefix } from '../addresses.js'
 
 export type Interfaces = ReturnType<typeof networkInterfaces>
@@ -20,7 +20,7 @@ export function localAddresses(interfaces: Interfaces, publishAddrs: readonly st
   const subnets = publishAddrs.flatMap((entry) => subnetIn(entry) ?? [])
   const isSelected = (device: string, text: string) => {
     const address = parseIpSubnet(hostPrefix(text))
-    if (address === undefined || text.startsWith('fe80:') || reservedSubnetIn(address) !== undefined)
+    if (address === undefined || text.startsWith('fe80:') || findReservedSubnet(address) !== undefined)
       return false
     if (publishAddrs.length === 0 || publishAddrs.includes(device)) return true
     return subnets.some((subnet) => isSubnetWithin(subnet, address))
@@ -50,7 +50,7 @@ export function includesAddress(
 /** Whether an entry of `publishAddrs` is one IPv4 address, and none of Skep's own. */
 export function isSingleIpv4(entry: string): boolean {
   const subnet = isIPv4(entry) && entry !== '0.0.0.0' ? subnetIn(entry) : undefined
-  return subnet !== undefined && reservedSubnetIn(subnet) === undefined
+  return subnet !== undefined && findReservedSubnet(subnet) === undefined
 }
 
 /** Matches loopback and the engines' bridges. No packet leaves the host through them, and bridges change often. */

@@ -1,4 +1,4 @@
-import { pressureOn } from '../../../model/nodes/disk.js'
+import { findWorstPressure } from '../../../model/nodes/disk.js'
 import { fail, ok, warn } from '../finding.js'
 import { check } from './check.js'
 
@@ -23,7 +23,7 @@ export const hostChecks = [
   check('disk space', 'space', (disks) =>
     disks.map((disk) => {
       const measured = `${Math.floor(disk.freeBytes / megabyte)} MB free in ${disk.path}`
-      const pressure = pressureOn([disk])
+      const pressure = findWorstPressure([disk])
       if (pressure === undefined)
         return disk.freeBytes >= spaceWarnBytes ? ok(measured) : warn(measured, spaceFix)
       const left = pressure.resource === 'bytes' ? measured : `${disk.freeInodes} inodes free in ${disk.path}`

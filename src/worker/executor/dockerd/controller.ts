@@ -6,7 +6,7 @@ import { abortable } from '../../../env/abortable.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { ownTurn } from '../../../env/turns.js'
-import { apiLabel, devicePathOf, usesDiscovery } from '../../../model/services/discovery.js'
+import { apiLabel, listDevicePath, usesDiscovery } from '../../../model/services/discovery.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import { anonymousVolumesAmong } from '../../../model/volumes/local-volumes.js'
 import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
@@ -197,7 +197,7 @@ export class DockerController implements Controller {
     for (const name of sourcesOf('volume')) {
       try {
         const { Driver, Options } = await api.inspectVolume(name, signal)
-        if (Driver === 'local') volumes.push(...devicePathOf(Options))
+        if (Driver === 'local') volumes.push(...listDevicePath(Options))
       } catch (error) {
         if (!isNotFound(error)) throw error
       }

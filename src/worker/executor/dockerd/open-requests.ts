@@ -1,6 +1,6 @@
 import { sleep, type Env } from '../../../env/env.js'
 import { isInSubnet, parseIp, parseIpSubnet, withoutPrefix } from '../../../model/networks/ip.js'
-import { proxyNetwork, routesOf } from '../../../model/services/sites.js'
+import { proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
 import { markedClients } from '../../dataplane/apply/connections.js'
 import { hostKernel } from '../../dataplane/apply/host-kernel.js'
 import { namespaceOf } from '../../dataplane/interface.js'
@@ -64,7 +64,7 @@ export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortS
  * @param sandbox the path of the container's network namespace.
  */
 export function proxyConnections(task: AssignedTask, sandbox: string): ProxyConnections | undefined {
-  const ports = routesOf(task.serviceAnnotations.labels).map(({ port }) => port)
+  const ports = parseRoutes(task.serviceAnnotations.labels).map(({ port }) => port)
   const [own = ''] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
   const subnet = parseIpSubnet(own)
   if (subnet === undefined || ports.length === 0) return undefined

@@ -1,6 +1,6 @@
 // Compares the sockets of a container with the ports that Skep sends connections to. Pure.
 import type { PortFault } from '../../../model/objects.js'
-import { proxyNetwork, routesOf } from '../../../model/services/sites.js'
+import { proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
 import { isIpv6, isWildcard, resolverAddress } from '../../dataplane/addresses.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../../dataplane/local-endpoint.js'
@@ -48,7 +48,7 @@ export function dialledPorts(
   const [proxied] = task.networks.find(({ network }) => network.id === proxyNetwork.id)?.addresses ?? []
   const [published] = endpoints.find(({ networkId }) => networkId === gatewayNetworkId)?.addresses ?? []
   return [
-    ...routesOf(task.serviceAnnotations.labels).map(({ port }) => ({
+    ...parseRoutes(task.serviceAnnotations.labels).map(({ port }) => ({
       port: `tcp/${port}`,
       address: proxied && withoutPrefix(proxied),
       isRequired: true,

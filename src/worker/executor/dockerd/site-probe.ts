@@ -8,7 +8,7 @@ import { withDeadline } from '../../../env/deadline.js'
 import { sleep, type Env } from '../../../env/env.js'
 import type { Route } from '../../../model/labels/http.js'
 import type { PortFault } from '../../../model/objects.js'
-import { isUnavailable, routesOf, tlsOf } from '../../../model/services/sites.js'
+import { isUnavailable, parseRoutes, parseTls } from '../../../model/services/sites.js'
 import { isIpv6, isWildcard } from '../../dataplane/addresses.js'
 import { isOnLoopback, listeningSockets } from '../../dataplane/ports/listening-sockets.js'
 import { connectInside } from '../../dataplane/ports/namespace-sockets.js'
@@ -37,7 +37,7 @@ export async function untilSiteAnswers(
   onFault: (fault: PortFault) => void,
 ): Promise<boolean> {
   let haveAllAnswered = true
-  for (const route of routesOf(site.task.serviceAnnotations.labels))
+  for (const route of parseRoutes(site.task.serviceAnnotations.labels))
     if (!(await untilRouteAnswers(env, site, route, signal, onFault))) haveAllAnswered = false
   return haveAllAnswered
 }
@@ -91,7 +91,7 @@ async function requestStatus(
   const socket = connectInside(sandbox, address, route.port)
   const stream =
     route.scheme === 'https' ? connect({ socket, servername: host, rejectUnauthorized: false }) : socket
-  const scheme = tlsOf(task.serviceAnnotations.labels).mode === 'off' ? 'http' : 'https'
+  const scheme = parseTls(task.serviceAnnotations.labels).mode === 'off' ? 'http' : 'https'
   const headers = { Host: host, 'User-Agent': 'skep', 'X-Forwarded-Proto': scheme }
   return new Promise((resolve, reject) => {
     get({ path: route.path || '/', headers, signal, createConnection: () => stream }, (response) =>

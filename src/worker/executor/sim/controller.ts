@@ -4,7 +4,7 @@ import { simLogs } from '../../engine/sim/logs.js'
 import type { SimWorld } from '../../engine/sim/world.js'
 import { errorText } from '../../../model/errors.js'
 import { usesLocalImage } from '../../../model/images/local-images.js'
-import { anonymousVolumesAmong, targetOf } from '../../../model/volumes/local-volumes.js'
+import { anonymousVolumesAmong, getMountTarget } from '../../../model/volumes/local-volumes.js'
 import { stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import type { LogMessage, LogOptions } from '../../../model/logs/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
@@ -141,7 +141,7 @@ export class SimController implements Controller {
     const startedAtMs = state === 'running' ? container.startedAtMs : undefined
     const mounts = (containerSpecOf(this.#task).Mounts ?? [])
       .filter(({ Type }) => Type === 'volume')
-      .map((mount, at) => ({ Name: spec.volumes[at] ?? '', Destination: targetOf(mount) }))
+      .map((mount, at) => ({ Name: spec.volumes[at] ?? '', Destination: getMountTarget(mount) }))
     const volumes = state === 'created' ? [] : anonymousVolumesAmong(mounts)
     return Promise.resolve({
       containerId,

@@ -10,7 +10,7 @@ import { listNodeObstacles } from '../../../../src/manager/scheduler/index.js'
 import { backupLoop } from '../../../../src/features/backups/manager/backup-loop.js'
 import { checkPlan, type DataPlan } from '../../../../src/features/backups/manager/plans.js'
 import { mayStartJob } from '../../../../src/features/backups/manager/concurrency.js'
-import { backupRulesOf } from '../../../../src/model/backups/backups.js'
+import { parseBackupRules } from '../../../../src/model/backups/backups.js'
 import { parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import { mayStartCopy, FairQueue } from '../../../../src/manager/transfer/fair-queue.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
@@ -204,7 +204,7 @@ test('a backup waits only for the same files, the halt of a sibling, a check, an
     id,
     repository: 'shop',
     schedule: '@daily',
-    rules: backupRulesOf({ 'skep.backup': '@daily', 'skep.backup.mode': mode }) ?? assert.fail(),
+    rules: parseBackupRules({ 'skep.backup': '@daily', 'skep.backup.mode': mode }) ?? assert.fail(),
     copies: [await store.update((tx) => ensureCopy(tx, parseVolumeName(source), nodeId))],
   })
   const daily = { periodMs: 86_400_000, checkWaits: false }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { variablesOf } from '../../../../src/model/backups/backups.js'
+import { toEnvironment } from '../../../../src/model/backups/backups.js'
 
-const read = (credentials: string) => variablesOf({ url: 's3:https://s3/backups', credentials })
+const read = (credentials: string) => toEnvironment({ url: 's3:https://s3/backups', credentials })
 const profile = '[default]\naws_access_key_id = id\naws_secret_access_key = secret\n'
 
 test("a profile may tune AWS's own tools, but not choose another identity or CA", () => {

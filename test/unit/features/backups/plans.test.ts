@@ -15,9 +15,9 @@ import { ensureCopy } from '../../../../src/manager/data/copies.js'
 import {
   repositoryAccess,
   chooseSnapshot,
-  locationOf,
-  repositoryOf,
-  variablesOf,
+  getRepositoryUrl,
+  getRepository,
+  toEnvironment,
   withNewKey,
 } from '../../../../src/model/backups/backups.js'
 import type { DataFacts } from '../../../../src/model/volumes/data-check.js'
@@ -104,9 +104,11 @@ test('a bad label is refused with its remedy', async () => {
 })
 
 test('each stack has its own repository and password, whatever its name is', () => {
-  const paths = ['shop', 'Shop', 'shop/../wiki', '../swarm', 'wiki'].map((stack) => repositoryOf('db', stack))
+  const paths = ['shop', 'Shop', 'shop/../wiki', '../swarm', 'wiki'].map((stack) =>
+    getRepository('db', stack),
+  )
   for (const path of paths) assert.match(path, /^stacks\/[\w=-]+$/)
-  const passwords = [...paths, repositoryOf('shop', undefined), 'swarm'].map(
+  const passwords = [...paths, getRepository('shop', undefined), 'swarm'].map(
     (path) => repositoryAccess(target, path).password,
   )
   assert.equal(new Set(passwords).size, paths.length + 2)
@@ -121,9 +123,9 @@ test("credentials come from a shell's or AWS's file, and a URL holds no password
     profile,
     'export AWS_ACCESS_KEY_ID="id"\nAWS_SECRET_ACCESS_KEY=a/b+c # new\n# AWS_SECRET_ACCESS_KEY=old',
   ])
-    assert.deepEqual(variablesOf({ url, credentials }), expected)
-  assert.throws(() => variablesOf({ url, credentials: profile + profile }), /each once/)
-  assert.throws(() => variablesOf({ url: 'sftp:me@host:/backups', credentials: '' }), /private SSH key/)
+    assert.deepEqual(toEnvironment({ url, credentials }), expected)
+  assert.throws(() => toEnvironment({ url, credentials: profile + profile }), /each once/)
+  assert.throws(() => toEnvironment({ url: 'sftp:me@host:/backups', credentials: '' }), /private SSH key/)
   for (const bad of [
     's3:https://me:secret@s3/bucket',
     'rclone:remote:',
@@ -131,7 +133,7 @@ test("credentials come from a shell's or AWS's file, and a URL holds no password
     '/',
     'sftp:-oProxyCommand=x:/a',
   ])
-    assert.throws(() => variablesOf({ url: bad, credentials: '' }), /invalid backup target/)
+    assert.throws(() => toEnvironment({ url: bad, credentials: '' }), /invalid backup target/)
 })
 
 test('replicas that share a copy have one backup, and those with their own must be named', async () => {
@@ -352,33 +354,36 @@ test('a frequent backup is overdue sooner than a daily one', async () => {
 test('a REST server gets its own variables, and one folder for each repository', () => {
   const url = 'rest:https://host/me'
   const credentials = 'RESTIC_REST_USERNAME=me\r\nexport RESTIC_REST_PASSWORD="a b"'
-  assert.deepEqual(variablesOf({ url, credentials }), ['RESTIC_REST_USERNAME=me', 'RESTIC_REST_PASSWORD=a b'])
-  assert.throws(() => variablesOf({ url, credentials: 'RESTIC_REST_USERNAME=me' }), /each once/)
+  assert.deepEqual(toEnvironment({ url, credentials }), [
+    'RESTIC_REST_USERNAME=me',
+    'RESTIC_REST_PASSWORD=a b',
+  ])
+  assert.throws(() => toEnvironment({ url, credentials: 'RESTIC_REST_USERNAME=me' }), /each once/)
   assert.throws(
-    () => variablesOf({ url: 'rest:https://me:secret@host', credentials }),
+    () => toEnvironment({ url: 'rest:https://me:secret@host', credentials }),
     /invalid backup target/,
   )
   const second = withNewKey({ ...target, url }, 'second')
-  const location = locationOf(repositoryAccess(second, 'stacks/shop'))
+  const location = getRepositoryUrl(repositoryAccess(second, 'stacks/shop'))
   assert.match(location, /\/me\/key-\w{8}\.stacks\.shop$/)
-  assert.equal(locationOf(repositoryAccess(withNewKey(second, 'third'), 'stacks/shop', 1)), location)
+  assert.equal(getRepositoryUrl(repositoryAccess(withNewKey(second, 'third'), 'stacks/shop', 1)), location)
 })
 
 test('each setting of the credentials reaches restic, or is refused by its name', () => {
   const proxies = 'HTTP_PROXY=http://me:a#b@proxy:3128\nexport https_proxy="http://proxy"\n  NO_PROXY=a, b'
   const expected = ['HTTP_PROXY=http://me:a#b@proxy:3128', 'HTTPS_PROXY=http://proxy', 'NO_PROXY=a, b']
   for (const url of [target.url, 'rest:https://host']) {
-    assert.deepEqual(variablesOf({ url, credentials: proxies }), expected)
+    assert.deepEqual(toEnvironment({ url, credentials: proxies }), expected)
     for (const name of ['LD_PRELOAD', 'RESTIC_PASSWORD_COMMAND', 'RESTIC_CACERT'])
-      assert.throws(() => variablesOf({ url, credentials: `${name}=x` }), new RegExp(`set ${name}, `))
-    assert.throws(() => variablesOf({ url, credentials: 'a+secret=' }), /each once/)
+      assert.throws(() => toEnvironment({ url, credentials: `${name}=x` }), new RegExp(`set ${name}, `))
+    assert.throws(() => toEnvironment({ url, credentials: 'a+secret=' }), /each once/)
   }
-  assert.deepEqual(variablesOf({ ...target, credentials: 'region = eu\noutput = json' }), [
+  assert.deepEqual(toEnvironment({ ...target, credentials: 'region = eu\noutput = json' }), [
     'AWS_DEFAULT_REGION=eu',
   ])
   const credentials = `-----BEGIN PRIVATE KEY-----\nab==\n-----END PRIVATE KEY-----\nhost ssh-rsa ab=\n${proxies}`
   for (const url of ['sftp:me@host:/backups', '/backups'])
-    assert.throws(() => variablesOf({ url, credentials }), /set HTTP_PROXY, /)
+    assert.throws(() => toEnvironment({ url, credentials }), /set HTTP_PROXY, /)
 })
 
 test('a target that was off or replaced gets its earlier keys back', async () => {

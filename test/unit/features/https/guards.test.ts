@@ -9,7 +9,7 @@ import { proxyWarnings } from '../../../../src/features/https/manager/problems.j
 import { traefikConfig } from '../../../../src/features/https/worker/traefik-config.js'
 import { createFootprintEstimator, totalBytes } from '../../../../src/features/https/manager/site-memory.js'
 import type { Node, TaskStatus } from '../../../../src/model/objects.js'
-import { routesOf } from '../../../../src/model/services/sites.js'
+import { parseRoutes } from '../../../../src/model/services/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -162,7 +162,7 @@ for (const [kind, next] of Object.entries(expansions))
         addresses: ['10.0.4.1'],
         names: [],
         serving: true,
-        routes: routesOf(spec.Labels),
+        routes: parseRoutes(spec.Labels),
       })),
     )
     const peers = { nodes: new Map([['a', { id: 'a', index: 1, addr: '' }]]), silent: new Set<string>() }

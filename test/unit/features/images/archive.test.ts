@@ -10,7 +10,7 @@ import { silentLog } from '../../../../src/env/log.js'
 import { systemFiles } from '../../../../src/env/system-files.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { writeTar } from '../../../../src/env/tar.js'
-import { hexOf } from '../../../../src/model/images/local-images.js'
+import { stripAlgorithm } from '../../../../src/model/images/local-images.js'
 import { BlobStore } from '../../../../src/features/images/worker/blob-store.js'
 import {
   streamArchive,
@@ -26,7 +26,7 @@ const blobOf = (bytes: Buffer) => ({ mediaType: '', digest: computeDigest(bytes)
 
 /** Returns an archive as Docker 25 saves it. */
 function saved(config: Buffer, layers: readonly Buffer[]): Readable {
-  const nameOf = (bytes: Buffer) => `blobs/sha256/${hexOf(computeDigest(bytes))}`
+  const nameOf = (bytes: Buffer) => `blobs/sha256/${stripAlgorithm(computeDigest(bytes))}`
   const listing = [{ Config: nameOf(config), Layers: layers.map(nameOf) }]
   const files = [
     ...[config, ...layers].map((bytes) => [nameOf(bytes), bytes] as const),

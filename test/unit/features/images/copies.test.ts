@@ -8,7 +8,7 @@ import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/features/images/manager/pin-images.js'
 import { neededImages, recordPruned } from '../../../../src/manager/dispatcher/needed-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
-import { hexOf, localDigestOf, localImageTag } from '../../../../src/model/images/local-images.js'
+import { stripAlgorithm, getLocalDigest, localImageTag } from '../../../../src/model/images/local-images.js'
 import type { NodeState } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
@@ -33,7 +33,7 @@ const specOf = (Image: string, Labels: ServiceSpec['Labels'] = local): ServiceSp
   TaskTemplate: { ContainerSpec: { Image } },
 })
 
-const blobPath = (digest: string) => `images/blobs/${hexOf(digest)}`
+const blobPath = (digest: string) => `images/blobs/${stripAlgorithm(digest)}`
 
 /** Nodes a, b and c with simulated engines. Node a leads, and gets the requests. Time passes only during `until`. */
 async function setUp(t: TestContext) {
@@ -103,7 +103,7 @@ async function setUp(t: TestContext) {
     nodes,
     spec,
     until,
-    digest: () => localDigestOf(spec()) ?? '',
+    digest: () => getLocalDigest(spec()) ?? '',
     /** Tags a new image on node a as `app`, and returns its ID. */
     build: async (source: string): Promise<string> => {
       const image = await nodes.a.stored.pull(source, { delayMs: 0 })
@@ -130,7 +130,7 @@ async function setUp(t: TestContext) {
     heldBy: (digest: string, expected: string) =>
       until(`${expected} to hold the image`, () => {
         const actual = Object.entries(nodes).flatMap(([id, { files }]) =>
-          files.size(`images/held/${hexOf(digest)}`) && files.size(blobPath(digest)) ? id : [],
+          files.size(`images/held/${stripAlgorithm(digest)}`) && files.size(blobPath(digest)) ? id : [],
         )
         const recorded = store.view.localImages.get(digest)?.holders.toSorted() ?? []
         return actual.join('') === expected && recorded.join('') === expected
@@ -348,7 +348,7 @@ test("a stack's endless copies do not keep another stack's image from the same n
     store.view.services
       .list()
       .filter(({ spec }) => spec.Name.startsWith(name))
-      .flatMap(({ spec }) => store.view.localImages.get(localDigestOf(spec)) ?? [])
+      .flatMap(({ spec }) => store.view.localImages.get(getLocalDigest(spec)) ?? [])
   const copying = (stack: string) => images(stack).filter(({ copies }) => 'trickling' in copies).length
   const create = async (stack: string, Name: string) => {
     await build(Name)
@@ -421,7 +421,7 @@ test('a holder cannot substitute other content', async (t) => {
   await addTask('t1', 'c', TaskState.Preparing)
   assert.match(await rejection('t1'), /does not match its digest/)
   assert.deepEqual(
-    [nodes.c.stored.list(), nodes.b.files.size(`images/held/${hexOf(digest())}`)],
+    [nodes.c.stored.list(), nodes.b.files.size(`images/held/${stripAlgorithm(digest())}`)],
     [[], undefined],
   )
 })
@@ -556,7 +556,7 @@ test('a prune frees the images of older revisions for good, and a rollback to th
     specs.push(spec())
   }
   const [first = {}] = specs
-  const oldest = localDigestOf(first) ?? ''
+  const oldest = getLocalDigest(first) ?? ''
   await pass(150_000)
   const unneededOf = (all: readonly string[]) =>
     Promise.resolve(all.filter((one) => neededImages(store.view, [one]).length === 0))

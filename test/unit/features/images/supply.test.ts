@@ -8,8 +8,8 @@ import { LoopRunner } from '../../../../src/manager/loop/loop.js'
 import { imageLoop } from '../../../../src/features/images/manager/image-loop.js'
 import { ImageSupply } from '../../../../src/features/images/manager/supply.js'
 import { errorText, wrongState } from '../../../../src/model/errors.js'
-import { hexOf } from '../../../../src/model/images/local-images.js'
-import { pinnedImageOf } from '../../../../src/model/images/pinned-images.js'
+import { stripAlgorithm } from '../../../../src/model/images/local-images.js'
+import { getPinnedImage } from '../../../../src/model/images/pinned-images.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { imageCalls } from '../../../../src/features/images/calls.js'
 import { handle, handleStream } from '../../../../src/wire/rpc/index.js'
@@ -43,7 +43,7 @@ interface Offer {
 const honest: Offer = { ...genuine, proof: [index, genuine.manifest] }
 
 function archiveOf({ config, layer }: Offer): Readable {
-  const pathOf = (blob: Buffer) => `blobs/sha256/${hexOf(computeDigest(blob))}`
+  const pathOf = (blob: Buffer) => `blobs/sha256/${stripAlgorithm(computeDigest(blob))}`
   const listing = json([{ Config: pathOf(config), Layers: [pathOf(layer)] }])
   const entry = (name: string, content: Buffer) => ({ name, content })
   const entries = [
@@ -114,7 +114,7 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
       )
     })
   const getCacheKey = (Labels: Record<string, string>) =>
-    pinnedImageOf({ Labels, TaskTemplate })?.cacheKey ?? ''
+    getPinnedImage({ Labels, TaskTemplate })?.cacheKey ?? ''
 
   /** Gives the target a task, and asks for its image. @returns the last state, or the error. */
   async function request(labels: Record<string, string> = {}): Promise<string> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { labelNamesOf } from '../../../../src/model/labels/index.js'
+import { listLabelNames } from '../../../../src/model/labels/index.js'
 import { specFields } from '../../../lib/api/spec-bounds.js'
 import { shopService } from '../../../lib/attacks/escapes.js'
 import { own, serviceVerdicts, Shop, verdicts } from './shop.js'
@@ -39,7 +39,7 @@ const labelLengths: Readonly<Record<string, number>> = {
 const judgeLabel = (name: string, value: string) =>
   shop.judge('service', shopService('shop_web', { Labels: { [name]: value } }))
 
-const labelNames = [...labelNamesOf('service'), ...labelNamesOf('container')]
+const labelNames = [...listLabelNames('service'), ...listLabelNames('container')]
 for (const name of new Set([...labelNames, ...Object.keys(labelLengths)])) {
   test(`the label ${name} has a bound`, () => {
     const length = labelLengths[name] ?? 1024

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { hostnameOf, type Node, type Task } from '../../../../src/model/objects.js'
+import { getHostname, type Node, type Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   acceptsImageCalls,
@@ -110,5 +110,5 @@ test('an update that starts first waits only for an image that no node can suppl
 
 test('a node that has not described itself is named by its ID', () => {
   const { description: _unknown, ...joining } = aNode({ id: 'joining' })
-  assert.equal(hostnameOf(joining), 'joining')
+  assert.equal(getHostname(joining), 'joining')
 })

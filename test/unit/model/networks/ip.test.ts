@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as ip from '../../../../src/model/networks/ip.js'
-import { reservedSubnetIn } from '../../../../src/model/networks/reserved-ranges.js'
+import { findReservedSubnet } from '../../../../src/model/networks/reserved-ranges.js'
 
 const subnet = (text: string) => ip.parseIpSubnet(text) ?? assert.fail(text)
 const address = (text: string) => ip.parseIp(text) ?? assert.fail(text)
@@ -33,7 +33,7 @@ test('subnets of both families: bits beyond the prefix are cleared', () => {
   ] as const) {
     const parsed = subnet(text)
     assert.equal(ip.formatIpSubnet(parsed), formatted)
-    assert.equal(ip.lastValueOf(parsed), address(last).value, text)
+    assert.equal(ip.getLastValue(parsed), address(last).value, text)
   }
   for (const bad of ['10.0.0.0', '10.0.0.0/33', '10.0.0.0/08', 'fd00::/129', 'fd00::/', '/8'])
     assert.equal(ip.parseIpSubnet(bad), undefined, bad)
@@ -50,7 +50,7 @@ test('addresses in a subnet, and overlapping subnets, are found', () => {
 
 test('user networks cannot overlap reserved ranges', () => {
   const reserved = (text: string) => {
-    const found = reservedSubnetIn(subnet(text))
+    const found = findReservedSubnet(subnet(text))
     return found && ip.formatIpSubnet(found)
   }
   assert.equal(reserved('242.0.0.0/24'), '240.0.0.0/4')

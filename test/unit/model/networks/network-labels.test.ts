@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { networkLabelsOf } from '../../../../src/model/networks/network-labels.js'
+import { parseNetworkLabels } from '../../../../src/model/networks/network-labels.js'
 import { checkLabels } from '../../../../src/model/labels/index.js'
 
 test("a service's labels control how connections reach its containers", () => {
@@ -13,7 +13,7 @@ test("a service's labels control how connections reach its containers", () => {
     'com.example': 'x',
   }
   checkLabels('service', labels)
-  assert.deepEqual(networkLabelsOf(labels), {
+  assert.deepEqual(parseNetworkLabels(labels), {
     balancing: 'sourcehash',
     idleMs: 900_000,
     ingress: 'local',
@@ -24,9 +24,9 @@ test("a service's labels control how connections reach its containers", () => {
 
 test("without labels, connections are balanced round-robin and keep the client's address", () => {
   const defaults = { balancing: 'roundrobin', ingress: 'preserve', publishAddr: [], drainDelayMs: 0 }
-  assert.deepEqual(networkLabelsOf({}), defaults)
-  assert.deepEqual(networkLabelsOf(undefined), defaults)
-  assert.deepEqual(networkLabelsOf({ 'skep.lb': 'nonsense' }), defaults)
+  assert.deepEqual(parseNetworkLabels({}), defaults)
+  assert.deepEqual(parseNetworkLabels(undefined), defaults)
+  assert.deepEqual(parseNetworkLabels({ 'skep.lb': 'nonsense' }), defaults)
 })
 
 const malformed: readonly (readonly [name: string, value: string, text: RegExp])[] = [

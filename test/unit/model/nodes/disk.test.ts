@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import {
   cleanAbovePercent,
   logLimitBytes,
-  pressureOn,
+  findWorstPressure,
   pressureText,
   requireRoom,
   roomBytes,
@@ -31,7 +31,7 @@ test('the room on a disk leaves 5 % of it free, but at most 2 GiB', () => {
 test('pressure begins below its mark, and ends only at twice as much', () => {
   let pressure: DiskPressure | undefined
   const levels = [2.1, 1.9, 2.1, 3.9, 0.01, 0.05, 0.1, 4.1, 2.1].map((free) => {
-    pressure = pressureOn([{ ...disk(free, 100), path: '/d' }], pressure)
+    pressure = findWorstPressure([{ ...disk(free, 100), path: '/d' }], pressure)
     return pressure?.level
   })
   const [almost, full] = ['almost full', 'full']
@@ -40,7 +40,7 @@ test('pressure begins below its mark, and ends only at twice as much', () => {
 
 test('the fullest disk names the pressure', () => {
   const bytes = { ...disk(1, 100), path: '/a' }
-  const textOf = (...disks: (typeof bytes)[]) => pressureText(pressureOn(disks) ?? assert.fail())
+  const textOf = (...disks: (typeof bytes)[]) => pressureText(findWorstPressure(disks) ?? assert.fail())
   assert.equal(textOf(bytes), 'the disk of /a is almost full: less than 4 GiB of 100 GiB are free')
   assert.equal(
     textOf(bytes, { ...disk(50, 100, 3), path: '/b' }),

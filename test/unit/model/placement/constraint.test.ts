@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   nodeMatches,
-  constraintsIn,
+  parseStoredConstraints,
   requiredNodes,
   type ConstrainedNode,
 } from '../../../../src/model/placement/constraint.js'
@@ -95,9 +95,9 @@ test('malformed expressions are refused', () => {
       code: 'Unknown',
       message: `rpc error: code = Unknown desc = ${text}`,
     })
-    assert.deepEqual(constraintsIn({ Constraints: ['node.id==a', expression] }), [])
+    assert.deepEqual(parseStoredConstraints({ Constraints: ['node.id==a', expression] }), [])
   }
-  assert.deepEqual(constraintsIn(undefined), [])
+  assert.deepEqual(parseStoredConstraints(undefined), [])
 })
 
 test('each spelling of a constraint requires the same node', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { timetableOf } from '../../../../src/model/services/timetable.js'
+import { createTimetable } from '../../../../src/model/services/timetable.js'
 
 test('the next time does not depend on earlier look-ups', () => {
-  const timetable = timetableOf({ schedule: '* * * * *', timezone: 'UTC' })
+  const timetable = createTimetable({ schedule: '* * * * *', timezone: 'UTC' })
   assert.deepEqual(
     [0, 59_999, 60_000, 60_001, 59_999].map((ms) => timetable.after(ms)),
     [60_000, 60_000, 120_000, 120_000, 60_000],
