@@ -91,7 +91,7 @@ export class Manager implements ManagerContext {
   readonly nodeId: string
   readonly parts: readonly ManagerPart[]
   readonly workerParts: ManagerContext['workerParts']
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
   readonly getProbe: ManagerContext['getProbe']
   readonly changes: ChangeFeed
   readonly env: Env
@@ -133,7 +133,7 @@ export class Manager implements ManagerContext {
       readonly parts: readonly ManagerPart[]
       readonly workerParts: ManagerContext['workerParts']
       readonly leader: LeaderRelay
-      readonly calleeOf: CalleeOf
+      readonly getCallee: CalleeOf
       /** This node's log of changes to the store. */
       readonly events: EventLog
       /** This node's TLS credentials, for calls to external CAs. */
@@ -157,7 +157,7 @@ export class Manager implements ManagerContext {
     this.parts = options.parts
     this.getProbe = options.getProbe
     this.workerParts = options.workerParts
-    this.calleeOf = options.calleeOf
+    this.getCallee = options.getCallee
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
     this.controlFor = (findLocalNetwork, caller) => {
@@ -421,21 +421,21 @@ export class Manager implements ManagerContext {
   }
 
   #controlLoops(): readonly LoopFactory[] {
-    const { env, calleeOf, parts } = this
+    const { env, getCallee, parts } = this
     return [
       ...orchestratorLoops,
       allocatorLoop,
       schedulerLoop,
       rebalancerLoop,
-      dataSearchLoop(inspectThrough(env, calleeOf)),
-      volumeMoverLoop(listNodeObstacles, calleeOf, parts.find((part) => part.fetchFiles)?.fetchFiles),
-      dataLocateLoop(inspectThrough(env, calleeOf)),
-      dataReleaseLoop(inspectThrough(env, calleeOf)),
-      idleDataLoop(inspectThrough(env, calleeOf)),
-      keptVolumeLoop(inspectThrough(env, calleeOf)),
-      dataMarkLoop(markThrough(calleeOf)),
+      dataSearchLoop(inspectThrough(env, getCallee)),
+      volumeMoverLoop(listNodeObstacles, getCallee, parts.find((part) => part.fetchFiles)?.fetchFiles),
+      dataLocateLoop(inspectThrough(env, getCallee)),
+      dataReleaseLoop(inspectThrough(env, getCallee)),
+      idleDataLoop(inspectThrough(env, getCallee)),
+      keptVolumeLoop(inspectThrough(env, getCallee)),
+      dataMarkLoop(markThrough(getCallee)),
       firstFailureLoop((...request) => this.logs(...request)),
-      overlapLoop((nodeId, taskId, signal) => calleeOf(nodeId).call(overlapCall, { taskId }, { signal })),
+      overlapLoop((nodeId, taskId, signal) => getCallee(nodeId).call(overlapCall, { taskId }, { signal })),
       deploymentLoop(
         (...request) => this.logs(...request),
         [initCheck(this.view), ...parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])],

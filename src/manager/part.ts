@@ -32,7 +32,7 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   /** Returns the `Warnings` of a service update. Docker's clients show them, but do not read the status. */
   updateWarnings?(view: View, spec: ServiceSpec): readonly string[]
   /** Asks the proxies for the last minute of these services. */
-  readTraffic?(view: View, calleeOf: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
+  readTraffic?(view: View, getCallee: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
   readonly siteSource?: (view: View, guard: KeyGuard) => SiteSource
   readonly fetchFiles?: FetchFiles
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
@@ -53,7 +53,7 @@ export interface ManagerContext {
   readonly view: View
   readonly changes: ChangeFeed
   readonly nodeId: string
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
   /** Undefined if the node's host cannot be probed. */
   readonly getProbe: (nodeId: string) => HostProbe | undefined
   readonly parts: readonly ManagerPart[]

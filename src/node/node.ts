@@ -46,7 +46,7 @@ import {
 import { leaveRoles, startRoles, stopRoles, type NodeParts, type Roles } from './roles/index.js'
 import { restartBackoff } from './roles/manager.js'
 import { SwarmDirectory, type SavedNodeState } from './membership/state-file.js'
-import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
+import { buildStatus, type LocalNodeState, type NodeStatus } from './status.js'
 import { errorWithRemedies, option } from '../model/problems/remedies.js'
 
 export interface NodeOptions {
@@ -99,7 +99,7 @@ export class Node {
   }
 
   status(): NodeStatus {
-    return statusOf(this.#state, this.#error, this.#roles)
+    return buildStatus(this.#state, this.#error, this.#roles)
   }
 
   /** This node's swarm membership. Undefined if the node is in no swarm, is locked, or has not started. */
@@ -178,8 +178,8 @@ export class Node {
   }
 
   /** @throws {SwarmError} Unavailable if this node is not a manager. */
-  calleeOf(nodeId: string): Callee {
-    return this.#server().calleeOf(nodeId)
+  getCallee(nodeId: string): Callee {
+    return this.#server().getCallee(nodeId)
   }
 
   /**

@@ -20,7 +20,7 @@ export interface NodeStatus {
   readonly certificateExpiresMs?: number
 }
 
-export function statusOf(state: LocalNodeState, error: string, roles: Roles | undefined): NodeStatus {
+export function buildStatus(state: LocalNodeState, error: string, roles: Roles | undefined): NodeStatus {
   if (roles === undefined)
     return { state, nodeAddr: '', error, controlAvailable: false, remoteManagers: [], warnings: [] }
   const { membership, worker, manager } = roles

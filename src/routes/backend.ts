@@ -92,7 +92,7 @@ export interface SwarmBackend {
    */
   localManager(): ManagerBackend | undefined
   /** Returns the means to call a node. @throws {SwarmError} Unavailable if this node is not a manager. */
-  calleeOf(nodeId: string): Callee
+  getCallee(nodeId: string): Callee
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused?: boolean
   /** Call it before a request that may free the disk. True if the manager now runs on the last part of the reserve. */
@@ -112,7 +112,7 @@ export interface SwarmBackend {
   readonly attachments:
     | Pick<
         ContainerAttachments,
-        'build' | 'create' | 'start' | 'connect' | 'update' | 'releaseStopped' | 'networksOf'
+        'build' | 'create' | 'start' | 'connect' | 'update' | 'releaseStopped' | 'getNetworks'
       >
     | undefined
 }

@@ -53,7 +53,7 @@ function otherNodes(swarm: SwarmBackend, ownId: string | undefined): readonly No
 async function examineRemote(swarm: SwarmBackend, node: Node): Promise<ExaminedNode> {
   const hostname = getHostname(node)
   try {
-    const findings = await swarm.calleeOf(node.id).call(doctorCall, null, { purpose: 'skep doctor' })
+    const findings = await swarm.getCallee(node.id).call(doctorCall, null, { purpose: 'skep doctor' })
     return { nodeId: node.id, hostname, findings }
   } catch (error) {
     const silent: Finding = {

@@ -55,11 +55,11 @@ export class DrainPlanner {
   readonly #assumed: Task[] = []
   /** The bytes that the tried moves bring to each node, by its ID. */
   readonly #reserved = new Map<string, number>()
-  readonly #calleeOf: CalleeOf | undefined
+  readonly #getCallee: CalleeOf | undefined
 
-  /** @param calleeOf lets the nodes make the checks of each move. Without it, the plan follows from the store alone. */
-  constructor(env: Env, { view, clock }: TimedView, node: Node, signal: AbortSignal, calleeOf?: CalleeOf) {
-    this.#calleeOf = calleeOf
+  /** @param getCallee lets the nodes make the checks of each move. Without it, the plan follows from the store alone. */
+  constructor(env: Env, { view, clock }: TimedView, node: Node, signal: AbortSignal, getCallee?: CalleeOf) {
+    this.#getCallee = getCallee
     this.#env = env
     this.#store = { view, clock }
     this.#view = view
@@ -120,14 +120,14 @@ export class DrainPlanner {
 
   /** Makes the checks with which a move begins. @returns the reason why it would fail. */
   async #tryMove(volumes: readonly string[], { replace, ...to }: Target): Promise<string | undefined> {
-    const [env, calleeOf] = [this.#env, this.#calleeOf]
-    if (calleeOf === undefined) return undefined
+    const [env, getCallee] = [this.#env, this.#getCallee]
+    if (getCallee === undefined) return undefined
     const from = { nodeId: this.#node.id, hostname: getHostname(this.#node) }
     const meta = { id: newId(env), version: 0, createdAtMs: 0, updatedAtMs: 0 }
     const move = { ...newMove, ...meta, volumes, from, to, replace }
     // The move has no record to update.
     const store = { ...this.#store, update: () => Promise.resolve() }
-    const step = new MoveStep({ env, store, obstaclesOn: listNodeObstacles, calleeOf }, move, this.#signal)
+    const step = new MoveStep({ env, store, obstaclesOn: listNodeObstacles, getCallee }, move, this.#signal)
     try {
       this.#reserved.set(to.nodeId, await step.check({ reservedBytes: this.#reserved.get(to.nodeId) ?? 0 }))
       return undefined

@@ -49,7 +49,7 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
         withData: where((data) => data.isLocal && mayHaveData(data)),
         ...(image !== undefined &&
           facts.some(mayHaveData) && {
-            repoDigests: await access.calleeOf(node.id).call(volumeCalls.repoDigests, { image }),
+            repoDigests: await access.getCallee(node.id).call(volumeCalls.repoDigests, { image }),
           }),
       }
     })

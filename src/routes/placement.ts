@@ -32,10 +32,10 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     })
   })
   serve(app, drainPlanOperation, async ({ access, params, query }, reply) => {
-    const calleeOf = query.askNodes ? (id: string) => context.backend.swarm.calleeOf(id) : undefined
+    const getCallee = query.askNodes ? (id: string) => context.backend.swarm.getCallee(id) : undefined
     const { view, clock } = await access.manager()
     const { DrainPlanner } = await import('./drain-plan.js')
-    const planner = new DrainPlanner(env, { view, clock }, findNode(view, params.id), closing, calleeOf)
+    const planner = new DrainPlanner(env, { view, clock }, findNode(view, params.id), closing, getCallee)
     return sendJson(reply, await planner.plan(query.moveData))
   })
   serveWithPlan(

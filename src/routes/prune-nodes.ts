@@ -50,7 +50,7 @@ function remote(swarm: SwarmBackend, { id, description, status }: Node): Target 
     hostname,
     async prune(dryRun) {
       if (status.state !== 'ready') throw new SwarmError('Unavailable', `${hostname} is ${status.state}`)
-      return swarm.calleeOf(id).call(pruneCall, { dryRun }, { purpose: 'skep prune' })
+      return swarm.getCallee(id).call(pruneCall, { dryRun }, { purpose: 'skep prune' })
     },
   }
 }

@@ -25,7 +25,7 @@ const nodesAtOnce = 100
  */
 export async function checkPortsAreFree(
   env: Env,
-  access: Pick<RequestAccess, 'calleeOf' | 'restriction'>,
+  access: Pick<RequestAccess, 'getCallee' | 'restriction'>,
   view: View,
   stack: string,
   specs: readonly ServiceSpec[],
@@ -42,7 +42,7 @@ export async function checkPortsAreFree(
   const nodes = view.nodes.list().filter((node) => node.status.state === 'ready' && isRealNode(node))
   const asked = mapLimit(nodes, nodesAtOnce, async (node) => {
     try {
-      const taken = await access.calleeOf(node.id).call(portsCall, request)
+      const taken = await access.getCallee(node.id).call(portsCall, request)
       return taken.filter((port) => !mayBelongToTask(view, node, stack, port)).map((port) => ({ node, port }))
     } catch (error) {
       env.log.warn({ node: node.id, err: error }, 'cannot ask a node which ports are taken')

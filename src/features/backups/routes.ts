@@ -65,7 +65,7 @@ import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** The routes behind `skep backup`, `skep volume restore` and `skep swarm restore --from`. */
 export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, events }: RouteContext): void {
-  const ownNode = () => swarm.calleeOf(swarm.status().nodeId ?? '')
+  const ownNode = () => swarm.getCallee(swarm.status().nodeId ?? '')
 
   const openTarget = (view: View, target: BackupTarget) =>
     ownNode().call(backupCalls.open, {
@@ -134,7 +134,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       )
     if (as === '' && body.replace !== true) {
       const { mustBeLost } = await import('./manager/survivors.js')
-      const inspect = inspectThrough(env, (id) => swarm.calleeOf(id))
+      const inspect = inspectThrough(env, (id) => swarm.getCallee(id))
       await mustBeLost(view, inspect, { replica, names, atMs: found.timeMs })
     }
     const part = {

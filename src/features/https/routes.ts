@@ -20,7 +20,7 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
     const services = selectServices(view, query.name ?? '').filter(({ spec }) => isSite(spec.Labels))
     const { readTrafficHour } = await import('./manager/traffic.js')
     const ids = services.map(({ id }) => id)
-    const { hours, warnings } = await readTrafficHour(wholeView, (id) => access.calleeOf(id), ids)
+    const { hours, warnings } = await readTrafficHour(wholeView, (id) => access.getCallee(id), ids)
     const sites = services.map((service) => {
       const revisions = [...listRevisions(view, service.id), currentRevision(view, service)]
       const { requests = [], errors = [] } = hours.get(service.id) ?? {}
@@ -46,7 +46,7 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
     const gaps = gapsSince(wholeView, clock.nowMs() - lastMs)
     const { sites, warnings: failures } = await readTraffic(
       wholeView,
-      (id) => access.calleeOf(id),
+      (id) => access.getCallee(id),
       ids,
       lastMs,
     )
@@ -68,7 +68,7 @@ export function probeRoute(app: FastifyInstance): void {
       throw notFound('site', query.url, `service ${spec.Name} has no route with this URL`)
     // Imported lazily, because workers never need the manager's code.
     const { probe } = await import('./manager/probe.js')
-    const { fault: reason } = await probe(wholeView, (id) => access.calleeOf(id), service, route)
+    const { fault: reason } = await probe(wholeView, (id) => access.getCallee(id), service, route)
     return sendJson(reply, { reached: reason === undefined, ...(reason !== undefined && { reason }) })
   })
 }

@@ -23,7 +23,7 @@ export function usageRoute(app: FastifyInstance): void {
       collectUsage(access, view, selection),
       parts
         .find((part) => 'readTraffic' in part)
-        ?.readTraffic?.(wholeView, (id) => access.calleeOf(id), counted),
+        ?.readTraffic?.(wholeView, (id) => access.getCallee(id), counted),
     ])
     return sendJson(reply, {
       ...usage,

@@ -25,7 +25,7 @@ export interface SuccessorContext {
   readonly env: Env
   readonly store: TimedView
   readonly obstaclesOn: ObstaclesOn
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
 }
 
 export interface PlannedStop {
@@ -44,7 +44,7 @@ export interface PlannedStop {
  * @throws {SwarmError} FailedPrecondition if a successor could not start; other codes if the node cannot tell now.
  */
 export async function prepareSuccessors(
-  { env, store: { view, clock }, obstaclesOn, calleeOf }: SuccessorContext,
+  { env, store: { view, clock }, obstaclesOn, getCallee }: SuccessorContext,
   { tasks, nodeId, restoredPaths = [], refusal }: PlannedStop,
   signal: AbortSignal,
 ): Promise<void> {
@@ -66,7 +66,7 @@ export async function prepareSuccessors(
       const release = task && releaseAfter(view, task)
       if (task === undefined || release === undefined) continue
       const successor = { ...buildPreflightTask(view, release, task, restoredPaths), id: newId(env), nodeId }
-      await calleeOf(nodeId)
+      await getCallee(nodeId)
         .call(rehearseCall, successor, { signal })
         .catch((cause: unknown) => {
           if (!hasCode(cause, 'FailedPrecondition')) throw cause

@@ -5,7 +5,7 @@ import { Shape } from '../../model/validation/shape.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { stringMap } from '../../model/spec/schema.js'
-import { chosenSettings, endpointRequestOf } from '../../node/attachments/requests.js'
+import { chosenSettings, getEndpointRequest } from '../../node/attachments/requests.js'
 import { tolerating } from '../../client/client.js'
 import { EndpointSchema } from '../../client/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
@@ -80,7 +80,7 @@ const listStandalone = async (engine: DockerApi, status: readonly string[]) =>
 /** Lists a container's endpoints. `request` is set on those that Skep made, whose `key` may not be the network's name. */
 const listEndpoints = ({ NetworkSettings: { Networks = {} } }: Inspected) =>
   Object.entries(Networks).map(([key, endpoint]) => {
-    const request = endpointRequestOf(endpoint)
+    const request = getEndpointRequest(endpoint)
     return { key, endpoint, request, network: request?.network ?? key }
   })
 

@@ -13,13 +13,13 @@ import { buildLabel, buildNetwork } from './build-network.js'
 import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
 import { EngineApi } from '../../worker/engine/api.js'
 import {
-  changeOf,
+  parseContainerEvent,
   isStranded,
   mayBeMember,
-  membershipsOf,
-  namespaceRequestOf,
-  ownerOf,
-  swarmNetworkOf,
+  listMemberships,
+  getNamespaceRequest,
+  getContainerId,
+  resolveSwarmNetwork,
 } from './memberships.js'
 import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
@@ -82,7 +82,7 @@ export class ContainerAttachments {
   }
 
   /** The networks and addresses that a container holds on this node. */
-  networksOf(containerId: string): AssignedTask['networks'] {
+  getNetworks(containerId: string): AssignedTask['networks'] {
     return this.#entries.get(containerId)?.reconciler.held.flatMap(({ networks }) => networks) ?? []
   }
 
@@ -146,7 +146,7 @@ export class ContainerAttachments {
    */
   async start<T>(ref: string, start: () => Promise<T>): Promise<T | undefined> {
     const container = await this.#engine.findContainer(ref)
-    if (container === undefined || membershipsOf(container, await this.#engine.listNetworks()).length === 0)
+    if (container === undefined || listMemberships(container, await this.#engine.listNetworks()).length === 0)
       return undefined
     return this.#change(container.Id, async (reconciler) => {
       try {
@@ -173,14 +173,14 @@ export class ContainerAttachments {
   async connect(ref: string, networkRef: string, settings: EndpointSettings): Promise<boolean> {
     const found = await this.#engine.findContainer(ref)
     if (found === undefined) return false
-    if (namespaceRequestOf(found) !== undefined) throw cannotConnect()
+    if (getNamespaceRequest(found) !== undefined) throw cannotConnect()
     const identity = (await this.#find([networkRef])).get(networkRef)
     if (identity === undefined) return false
     const { name: network, id: networkId } = identity
     const request = { network, networkId, settings: chosenSettings(settings) }
     if (!activeStates.has(found.State.Status) && !this.#isPodman) {
       // In a swarm network, Docker replaces the endpoint of a stopped container. In one of its own, it keeps the old one.
-      const memberships = membershipsOf(found, await this.#engine.listNetworks())
+      const memberships = listMemberships(found, await this.#engine.listNetworks())
       const { endpoint, mode } = memberships.find((membership) => membership.network === network) ?? {}
       if (endpoint !== undefined) await this.#engine.disconnectNetwork(endpoint.name, found.Id)
       await this.#engine.connectNetwork(
@@ -192,7 +192,7 @@ export class ContainerAttachments {
     }
     return this.#change(found.Id, async (reconciler) => {
       const container = (await this.#engine.findContainer(found.Id)) ?? found
-      const memberships = membershipsOf(container, await this.#engine.listNetworks())
+      const memberships = listMemberships(container, await this.#engine.listNetworks())
       if (memberships.some((membership) => membership.network === network))
         throw new SwarmError(
           'AlreadyExists',
@@ -239,7 +239,7 @@ export class ContainerAttachments {
    */
   async sweep(): Promise<void> {
     try {
-      const attached = (await this.#host.managers.list()).map(ownerOf)
+      const attached = (await this.#host.managers.list()).map(getContainerId)
       const networks = await this.#engine.listNetworks()
       const members = (await this.#engine.listContainers()).filter((container) =>
         mayBeMember(container, networks),
@@ -286,7 +286,7 @@ export class ContainerAttachments {
     const networks = await this.#engine.listNetworks()
     const found = new Map<string, NetworkIdentity>()
     for (const ref of refs) {
-      const network = swarmNetworkOf(ref, networks)
+      const network = resolveSwarmNetwork(ref, networks)
       if (network === undefined) continue
       const identity = await this.#host.managers.find(network).catch(ignoring('NotFound'))
       if (identity !== undefined) found.set(ref, identity)
@@ -366,7 +366,7 @@ export class ContainerAttachments {
         const events = await this.#engine.events(eventFilters, signal)
         this.#sweepAfter(0)
         for await (const event of events) {
-          const change = changeOf(event)
+          const change = parseContainerEvent(event)
           if (change && (change.isStandaloneStart || this.#entries.has(change.containerId)))
             void this.#reconcile(change.containerId, 'keep')
         }

@@ -12,8 +12,8 @@ import { taskIdLabel } from '../../worker/executor/container-config.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import {
   chosenSettings,
-  containerRequestOf,
-  endpointRequestOf,
+  parseContainerRequest,
+  getEndpointRequest,
   requestLabel,
   type ContainerRequest,
   type EndpointRequest,
@@ -38,7 +38,7 @@ export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
  * Resolves a network name or ID to the name of a swarm network. Returns `ref` unchanged if the engine has no such
  * network, and undefined if it is an ordinary, non-swarm network.
  */
-export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[]): string | undefined {
+export function resolveSwarmNetwork(ref: string, networks: readonly NetworkSummary[]): string | undefined {
   if (builtInModes.test(ref)) return undefined
   const found =
     networks.find(({ Name }) => Name === ref) ??
@@ -55,7 +55,8 @@ export function mayBeMember(
   if (Labels?.[taskIdLabel] !== undefined) return false
   const names = Object.keys(NetworkSettings?.Networks ?? {})
   return (
-    Labels?.[requestLabel] !== undefined || names.some((name) => swarmNetworkOf(name, networks) !== undefined)
+    Labels?.[requestLabel] !== undefined ||
+    names.some((name) => resolveSwarmNetwork(name, networks) !== undefined)
   )
 }
 
@@ -64,10 +65,10 @@ export function mayBeMember(
  * asked for saved in a label. Returns those settings, or undefined for any other container. The label alone is not
  * proof, because `docker commit` copies labels into images, so this checks the network mode too.
  */
-export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
+export function getNamespaceRequest({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
   // A task has such a namespace too, and its image may come from a deployer.
   if (Config.Labels?.[taskIdLabel] !== undefined) return undefined
-  const request = containerRequestOf(Config.Labels)
+  const request = parseContainerRequest(Config.Labels)
   if (request?.namespaceId === undefined) return undefined
   return HostConfig?.NetworkMode === `ns:${namespacePath(request.namespaceId)}` ? request : undefined
 }
@@ -75,33 +76,34 @@ export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): Co
 /**
  * Returns the swarm networks that a container is on. For a task, omits the networks that come from its service spec.
  */
-export function membershipsOf(
+export function listMemberships(
   container: ContainerInspect,
   networks: readonly NetworkSummary[],
 ): readonly NetworkMembership[] {
   const { Labels } = container.Config
-  const labelled = new Map(Object.entries(containerRequestOf(Labels)?.endpoints ?? {}))
-  if (namespaceRequestOf(container) !== undefined)
+  const labelled = new Map(Object.entries(parseContainerRequest(Labels)?.endpoints ?? {}))
+  if (getNamespaceRequest(container) !== undefined)
     return Array.from(labelled, ([network, settings]) => ({ network, settings }))
   return Object.entries(container.NetworkSettings.Networks ?? {}).flatMap(([name, settings]) => {
-    const endpoint = { name, addresses: addressesIn(settings) }
-    const request = endpointRequestOf(settings)
+    const endpoint = { name, addresses: listRequestedAddresses(settings) }
+    const request = getEndpointRequest(settings)
     if (request !== undefined) return [{ ...request, endpoint }]
-    const network = swarmNetworkOf(name, networks)
+    const network = resolveSwarmNetwork(name, networks)
     if (network === undefined || Labels?.[taskIdLabel] !== undefined) return []
     return [{ network, settings: labelled.get(network) ?? chosenSettings(settings), endpoint }]
   })
 }
 
-export const addressesIn = ({ IPAMConfig }: EndpointSettings): string[] =>
+export const listRequestedAddresses = ({ IPAMConfig }: EndpointSettings): string[] =>
   [IPAMConfig?.IPv4Address ?? '', IPAMConfig?.IPv6Address ?? ''].filter((address) => address !== '')
 
 /** Returns the ID of the container that a network attachment task belongs to, or '' if it has no container yet. */
-export const ownerOf = ({ spec }: AssignedTask): string => spec.NetworkAttachmentSpec?.ContainerID ?? ''
+export const getContainerId = ({ spec }: AssignedTask): string =>
+  spec.NetworkAttachmentSpec?.ContainerID ?? ''
 
-export const networkNameOf = ({ networks }: AssignedTask): string => networks[0]?.network.spec.Name ?? ''
+export const getNetworkName = ({ networks }: AssignedTask): string => networks[0]?.network.spec.Name ?? ''
 
-export const addressesOf = ({ networks }: AssignedTask): string[] =>
+export const listAssignedAddresses = ({ networks }: AssignedTask): string[] =>
   networks.flatMap(({ addresses }) => addresses.map(withoutPrefix))
 
 /**
@@ -109,9 +111,9 @@ export const addressesOf = ({ networks }: AssignedTask): string[] =>
  * assign addresses on node-local networks, so there any address matches.
  */
 export function covers(attachment: AssignedTask, { network, endpoint }: NetworkMembership): boolean {
-  const reserved = addressesOf(attachment)
+  const reserved = listAssignedAddresses(attachment)
   const isReserved = (address: string) => reserved.length === 0 || reserved.includes(address)
-  return networkNameOf(attachment) === network && (endpoint?.addresses ?? []).every(isReserved)
+  return getNetworkName(attachment) === network && (endpoint?.addresses ?? []).every(isReserved)
 }
 
 /** Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames. */
@@ -138,7 +140,7 @@ export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
 }
 
 /** Returns the container that an event of the engine is about, and whether it starts without belonging to a task. */
-export function changeOf({ Action, Actor }: ReceivedEvent) {
+export function parseContainerEvent({ Action, Actor }: ReceivedEvent) {
   const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
   const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined
   return containerId === undefined ? undefined : { containerId, isStandaloneStart }

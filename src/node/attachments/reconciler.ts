@@ -8,17 +8,17 @@ import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import type { AttachmentClient } from './calls.js'
 import type { EngineApi } from '../../worker/engine/api.js'
 import {
-  addressesIn,
-  addressesOf,
+  listRequestedAddresses,
+  listAssignedAddresses,
   covers,
   dnsNames,
-  membershipsOf,
-  namespaceRequestOf,
-  networkNameOf,
+  listMemberships,
+  getNamespaceRequest,
+  getNetworkName,
   type NetworkMembership,
 } from './memberships.js'
 import { namespaceTask, type PreparedNetwork } from './podman.js'
-import { endpointRequestOf, engineEndpoint } from './requests.js'
+import { getEndpointRequest, engineEndpoint } from './requests.js'
 
 export interface ReconcilerHost {
   readonly env: Env
@@ -57,7 +57,7 @@ export class Reconciler {
     const { engine, managers } = this.#host
     const container = await engine.findContainer(this.#containerId)
     const isActive = container !== undefined && activeStates.has(container.State.Status)
-    const desired = isActive ? membershipsOf(container, await engine.listNetworks()) : []
+    const desired = isActive ? listMemberships(container, await engine.listNetworks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
     for (const task of attachments) if (!kept.includes(task)) await managers.detach(task.id)
@@ -81,7 +81,7 @@ export class Reconciler {
     const container = await engine.findContainer(this.#containerId)
     if (container === undefined || activeStates.has(container.State.Status)) return
     await this.reconcile('release')
-    for (const membership of membershipsOf(container, await engine.listNetworks())) {
+    for (const membership of listMemberships(container, await engine.listNetworks())) {
       const isFound = await this.join(container, membership)
       // Fail on a missing network only if we know that it was a swarm network. An unknown name could also be the
       // abbreviated ID of one of the engine's local networks.
@@ -101,23 +101,24 @@ export class Reconciler {
     const { network, settings } = asked
     const prepared = await this.prepare(
       network,
-      addressesIn(settings),
+      listRequestedAddresses(settings),
       dnsNames(container, membership),
       container,
     )
     if (prepared === undefined) return false
     const [planned] = Object.entries(prepared.plan.NetworkingConfig?.EndpointsConfig ?? {})
     if (planned === undefined) {
-      if (namespaceRequestOf(container) !== undefined) return true
+      if (getNamespaceRequest(container) !== undefined) return true
       throw cannotConnect()
     }
     const { attachment } = prepared
     const request = {
       ...asked,
-      network: networkNameOf(attachment),
+      network: getNetworkName(attachment),
       networkId: attachment.networks[0]?.network.id ?? '',
     }
-    if (addressesOf(attachment).length === 0 && (await this.#keepsMac(container, planned[0]))) return true
+    if (listAssignedAddresses(attachment).length === 0 && (await this.#keepsMac(container, planned[0])))
+      return true
     // Engines cannot change an endpoint, only replace it.
     if (endpoint !== undefined) await engine.disconnectNetwork(endpoint.name, container.Id)
     try {
@@ -163,7 +164,7 @@ export class Reconciler {
    */
   async #keepsMac({ NetworkSettings }: ContainerInspect, name: string): Promise<boolean> {
     const endpoint = ownValue(NetworkSettings.Networks, name)
-    const request = endpoint && endpointRequestOf(endpoint)
+    const request = endpoint && getEndpointRequest(endpoint)
     if ((request?.settings.MacAddress ?? '') === '') return false
     const current = (await this.#host.engine.listNetworks()).find(({ Name }) => Name === name)
     return ['', current?.Id].includes(endpoint?.NetworkID ?? '')
@@ -178,7 +179,7 @@ export class Reconciler {
     names: string[],
   ): Promise<AssignedTask | undefined> {
     const held = this.#held.get(network)
-    const addresses = endpoint?.addresses ?? (held && addressesOf(held))
+    const addresses = endpoint?.addresses ?? (held && listAssignedAddresses(held))
     if (addresses === undefined) return undefined
     const request = { containerId: this.#containerId, network, addresses: [...addresses], names }
     return this.#host.managers.attach(request).catch(ignoring('FailedPrecondition'))
@@ -198,15 +199,15 @@ export class Reconciler {
 
   async #hold(attachment: AssignedTask, container: ContainerInspect | undefined): Promise<NetworkPlan> {
     const { executor, signal } = this.#host
-    const request = container && namespaceRequestOf(container)
+    const request = container && getNamespaceRequest(container)
     const Nameservers = (request?.host ?? container?.HostConfig)?.Dns ?? []
     const task = {
       ...(request === undefined ? attachment : namespaceTask(attachment, request)),
       spec: { ...attachment.spec, ContainerSpec: { DNSConfig: { Nameservers } } },
     }
-    const previous = this.#held.get(networkNameOf(task))
+    const previous = this.#held.get(getNetworkName(task))
     if (previous !== undefined) await executor.releaseNetworks(previous, signal)
-    this.#held.set(networkNameOf(task), task)
+    this.#held.set(getNetworkName(task), task)
     return executor.planNetworks(task, signal)
   }
 

@@ -41,10 +41,10 @@ const containerRequest = new Shape(
 export type EndpointRequest = Spec<typeof endpointRequest.schema>
 export type ContainerRequest = Spec<typeof containerRequest.schema>
 
-export const endpointRequestOf = ({ DriverOpts }: EndpointSettings): EndpointRequest | undefined =>
+export const getEndpointRequest = ({ DriverOpts }: EndpointSettings): EndpointRequest | undefined =>
   endpointRequest.parse(DriverOpts?.[requestOption])
 
-export const containerRequestOf = (
+export const parseContainerRequest = (
   labels: Readonly<Record<string, string>> | null | undefined,
 ): ContainerRequest | undefined => containerRequest.parse(labels?.[requestLabel])
 

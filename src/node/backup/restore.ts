@@ -26,17 +26,17 @@ export async function unpackBackup(
     archive,
     () => undefined,
     async (name, content) => {
-      if (!missing.delete(name)) throw notIn(name)
+      if (!missing.delete(name)) throw missingFileError(name)
       const path = join(directory.path, name)
       await files.write(path, content, name.endsWith('.crt') ? 0o644 : 0o600)
       await files.syncFolder(dirname(path))
     },
   )
-  for (const name of missing) throw notIn(name)
+  for (const name of missing) throw missingFileError(name)
   return manifest
 }
 
-function notIn(name: string): SwarmError {
+function missingFileError(name: string): SwarmError {
   return new SwarmError(
     'InvalidArgument',
     `this backup cannot be used: it should hold each of ${fileNames.join(', ')} once; see ${name}`,

@@ -220,13 +220,13 @@ export class ClusterServer {
 
   /** Marks a connection as authenticated if it has a certificate of this swarm, even an expired one. */
   #authenticate(socket: TLSSocket): void {
-    const node = this.#nodeOf(socket)
+    const node = this.#identifyNode(socket)
     if (node === undefined || this.#connections.proven(socket, node)) return
     this.#env.log.warn({ node: node.nodeId }, 'a node has too many connections; closing the newest')
     socket.destroy()
   }
 
-  #nodeOf(socket: TLSSocket): NodeIdentity | undefined {
+  #identifyNode(socket: TLSSocket): NodeIdentity | undefined {
     try {
       const certificate = this.#certificate(socket, true)
       return certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
@@ -256,11 +256,11 @@ export class ClusterServer {
   }
 
   #serveCalls(socket: TLSSocket): void {
-    const node = this.#nodeOf(socket)
+    const node = this.#identifyNode(socket)
     const certificate = node && this.#certificate(socket, true)
     if (node && certificate) this.#opened.set(socket, { certificate, roles: [node.role] })
     // A manager that is demoted or removed loses this connection, so its role need not be looked up for each call.
-    const share = () => this.#shareOf(node, callPath)
+    const share = () => this.#getRateLimiter(node, callPath)
     const sender: Sender = {
       isAnonymous: node === undefined,
       identify: ({ acceptsExpired }, origin) => this.#caller(socket, acceptsExpired === true, origin),
@@ -283,7 +283,7 @@ export class ClusterServer {
     if (route === undefined || webSockets === undefined)
       throw new SwarmError('NotFound', `no such path: ${path}`)
     const { certificate, identity } = this.#authorize(socket, route)
-    const share = this.#shareOf(identity, path)
+    const share = this.#getRateLimiter(identity, path)
     const server = webSockets[share === undefined ? 'managers' : 'limited']
     server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
       // Without an error listener, a malformed frame would crash the process. We cannot rely on the route's handler
@@ -303,7 +303,7 @@ export class ClusterServer {
    * Returns a node's rate limiter, or undefined for managers and anonymous clients. Anonymous clients are already
    * slowed down by needing a new TLS handshake for each call.
    */
-  #shareOf(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
+  #getRateLimiter(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
     return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
 

@@ -54,18 +54,18 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
       managers: dispatcher.managers,
     })),
     onLeader(joinRaftCall, (request, { members }, caller) => {
-      const member = { identity: nodeOf(caller), remoteAddress: caller.remoteAddress }
+      const member = { identity: requireNode(caller), remoteAddress: caller.remoteAddress }
       return repeatable(() => members.join(request, member, (addr, nodeId) => probe(env, keys, addr, nodeId)))
     }),
     onLeader(leaveRaftCall, async (_request, manager, caller) => {
-      await repeatable(() => manager.resign(nodeOf(caller).nodeId))
+      await repeatable(() => manager.resign(requireNode(caller).nodeId))
       return null
     }),
     onLeader(writeCall, async (write, { controlFor }) => ({
       result: await applyForwarded((find) => controlFor(find, write.caller), write),
     })),
     onLeader(tunnelCall, (request, manager, caller) => {
-      manager.openTunnel(request, nodeOf(caller).nodeId)
+      manager.openTunnel(request, requireNode(caller).nodeId)
       return null
     }),
     onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
@@ -74,7 +74,7 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
       return { reply: null, output: logFrames(batches) }
     }),
     onLeader(volumeRemovedCall, async (removal, manager, caller) => {
-      await repeatable(() => manager.noteRemoval(nodeOf(caller).nodeId, removal))
+      await repeatable(() => manager.noteRemoval(requireNode(caller).nodeId, removal))
       return null
     }),
     ...attachmentHandlers(onLeader),
@@ -88,18 +88,18 @@ function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
   return [
     onLeader(find, ({ network }, { attachments }) => attachments.find(network)),
     onLeader(attach, async (request, { attachments, view }, caller) =>
-      taskAssignment(view, await attachments.attach({ ...request, nodeId: nodeOf(caller).nodeId })),
+      taskAssignment(view, await attachments.attach({ ...request, nodeId: requireNode(caller).nodeId })),
     ),
     onLeader(rename, async ({ id, containerId, names }, { attachments }, caller) => {
-      await attachments.rename(nodeOf(caller).nodeId, id, containerId, names)
+      await attachments.rename(requireNode(caller).nodeId, id, containerId, names)
       return null
     }),
     onLeader(detach, async ({ id }, { attachments }, caller) => {
-      await attachments.detach(nodeOf(caller).nodeId, id)
+      await attachments.detach(requireNode(caller).nodeId, id)
       return null
     }),
     onLeader(list, ({ containerId }, { attachments, view }, caller) =>
-      attachments.list(nodeOf(caller).nodeId, containerId).map((task) => taskAssignment(view, task)),
+      attachments.list(requireNode(caller).nodeId, containerId).map((task) => taskAssignment(view, task)),
     ),
   ]
 }
@@ -120,7 +120,7 @@ function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
 }
 
 /** Returns the caller of a call that is not open to anyone. */
-export function nodeOf({ identity }: Caller): NodeIdentity {
+export function requireNode({ identity }: Caller): NodeIdentity {
   if (identity === undefined) throw new TypeError('the call has no authenticated caller')
   return identity
 }

@@ -52,7 +52,7 @@ export interface ManagerServerOptions extends Pick<
 export class ManagerServer {
   readonly manager: Manager
   readonly replica: Replica
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
   /** The node's state, with the assigned port if the user asked for port 0. */
   readonly state: SavedNodeState
   /** The address at which this node's own agent connects to this manager. */
@@ -69,14 +69,14 @@ export class ManagerServer {
       readonly server: ClusterServer
       readonly leader: LeaderCalls
       readonly tunnels: Tunnels
-      readonly calleeOf: CalleeOf
+      readonly getCallee: CalleeOf
       readonly state: SavedNodeState
       readonly listen: HostPort
     },
   ) {
     this.manager = manager
     this.replica = replica
-    this.calleeOf = port.calleeOf
+    this.getCallee = port.getCallee
     this.state = port.state
     this.ownAddress = ownAddress(port.listen)
     this.#server = port.server
@@ -116,17 +116,17 @@ export class ManagerServer {
       await options.onBound(state)
       const isBootstrapping = bootstrap !== undefined
       const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
-      const calleeOf: CalleeOf = (nodeId) => {
+      const getCallee: CalleeOf = (nodeId) => {
         const node = replica.store.view.nodes.get(nodeId)
-        return tunnels.calleeOf(nodeId, node === undefined ? nodeId : getHostname(node))
+        return tunnels.getCallee(nodeId, node === undefined ? nodeId : getHostname(node))
       }
-      const manager = newManager(env, replica, { leader, calleeOf }, { ...options, state })
+      const manager = newManager(env, replica, { leader, getCallee }, { ...options, state })
       followUnlockKey(env, replica.store, keys)
       replica.connect()
       replica.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
       if (replica.raft.leadership.isLeader) manager.onLeadership(true)
       manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
-      started = new ManagerServer(manager, replica, { server, leader, tunnels, calleeOf, state, listen })
+      started = new ManagerServer(manager, replica, { server, leader, tunnels, getCallee, state, listen })
       return started
     } catch (error) {
       await server.close()
@@ -181,7 +181,7 @@ export class ManagerServer {
 function newManager(
   env: IoEnv,
   replica: Replica,
-  { leader, calleeOf }: { readonly leader: LeaderCalls; readonly calleeOf: CalleeOf },
+  { leader, getCallee }: { readonly leader: LeaderCalls; readonly getCallee: CalleeOf },
   {
     keys,
     identity,
@@ -206,7 +206,7 @@ function newManager(
     },
     newCluster: bootstrap?.newCluster,
     recovery,
-    calleeOf,
+    getCallee,
     findLocalNetwork,
     parts,
     workerParts,
@@ -220,7 +220,7 @@ function newManager(
     isOwnAgentAlive: isAgentAlive,
     mustAllowWrite,
     whyUnreachable: (addr) => whyUnreachable(env, addr),
-    getProbe: (nodeId) => hostProbeOf(replica.store.view, nodeId),
+    getProbe: (nodeId) => createHostProbe(replica.store.view, nodeId),
   })
 }
 
@@ -250,7 +250,7 @@ function ownAddress({ host, port }: HostPort): HostPort {
  * Returns a function that checks whether a node's host is still up. Returns undefined unless the node has real overlay
  * networking, because the kernel rules that answer the probe are installed as part of it.
  */
-export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
+export function createHostProbe(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)
   if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined
   const addr = dataPathAddress(node)

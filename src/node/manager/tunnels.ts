@@ -37,7 +37,7 @@ export class Tunnels {
   }
 
   /** @param name starts the message of each error. */
-  calleeOf(nodeId: string, name: string): Callee {
+  getCallee(nodeId: string, name: string): Callee {
     const peer = untrustedPeer(nodeId, name, (signal, purpose) => this.#open(nodeId, purpose, signal))
     return this.#client.to(nodeId === this.#ownId ? { ...peer, idleMs: ownIdleMs } : peer)
   }

@@ -92,8 +92,13 @@ export async function joinCluster(
   const issued = await withRetries(env, signal, () => manager.call(certificateCall, request))
   checkIssued(env, issued, key, rootPem)
   const credentials = { key, certificatePem: issued.certificatePem, rootPem }
-  const keys = await KeyReadWriter.create(env.files, directory.certificates, credentials, unlockKeyOf(issued))
-  return { keys, managers: managersOf(issued, address), localAddress }
+  const keys = await KeyReadWriter.create(
+    env.files,
+    directory.certificates,
+    credentials,
+    getUnlockKey(issued),
+  )
+  return { keys, managers: listManagers(issued, address), localAddress }
 }
 
 /**
@@ -116,7 +121,7 @@ export async function fetchRoot(
 /**
  * Returns the managers listed in the response, plus the one at `address`, in case this node cannot reach the others.
  */
-function managersOf({ managers = [] }: IssuedCertificate, address: HostPort): readonly WeightedManager[] {
+function listManagers({ managers = [] }: IssuedCertificate, address: HostPort): readonly WeightedManager[] {
   const addr = formatHostPort(address)
   return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { addr }]
 }
@@ -156,7 +161,7 @@ export function checkIssued(
   }
 }
 
-function unlockKeyOf(issued: IssuedCertificate): { unlockKey?: Buffer; kekVersion?: number } {
+function getUnlockKey(issued: IssuedCertificate): { unlockKey?: Buffer; kekVersion?: number } {
   if (issued.unlockKey === undefined) return {}
   return {
     unlockKey: Buffer.from(issued.unlockKey, 'base64'),

@@ -59,7 +59,7 @@ export class Remotes {
   pick(except?: string): HostPort | undefined {
     const choices = this.#managers
       .filter(({ nodeId }) => except === undefined || nodeId !== except)
-      .map(({ addr }) => ({ addr, weight: this.#weightOf(addr) }))
+      .map(({ addr }) => ({ addr, weight: this.#getWeight(addr) }))
     const total = choices.reduce((sum, { weight }) => sum + weight, 0)
     let at = this.#env.randomInt(Math.max(1, total))
     const chosen = choices.find(({ weight }) => (at -= weight) < 0)
@@ -111,7 +111,7 @@ export class Remotes {
   }
 
   /** Returns a manager's effective weight, a positive integer. */
-  #weightOf(addr: string): number {
+  #getWeight(addr: string): number {
     const weight = Math.max(1, Math.round((this.#weights.get(addr) ?? defaultWeight) * failedDivisor))
     return this.hasFailed(addr) ? Math.max(1, Math.round(weight / failedDivisor)) : weight
   }

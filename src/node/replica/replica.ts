@@ -85,7 +85,7 @@ export class Replica {
    */
   static async open(env: IoEnv, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
     const path = directory.managerDatabase
-    const sealer = sealerOf(options.keys)
+    const sealer = createSealer(options.keys)
     const database = await openManagerDatabase(
       env,
       path,
@@ -104,7 +104,7 @@ export class Replica {
   /** Creates a new member's database. After this, a missing or empty database file is treated as data loss. */
   static async create(env: IoEnv, directory: SwarmDirectory, keys: KeyReadWriter): Promise<void> {
     directory.create()
-    const { db } = await openManagerDatabase(env, directory.managerDatabase, sealerOf(keys), true)
+    const { db } = await openManagerDatabase(env, directory.managerDatabase, createSealer(keys), true)
     await db.close()
   }
 
@@ -214,7 +214,7 @@ async function openParts(
   const options: RaftDriverOptions = {
     id,
     storage,
-    stateMachine: stateMachineOf(env, store, persistence, onUnsupported),
+    stateMachine: createStateMachine(env, store, persistence, onUnsupported),
     transport,
     ...(isBootstrapping && { bootstrap: { context: context() } }),
     // Raft must not continue: it could acknowledge entries that are not on disk, or let members diverge.
@@ -229,7 +229,7 @@ async function openParts(
   return { store, raft, transport, events, db, persistence, keyRotation }
 }
 
-function sealerOf({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {
+function createSealer({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {
   if (dataKey === undefined)
     throw new SwarmError('Internal', 'the key file of this manager holds no data key')
   return dataSealer(dataKey, pendingDataKey)
@@ -250,7 +250,7 @@ function propose(raft: RaftDriver, data: Uint8Array): number {
 }
 
 /** Adapts the store to Raft's state machine interface. A snapshot contains all objects. */
-function stateMachineOf(
+function createStateMachine(
   env: IoEnv,
   store: Store,
   persistence: ObjectPersistence,

@@ -167,12 +167,12 @@ export class WitnessRole {
 
   #change(change: () => Promise<void>): void {
     this.#changes
-      .run(() => change().catch((error: unknown) => this.#pauseFor(error)))
+      .run(() => change().catch((error: unknown) => this.#pauseVoting(error)))
       .catch((error: unknown) => this.#options.onEnded(asError(error)))
   }
 
   /** Stops voting until the disk has room. The session stays, and reports the cause. @throws any other `error`. */
-  async #pauseFor(error: unknown): Promise<void> {
+  async #pauseVoting(error: unknown): Promise<void> {
     if (!this.#pause.explains(error)) throw error
     const member = this.#member
     this.#member = undefined

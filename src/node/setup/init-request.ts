@@ -10,7 +10,7 @@ import {
 import { formatIpSubnet, parseIpSubnet } from '../../model/networks/ip.js'
 import { findReservedSubnet } from '../../model/networks/reserved-ranges.js'
 import type { CAConfig, SwarmInitRequest, SwarmSpec } from '../../model/spec/index.js'
-import { availabilityOf } from './join-request.js'
+import { parseAvailability } from './join-request.js'
 
 /** A validated `docker swarm init` request, with defaults applied. */
 export interface InitPlan {
@@ -38,7 +38,7 @@ export function planInit(request: SwarmInitRequest): InitPlan {
   return {
     spec,
     caConfig: request.Spec?.CAConfig ?? {},
-    availability: availabilityOf(request.Availability),
+    availability: parseAvailability(request.Availability),
     ...planPools(request),
     dataPathPort: dataPathPort(request.DataPathPort ?? 0),
   }

@@ -37,7 +37,7 @@ export function planJoin(
   return {
     address,
     token: request.JoinToken ?? '',
-    availability: availabilityOf(request.Availability),
+    availability: parseAvailability(request.Availability),
     state,
   }
 }
@@ -94,7 +94,7 @@ function withLoopback(interfaces: readonly NetworkInterface[]): readonly Network
 }
 
 /** Parses a node's availability. @throws {SwarmError} Unknown if it is invalid, to match dockerd's status 500. */
-export function availabilityOf(text: string | undefined): JoinTarget['availability'] {
+export function parseAvailability(text: string | undefined): JoinTarget['availability'] {
   const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
   if (value === 'active' || value === 'pause' || value === 'drain') return value
   throw new SwarmError('Unknown', `invalid Availability: "${text}"`)

@@ -25,11 +25,11 @@ export interface CallerManager extends ManagerReader, Pick<ManagerBackend, 'logs
 /** The largest body of a viewer or deployer. Decoding it must not block a manager. `JsonValueCounter` counts the values. */
 export const userBodyBound = { bytes: 4 * megabytes, values: 15_000 } as const
 
-type Managers = Pick<SwarmBackend, 'manager' | 'localManager' | 'calleeOf'>
+type Managers = Pick<SwarmBackend, 'manager' | 'localManager' | 'getCallee'>
 const noManagers: Managers = {
   manager: () => Promise.reject(refusalOfTask()),
   localManager: () => undefined,
-  calleeOf() {
+  getCallee() {
     throw refusalOfTask()
   },
 }
@@ -97,9 +97,9 @@ export class RequestAccess {
     return this.#forCaller(current ?? (await this.#swarm.manager()))
   }
 
-  /** See `SwarmBackend.calleeOf`. */
-  calleeOf(nodeId: string): Callee {
-    return this.#swarm.calleeOf(nodeId)
+  /** See `SwarmBackend.getCallee`. */
+  getCallee(nodeId: string): Callee {
+    return this.#swarm.getCallee(nodeId)
   }
 
   /** See `SwarmBackend.localManager`. */

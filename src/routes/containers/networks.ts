@@ -2,8 +2,8 @@ import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import { chosenOptions } from '../../worker/executor/task-networks.js'
 import {
-  containerRequestOf,
-  endpointRequestOf,
+  parseContainerRequest,
+  getEndpointRequest,
   requestLabel,
   type ContainerRequest,
 } from '../../node/attachments/requests.js'
@@ -32,10 +32,10 @@ export function networkRewriter({ env, backend: { engine, swarm } }: RouteContex
     const shown =
       request?.namespaceId === undefined
         ? own.map(([name, endpoint]) => shownEndpoint(name, endpoint, known))
-        : namespaceEndpoints(request, swarm.attachments?.networksOf(container.Id) ?? [])
+        : namespaceEndpoints(request, swarm.attachments?.getNetworks(container.Id) ?? [])
     if (shown.every(([, endpoint], index) => endpoint === own[index]?.[1])) return container
     const NetworkMode = own
-      .map(([, endpoint]) => endpointRequestOf(endpoint)?.mode)
+      .map(([, endpoint]) => getEndpointRequest(endpoint)?.mode)
       .find((mode) => mode !== undefined)
     return {
       ...container,
@@ -48,7 +48,7 @@ export function networkRewriter({ env, backend: { engine, swarm } }: RouteContex
     isActive: () => swarm.attachments !== undefined,
     async inspect(container) {
       const { Config, HostConfig } = container
-      const request = containerRequestOf(Config?.Labels)
+      const request = parseContainerRequest(Config?.Labels)
       const shown = withNetworks(container, request, await backingNetworks())
       if (request === undefined) return shown
       return {
@@ -60,7 +60,7 @@ export function networkRewriter({ env, backend: { engine, swarm } }: RouteContex
     async list(containers) {
       const known = await backingNetworks()
       return containers.map((container) => {
-        const request = containerRequestOf(container.Labels)
+        const request = parseContainerRequest(container.Labels)
         const shown = withNetworks(container, request, known)
         if (request === undefined) return shown
         const HostConfig = { ...container.HostConfig, NetworkMode: request.host.NetworkMode }
@@ -76,7 +76,7 @@ function shownEndpoint(
   backingNetworks: readonly LocalNetwork[],
 ): readonly [string, ShownEndpoint] {
   const swarmNetwork = backingNetworks.find(({ engineId }) => engineId === endpoint.NetworkID)?.network
-  const request = endpointRequestOf(endpoint)
+  const request = getEndpointRequest(endpoint)
   if (request === undefined) {
     if (swarmNetwork === undefined) return [name, endpoint]
     return [

@@ -22,14 +22,14 @@ export async function prepareStep(
   if (request.step === 'root' || !isDue(manager, request.step, env.nowMs())) return
   if (request.step === 'managers') await replaceDataKeys(swarm, view)
   for (const part of parts)
-    await part.prepareKeys?.(view, request, swarm.calleeOf(swarm.status().nodeId ?? ''))
+    await part.prepareKeys?.(view, request, swarm.getCallee(swarm.status().nodeId ?? ''))
 }
 
 /** Takes one manager at a time, because each rewrites its whole database. */
 async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
   for (const node of stateHolders(view)) {
     await swarm
-      .calleeOf(node.id)
+      .getCallee(node.id)
       .call(dataKeyCall, null, { purpose: 'skep keys rotate' })
       .catch((cause: unknown) => {
         const text = `manager ${getHostname(node)} has not replaced its data key: ${errorText(cause)}`

@@ -99,7 +99,7 @@ async function askNode(
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
   try {
-    const callee = access.calleeOf(node.id)
+    const callee = access.getCallee(node.id)
     return { ...report, volumes: await callee.call(volumeCalls.list, request, { purpose: 'skep volume ls' }) }
   } catch (error) {
     // The node's error may name any volume or container.
@@ -172,5 +172,5 @@ function absenceOf(copy: LocalVolume, report: NodeReport | undefined): Row['abse
 
 /** Returns the function with which a route asks a node about its volumes and paths. */
 export function inspectorOf(env: Env, access: RequestAccess): InspectData {
-  return inspectThrough(env, (nodeId) => access.calleeOf(nodeId))
+  return inspectThrough(env, (nodeId) => access.getCallee(nodeId))
 }

@@ -94,7 +94,7 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
       return 'a backup, a move or a restore is using it'
     const keepsOthers = view.tasks.by('node', nodeId).some(hasKeptVolume)
     return access
-      .calleeOf(nodeId)
+      .getCallee(nodeId)
       .call(volumeCalls.remove, { name, keepsOthers }, { purpose })
       .then(() => undefined, reasonOf)
   }

@@ -231,7 +231,7 @@ export class RemoteContainers {
     }
     try {
       return await call.access
-        .calleeOf(container.nodeId)
+        .getCallee(container.nodeId)
         .open(
           engineCallOf(verb),
           { ...relayed, method: request.method ?? 'GET', path },

@@ -28,7 +28,7 @@ export function namedChanges(
     )
     return first && { deployment: first.number, ...(first.message && { message: first.message }) }
   }
-  const networksOf = (spec: ServiceSpec) =>
+  const getNetworks = (spec: ServiceSpec) =>
     spec.TaskTemplate?.Networks?.map((one) => ({
       ...one,
       Target: view.networks.get(one.Target)?.spec.Name ?? one.Target,
@@ -37,7 +37,7 @@ export function namedChanges(
   return specChanges(before, after).flatMap<SpecChange>((change) => {
     if (change.path === 'TaskTemplate.Networks') {
       const sent = planned?.services.find(({ Name }) => Name === after.Name)
-      const [old, now] = [networksOf(before), networksOf(sent ?? after)]
+      const [old, now] = [getNetworks(before), getNetworks(sent ?? after)]
       return isDeepStrictEqual(old, now) ? [] : { ...change, before: old, after: now }
     }
     if (change.path !== 'TaskTemplate.ContainerSpec.Image') return change

@@ -11,13 +11,13 @@ export type InspectData = (
   names: readonly VolumeName[],
 ) => Promise<readonly DataFacts[] | undefined>
 
-export function inspectThrough(env: Env, calleeOf: CalleeOf): InspectData {
+export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
   return async (node, names) => {
     const { id, status } = node
     if (status.state !== 'ready') return undefined
     const args = names.map((name) => volumeOnNode(name, node))
     try {
-      const facts = await calleeOf(id).call(volumeCalls.inspect, args)
+      const facts = await getCallee(id).call(volumeCalls.inspect, args)
       return facts.length === names.length ? facts : undefined
     } catch (error) {
       env.log.warn({ node: id, err: error }, 'cannot look for local data')
@@ -29,7 +29,7 @@ export function inspectThrough(env: Env, calleeOf: CalleeOf): InspectData {
 /** Has a node write into the marker of a folder that it is an old copy. @throws if the node does not answer. */
 export type MarkOld = (node: Node, name: VolumeName, retiredAtMs: number) => Promise<unknown>
 
-export function markThrough(calleeOf: CalleeOf): MarkOld {
+export function markThrough(getCallee: CalleeOf): MarkOld {
   return (node, name, retiredAtMs) =>
-    calleeOf(node.id).call(volumeCalls.markOld, { name: volumeOnNode(name, node), retiredAtMs })
+    getCallee(node.id).call(volumeCalls.markOld, { name: volumeOnNode(name, node), retiredAtMs })
 }

@@ -93,12 +93,12 @@ class Shop {
       Mode: { Replicated: { Replicas: 1 } },
       TaskTemplate: { ContainerSpec },
     }
-    const { control, view, calleeOf } = cluster.leader?.manager ?? assert.fail('no leader')
+    const { control, view, getCallee } = cluster.leader?.manager ?? assert.fail('no leader')
     const request = {
       repository: repositoryAccess(target, swarmRepository),
       swarmId: existingCluster(view).id,
     }
-    await calleeOf(view.nodes.list()[0]?.id ?? '').call(backupCalls.open, request)
+    await getCallee(view.nodes.list()[0]?.id ?? '').call(backupCalls.open, request)
     await control.setBackupTarget({ target })
     await control.createService({ spec })
     await this.settle()

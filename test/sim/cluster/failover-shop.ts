@@ -31,8 +31,8 @@ export const labels = {
   'skep.failover': `${delayMs}ms`,
 }
 
-export async function setBackupTarget({ control, view, calleeOf, nodeId }: Manager): Promise<void> {
-  await calleeOf(nodeId).call(backupCalls.open, {
+export async function setBackupTarget({ control, view, getCallee, nodeId }: Manager): Promise<void> {
+  await getCallee(nodeId).call(backupCalls.open, {
     repository: repositoryAccess(target, swarmRepository),
     swarmId: existingCluster(view).id,
   })

@@ -47,7 +47,7 @@ async function setUp(t: TestContext) {
     handleStream(engineCalls.attach, async () => ({ reply: { status: 200 }, output: new PassThrough() })),
   ]
   const callee = calleeServing('node', handlers, env)
-  swarm.calleeOf = () => callee
+  swarm.getCallee = () => callee
   await app.ready()
 
   /** Sends a request on a new connection. `response` grows as it arrives. */

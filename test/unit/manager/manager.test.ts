@@ -46,7 +46,7 @@ async function restarted(t: TestContext) {
     },
     newCluster: undefined,
     forward: nobody,
-    calleeOf: () => assert.fail(),
+    getCallee: () => assert.fail(),
     parts: [],
     workerParts: [],
     findLocalNetwork: () => Promise.resolve(undefined),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { once } from 'node:events'
 import { formatHostPort } from '../../../src/node/cluster-port/addresses.js'
-import { hostProbeOf } from '../../../src/node/manager/manager-server.js'
+import { createHostProbe } from '../../../src/node/manager/manager-server.js'
 import { peerConnection } from '../../../src/node/cluster-port/peer-socket.js'
 import { managerSockets } from '../../../src/node/manager/manager-sockets.js'
 import { CloseCode } from '../../../src/wire/index.js'
@@ -67,7 +67,8 @@ test('only a host with a real, working data path and an address can be probed', 
     aNode({ id: 'broken', dataPath: { addr, problem: 'no vxlan' } }),
     aNode({ id: 'unseen', dataPath: { addr: '' }, status: { state: 'down', message: '', addr: '' } }),
   ]
-  const probed = () => ['missing', ...nodes.map(({ id }) => id)].filter((id) => hostProbeOf(store.view, id))
+  const probed = () =>
+    ['missing', ...nodes.map(({ id }) => id)].filter((id) => createHostProbe(store.view, id))
   await store.update((tx) => {
     for (const node of nodes) tx.create('nodes', newObject(node))
   })

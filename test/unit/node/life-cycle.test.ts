@@ -12,7 +12,7 @@ import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import { WorkerRole } from '../../../src/node/roles/worker.js'
 import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { attachmentClient } from '../../../src/node/attachments/calls.js'
-import { addressesOf, ownerOf } from '../../../src/node/attachments/memberships.js'
+import { listAssignedAddresses, getContainerId } from '../../../src/node/attachments/memberships.js'
 import { WitnessDirectory } from '../../../src/node/roles/witness-directory.js'
 import { UnsupportedStateError } from '../../../src/store/unsupported.js'
 import { Store } from '../../../src/store/store.js'
@@ -152,7 +152,7 @@ history('a node reports its membership, and keeps nothing after it has left', as
       certificateExpiresMs: machine.membership?.keys.certificate.notAfterMs,
     })
     assert.ok('agent' in nodeOf(machine).diagnosis)
-    assert.deepEqual(nodeOf(machine).attachments?.networksOf('unknown'), [])
+    assert.deepEqual(nodeOf(machine).attachments?.getNetworks('unknown'), [])
     await assert.rejects(nodeOf(machine).init({ ListenAddr }), /already part of a swarm/)
     await assert.rejects(nodeOf(machine).join({ ListenAddr }), /already part of a swarm/)
   }
@@ -469,7 +469,7 @@ history(
     const client = attachmentClient(managersReplying(call))
     assert.equal((await client.find('web')).name, 'web')
     const task = await client.attach({ containerId: 'a', network: 'web', addresses: [], names: ['old'] })
-    assert.deepEqual([ownerOf(task), addressesOf(task).length], ['a', 1])
+    assert.deepEqual([getContainerId(task), listAssignedAddresses(task).length], ['a', 1])
     await client.rename(task.id, 'b', ['new'])
     assert.deepEqual(await client.list('a'), [])
     assert.deepEqual(
@@ -518,7 +518,9 @@ history('each manager reaches the engine and the logs of a worker', async (swarm
   await swarm.converge()
   for (const machine of [first, follower]) {
     const purpose = machine === first ? '' : 'exec by me'
-    assert.ok(Array.isArray(await nodeOf(machine).calleeOf(idOf(worker)).call(doctorCall, null, { purpose })))
+    assert.ok(
+      Array.isArray(await nodeOf(machine).getCallee(idOf(worker)).call(doctorCall, null, { purpose })),
+    )
     const manager = await nodeOf(machine).manager()
     const selector = { serviceIds: manager.view.services.list().map(({ id }) => id), taskIds: [] }
     const options = { follow: false, stdout: true, stderr: true }
@@ -835,7 +837,7 @@ history('a manager logs the failures that it can survive', async (swarm, first) 
   await swarm.operator.changeAutolock()
   await pause(swarm.cluster.world, 6000)
   mock.method(ManagerClient.prototype, 'openTunnel', failWith('no tunnel'), once)
-  await assert.rejects(nodeOf(first).calleeOf(idOf(first)).call(doctorCall, null), { code: 'Unavailable' })
+  await assert.rejects(nodeOf(first).getCallee(idOf(first)).call(doctorCall, null), { code: 'Unavailable' })
   mock.method(RaftDriver.prototype, 'transferLeadership', failWith('no successor'), once)
   await first.stop()
   const texts = [
@@ -861,7 +863,7 @@ for (const ending of ['leaves', 'stops'])
     // This manager keeps the tunnel open, so it could make more calls.
     const tunnels: Duplex[] = []
     mock.method(Tunnels.prototype, 'accept', (socket: Duplex) => tunnels.push(socket.resume()) > 0)
-    void Promise.allSettled([nodeOf(first).calleeOf(idOf(worker)).call(doctorCall, null)])
+    void Promise.allSettled([nodeOf(first).getCallee(idOf(worker)).call(doctorCall, null)])
     await swarm.until(() => tunnels.length > 0)
     const close = mock.method(WorkerRole.prototype, 'closeTunnels')
     const stop = mock.method(ManagerRole.prototype, 'stop', async () => {

@@ -17,7 +17,7 @@ async function examineAll(t: TestContext, reply: unknown, role: Role = 'worker')
     { table: 'nodes', object: aNode({ id: activeManager.nodeId, role: 'manager' }) },
     { table: 'nodes', object: aNode({ id: 'other', role }) },
   ])
-  swarm.calleeOf = (nodeId) => calleeServing(nodeId, [handle(looseCall('examine'), () => reply)])
+  swarm.getCallee = (nodeId) => calleeServing(nodeId, [handle(looseCall('examine'), () => reply)])
   const response = await app.inject('/skep/v1/doctor?all=true')
   assert.equal(response.statusCode, 200, response.body)
   const [own, other] = response.json<Examination>().nodes

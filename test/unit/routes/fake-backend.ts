@@ -260,7 +260,7 @@ export function testApp(
       archiveState: () => Promise.resolve(backupContent()),
     },
     workerParts,
-    calleeOf: (nodeId) => unreachableCallee(nodeId, 'no other node is there'),
+    getCallee: (nodeId) => unreachableCallee(nodeId, 'no other node is there'),
   }
   const backend: Backend = {
     swarm,

@@ -147,7 +147,7 @@ test('only administrators read who else uses the data for which a task waits', a
 
 test("only administrators read a node's error about its volumes", async (t) => {
   const { swarm, ask } = await twoStacks(t)
-  t.mock.method(swarm, 'calleeOf', (id: string) => unreachableCallee(id, 'cannot read zebra_data'))
+  t.mock.method(swarm, 'getCallee', (id: string) => unreachableCallee(id, 'cannot read zebra_data'))
   const { deployer, admin } = await ask('GET', '/skep/v1/volumes')
   assert.match(deployer, /did not list its volumes/)
   assert.match(admin, /zebra_data/)
@@ -156,7 +156,7 @@ test("only administrators read a node's error about its volumes", async (t) => {
 test("only administrators read a volume's options", async (t) => {
   const { swarm, ask } = await twoStacks(t)
   const volume = { name: 'shop_data', driver: 'local', containers: [], options: { o: 'password=zebra' } }
-  t.mock.method(swarm, 'calleeOf', () => ({ call: async () => [volume] }))
+  t.mock.method(swarm, 'getCallee', () => ({ call: async () => [volume] }))
   const { deployer, admin } = await ask('GET', '/skep/v1/volumes')
   assert.match(deployer, /shop_data/)
   assert.doesNotMatch(deployer, /password/)

@@ -31,7 +31,7 @@ test('the list of volumes does not show a removed service as a user', async () =
 test('a list for deletion gives the last good backup of each copy', async (t) => {
   const { app, store, swarm } = testApp()
   const names = ['failed', 'never', 'old', 'saved']
-  t.mock.method(swarm, 'calleeOf', () => ({
+  t.mock.method(swarm, 'getCallee', () => ({
     call: async () =>
       names.map((name) => ({ name: `shop_${name}`, driver: 'local', stackName: 'shop', containers: [] })),
   }))
@@ -66,7 +66,7 @@ test('a list for deletion gives the last good backup of each copy', async (t) =>
 
 test('newer files than those of a restored swarm are not deleted as an old copy', async (t) => {
   const { app, store, swarm } = testApp()
-  t.mock.method(swarm, 'calleeOf', () => ({
+  t.mock.method(swarm, 'getCallee', () => ({
     call: async () => [{ name: 'data', driver: 'local', containers: [] }],
   }))
   const TaskTemplate = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/d' }] } }

@@ -344,7 +344,7 @@ describe('networks of the cluster and of the host', () => {
       create: () => Promise.resolve(undefined),
       start: () => Promise.resolve(undefined),
       releaseStopped: () => Promise.resolve(0),
-      networksOf: () => [],
+      getNetworks: () => [],
     }
     return told
   }

@@ -93,7 +93,7 @@ export class BackupAttempt {
     this.#context = context
     this.#plan = plan
     this.#nodeId = nodeId
-    this.#callee = context.calleeOf(nodeId)
+    this.#callee = context.getCallee(nodeId)
     this.#target = target
     this.#task = { job: plan.id, repository: repositoryAccess(target, plan.repository) }
     this.#signal = signal
@@ -156,8 +156,8 @@ export class BackupAttempt {
     if (listActiveTasks(store.view, plan).some((task) => isRunning(task) && task.nodeId !== this.#nodeId))
       throw new Error('it runs on another node than its recorded data')
     if (!hasBackups(store.view, plan.repository)) {
-      const { calleeOf, ownNodeId } = this.#context
-      await calleeOf(ownNodeId).call(backupCalls.create, this.#task.repository, { signal: this.#signal })
+      const { getCallee, ownNodeId } = this.#context
+      await getCallee(ownNodeId).call(backupCalls.create, this.#task.repository, { signal: this.#signal })
     }
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
     // With `stop` and `pause`, this copy is only a base for the next one, which then has little to do.

@@ -49,11 +49,11 @@ interface RunningAttempt {
 /** Starts the backup jobs that are due, and records their results. */
 export function backupLoop(
   obstaclesOn: BackupContext['obstaclesOn'],
-  calleeOf: BackupContext['calleeOf'],
+  getCallee: BackupContext['getCallee'],
   ownNodeId: string,
 ): LoopFactory {
   return ({ env, store, newQueue }) => {
-    const context: BackupContext = { env, store, obstaclesOn, calleeOf, ownNodeId }
+    const context: BackupContext = { env, store, obstaclesOn, getCallee, ownNodeId }
     const queue = newQueue()
     /** The jobs whose record could not be updated. A job whose plan fails must still release its data. */
     const records = newQueue()

@@ -50,7 +50,7 @@ type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 /**
  * Corrects the table from the target as soon as data is missing, because remedies and failovers read only the table.
  */
-export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory {
+export function catalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const [changes, lookUps] = [newQueue(), newQueue(backoff)]
@@ -61,7 +61,7 @@ export function catalogueLoop({ calleeOf, nodeId }: ManagerContext): LoopFactory
       const answers: { job: JobName; isSaved: boolean; subject: string; usable: Snapshot[] }[] = []
       for (const job of possibleJobs(view, copy)) {
         const list = (...tags: string[]) =>
-          listSnapshots(view, calleeOf(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
+          listSnapshots(view, getCallee(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
         const plan = failoverPlans(view).find(({ id }) => id === job.id)
         const subject = plan === undefined ? '' : getBackupSubject(plan)
         const usable = plan === undefined ? [] : await list(subjectTag(subject))

@@ -72,7 +72,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
     }
 
     function offerLeases(plans: readonly FailoverPlan[]): void {
-      const { store, view, calleeOf } = manager
+      const { store, view, getCallee } = manager
       const wanted = wantedLeases(view, store.clock.nowMs(), plans)
       for (const { id, nodeId, lease } of view.localVolumes
         .unsorted()
@@ -81,7 +81,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         const isCurrent = isDeepStrictEqual(lease, wanted.get(id)) && offeredAt.get(nodeId) === sinceMs
         if (isCurrent || state !== 'ready' || offers.isRunning(nodeId)) continue
         offers.run(nodeId, async (signal) => {
-          await calleeOf(nodeId).call(backupCalls.offerLeases, null, { signal })
+          await getCallee(nodeId).call(backupCalls.offerLeases, null, { signal })
           offeredAt.set(nodeId, sinceMs)
         })
       }
@@ -221,7 +221,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
  * @throws {SwarmError} if a node cannot tell now.
  */
 async function rehearseCandidates(
-  { env, store, view, calleeOf }: ManagerContext,
+  { env, store, view, getCallee }: ManagerContext,
   plan: FailoverPlan,
   signal: AbortSignal,
 ): Promise<void> {
@@ -239,7 +239,7 @@ async function rehearseCandidates(
     const to = { nodeId: node.id, hostname: getHostname(node) }
     try {
       await new MoveStep(
-        { env, store, obstaclesOn: listNodeObstacles, calleeOf },
+        { env, store, obstaclesOn: listNodeObstacles, getCallee },
         { ...move, to },
         signal,
       ).checkFit()

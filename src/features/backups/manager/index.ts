@@ -2,7 +2,7 @@ import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerPart } from '../../../manager/part.js'
 import { listNodeObstacles } from '../../../manager/scheduler/explain-task.js'
 import { checkBackupLabels } from '../../../model/backups/backup-labels.js'
-import { nodeOf } from '../../../node/manager/manager-calls.js'
+import { requireNode } from '../../../node/manager/manager-calls.js'
 import { renewLeasesCall } from '../calls.js'
 import { backupLoop } from './backup-loop.js'
 import { catalogueLoop } from './catalogue.js'
@@ -17,7 +17,7 @@ import { createRestore, startBackup, writeBackupTarget } from './writes.js'
 
 export const backupsOnManager: ManagerPart = {
   loops: (manager) => [
-    backupLoop(listNodeObstacles, manager.calleeOf, manager.nodeId),
+    backupLoop(listNodeObstacles, manager.getCallee, manager.nodeId),
     catalogueLoop(manager),
     failoverLoop(manager),
     leaseLoop,
@@ -26,7 +26,7 @@ export const backupsOnManager: ManagerPart = {
   calls: ({ onLeader }) => [
     onLeader(renewLeasesCall, async (secured, manager, caller) => {
       await manager.readBarrier()
-      return repeatable(() => renewLeases(manager.store, nodeOf(caller).nodeId, secured))
+      return repeatable(() => renewLeases(manager.store, requireNode(caller).nodeId, secured))
     }),
   ],
   admitService: (_tx, { spec }) => checkBackupLabels(spec),

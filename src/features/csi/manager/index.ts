@@ -3,7 +3,7 @@ import { csiLoop } from './csi-loop.js'
 import { clusterVolumeProblems, unconfirmedVolumeProblems } from './problems.js'
 
 export const csiOnManager: ManagerPart = {
-  loops: ({ nodeId, calleeOf }) => [csiLoop({ ownNodeId: nodeId, calleeOf })],
+  loops: ({ nodeId, getCallee }) => [csiLoop({ ownNodeId: nodeId, getCallee })],
   findInSwarm: ({ view }) => ({
     problems: [...clusterVolumeProblems(view), ...unconfirmedVolumeProblems(view)],
   }),

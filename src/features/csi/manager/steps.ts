@@ -23,7 +23,7 @@ const callByState = {
 export interface CsiAccess {
   /** The ID of the leader's node. As in Docker, the CSI plugin on that node acts as the controller. */
   readonly ownNodeId: string
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
 }
 
 /** Writes the result of a CSI plugin call to the store. @param current the volume as read in `tx`. */
@@ -62,13 +62,13 @@ export function stepKey({ call, status }: CsiStep): string {
  * @throws {SwarmError} with the node's name and the plugin's error, or if the node cannot be reached.
  */
 export async function runStep(
-  { ownNodeId, calleeOf }: CsiAccess,
+  { ownNodeId, getCallee }: CsiAccess,
   view: View,
   stored: Volume,
   { call, status }: CsiStep,
   signal: AbortSignal,
 ): Promise<RecordOutcome> {
-  const controller = calleeOf(ownNodeId)
+  const controller = getCallee(ownNodeId)
   const volume = toCsiVolume(view, stored)
   const onNode = { volume, pluginNodeId: status?.pluginNodeId ?? '' }
   switch (call) {
@@ -87,13 +87,13 @@ export async function runStep(
       // Skip the unmount only if the node was removed from the swarm. An unreachable node may still write to the
       // volume.
       if (view.nodes.get(status.nodeId) !== undefined)
-        await calleeOf(status.nodeId).call(csiCalls.unmount, volume, { signal })
+        await getCallee(status.nodeId).call(csiCalls.unmount, volume, { signal })
       return advance(status, { state: 'pending-controller-unpublish' })
     case 'detach':
       await controller.call(csiCalls.detach, onNode, { signal })
       return (tx, current) => setPublishStatus(tx, current, status.nodeId)
     case 'confirm':
-      return confirm({ controller, node: calleeOf(status.nodeId) }, view, stored, status, signal)
+      return confirm({ controller, node: getCallee(status.nodeId) }, view, stored, status, signal)
     default:
       return call satisfies never
   }

@@ -1,6 +1,6 @@
 import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerPart } from '../../../manager/part.js'
-import { nodeOf } from '../../../node/manager/manager-calls.js'
+import { requireNode } from '../../../node/manager/manager-calls.js'
 import { discoverCall } from '../calls.js'
 import { discover } from './discover.js'
 
@@ -9,7 +9,7 @@ export const discoveryOnManager: ManagerPart = {
     onLeader(discoverCall, async (request, manager, caller) => {
       // Confirm leadership first. A deposed leader's stale store could grant access for a task that has since ended.
       await repeatable(() => manager.readBarrier())
-      return discover(manager, nodeOf(caller).nodeId, request)
+      return discover(manager, requireNode(caller).nodeId, request)
     }),
   ],
 }

@@ -18,7 +18,7 @@ import { Trial, type TrialFacts } from './trial.js'
 const pollMs = 500
 
 /** Control loop that judges updates by their traffic. The counts stay in memory, so a new leader begins each trial again. */
-export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
+export function canaryLoop(getCallee: CalleeOf): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {
     const { view } = store
     const queue = newQueue()
@@ -35,7 +35,7 @@ export function canaryLoop(calleeOf: CalleeOf): LoopFactory {
     /** Each node has its own run, so that a dead one delays no other. */
     async function poll(node: Node): Promise<void> {
       const asked = new Map(trials)
-      const report = await askProxy(calleeOf, node, [...asked.keys()])
+      const report = await askProxy(getCallee, node, [...asked.keys()])
       for (const [id, trial] of asked) {
         const service = view.services.get(id)
         if (service !== undefined)

@@ -20,11 +20,11 @@ import { guardWarnings } from './site-guards.js'
 import { readTraffic } from './traffic.js'
 
 export const httpsOnManager: ManagerPart = {
-  loops: ({ web, calleeOf }) => [
+  loops: ({ web, getCallee }) => [
     certificateLoop(web),
     retirementLoop(web),
-    canaryLoop(calleeOf),
-    outageLoop(calleeOf),
+    canaryLoop(getCallee),
+    outageLoop(getCallee),
   ],
   admitService: admitSite,
   secretUsers: sitesWithSecret,

@@ -19,7 +19,7 @@ const probesAtOnce = 4
  * Control loop that keeps `Service.workingUrls` and `Service.outage`. It probes a site only until each route has
  * worked, and while the site fails.
  */
-export function outageLoop(calleeOf: CalleeOf): LoopFactory {
+export function outageLoop(getCallee: CalleeOf): LoopFactory {
   return ({ store, newQueue, readEach }) => {
     const { view, clock } = store
     const [polls, sites] = [newQueue(), newQueue()]
@@ -35,7 +35,7 @@ export function outageLoop(calleeOf: CalleeOf): LoopFactory {
 
     async function poll(): Promise<void> {
       if (watches.size > 0) polls.addAfter(wholeCluster, pollMs)
-      for (const [id, lastMinute] of (await readTraffic(view, calleeOf, [...watches.keys()])).sites) {
+      for (const [id, lastMinute] of (await readTraffic(view, getCallee, [...watches.keys()])).sites) {
         const service = view.services.get(id)
         if (service !== undefined && watches.get(id)?.record(lastMinute, service)) sites.add(id)
       }
@@ -53,7 +53,7 @@ export function outageLoop(calleeOf: CalleeOf): LoopFactory {
       const answers: RouteAnswer[] = []
       // An update that is held back may have routes that no task serves yet.
       for (const route of parseRoutes(getRelease(service, newest).spec.Labels))
-        answers.push(await probe(view, calleeOf, service, route, 1))
+        answers.push(await probe(view, getCallee, service, route, 1))
       signal.throwIfAborted()
       const outage = watch.judge(service, answers, clock.nowMs())
       await store.update((tx) => recordAnswers(tx, service, answers, outage))

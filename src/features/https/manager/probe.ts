@@ -25,7 +25,7 @@ export const works = (result: ProxyAnswer): boolean =>
  */
 export async function probe(
   view: View,
-  calleeOf: CalleeOf,
+  getCallee: CalleeOf,
   { id, spec }: Service,
   { host, path }: UrlPrefix,
   maxProxies = 3,
@@ -39,7 +39,7 @@ export async function probe(
       if (isSimulatedNode(node)) return {}
       const proxy = `the proxy on ${getHostname(node)}`
       try {
-        const { fault, status } = await calleeOf(node.id).call(probeCall, { host, path, taskIds })
+        const { fault, status } = await getCallee(node.id).call(probeCall, { host, path, taskIds })
         return { ...(status && { status }), ...(fault && { fault: failureText(`${proxy} ${fault}`) }) }
       } catch (error) {
         silence = failureText(`cannot ask ${proxy}: ${errorText(error)}`)

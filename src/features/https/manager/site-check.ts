@@ -24,8 +24,8 @@ const errorsMs = 15_000
 export function siteCheck({
   env,
   store,
-  calleeOf,
-}: Pick<ManagerContext, 'env' | 'store' | 'calleeOf'>): DeploymentCheck {
+  getCallee,
+}: Pick<ManagerContext, 'env' | 'store' | 'getCallee'>): DeploymentCheck {
   const { view } = store
   const isAccepted = (service: Service) =>
     getCluster(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
@@ -38,7 +38,7 @@ export function siteCheck({
       .map(({ url }) => url)
     const answers = []
     for (const route of parseRoutes(Labels).filter((one) => served.includes(formatSiteUrl(one, Labels)))) {
-      answers.push(await probe(view, calleeOf, service, route))
+      answers.push(await probe(view, getCallee, service, route))
       signal.throwIfAborted()
     }
     return answers

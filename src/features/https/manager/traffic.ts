@@ -27,12 +27,12 @@ const noCountsText = (node: Node, error: unknown) =>
 
 /** Asks a node for the counts of its proxies. @returns them, or the reason why they are missing. */
 export async function askProxy(
-  calleeOf: CalleeOf,
+  getCallee: CalleeOf,
   node: Node,
   serviceIds: readonly string[],
 ): Promise<TrafficReport | string> {
   try {
-    return await calleeOf(node.id).call(trafficCall, { serviceIds })
+    return await getCallee(node.id).call(trafficCall, { serviceIds })
   } catch (error) {
     return noCountsText(node, error)
   }
@@ -50,11 +50,11 @@ async function askProxies(view: View, ask: (node: Node) => Promise<void>): Promi
 }
 
 /** Adds up the recent visits of the sites among these services. `sites` is empty if no proxy has answered. */
-export async function readTraffic(view: View, calleeOf: CalleeOf, ids: readonly string[], lastMs = 60_000) {
+export async function readTraffic(view: View, getCallee: CalleeOf, ids: readonly string[], lastMs = 60_000) {
   const serviceIds = ids.filter((id) => isSite(view.services.get(id)?.spec.Labels))
   const sites = new Map<string, Visits>()
   async function addProxy(node: Node): Promise<void> {
-    const counted = await calleeOf(node.id).call(visitsCall, { serviceIds, lastMs })
+    const counted = await getCallee(node.id).call(visitsCall, { serviceIds, lastMs })
     for (const [at, id] of serviceIds.entries())
       sites.set(id, sumVisits([sites.get(id) ?? noVisits, counted[at] ?? noVisits]))
   }
@@ -76,12 +76,12 @@ export function gapsSince(view: View, sinceMs: number): readonly string[] {
 }
 
 /** Adds up what all proxies have counted for these sites in each minute of the last hour. */
-export async function readTrafficHour(view: View, calleeOf: CalleeOf, serviceIds: readonly string[]) {
+export async function readTrafficHour(view: View, getCallee: CalleeOf, serviceIds: readonly string[]) {
   const hours = new Map<string, SiteHour>(
     serviceIds.map((serviceId) => [serviceId, { serviceId, requests: [], errors: [] }]),
   )
   async function addProxy(node: Node): Promise<void> {
-    const counted = await calleeOf(node.id).call(trafficHourCall, { serviceIds })
+    const counted = await getCallee(node.id).call(trafficHourCall, { serviceIds })
     // A node counts once for each site, and only for those that it was asked about.
     for (const [serviceId, { requests, errors }] of new Map(counted.map((one) => [one.serviceId, one]))) {
       const sum = hours.get(serviceId)

@@ -11,7 +11,7 @@ import type { DesiredCopy } from './plan.js'
 export interface ImageContext {
   readonly env: Env
   readonly store: Store
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
 }
 
 /** A copy fails if `minProgressBytes` take this long. That leaves an engine time to unpack a large layer. */
@@ -74,7 +74,7 @@ export class ImageCopy {
 
   /** @returns false if the node needs a holder. */
   async #copy({ manifest }: LocalImage): Promise<boolean> {
-    const { env, store, calleeOf } = this.#context
+    const { env, store, getCallee } = this.#context
     const { image, nodeId, into } = this.desired
     const signal = this.#signal
     const holder = this.#holder?.id
@@ -83,7 +83,7 @@ export class ImageCopy {
     const untilMs = progress.atMs + maxCopyHours * 3600_000
     for (;;) {
       const askedAtMs = env.monotonicMs()
-      const { state, ...bytes } = await calleeOf(nodeId).call(imageCalls.copy, request, { signal })
+      const { state, ...bytes } = await getCallee(nodeId).call(imageCalls.copy, request, { signal })
       if (state !== 'running') {
         signal.throwIfAborted()
         await store.update((tx) => {

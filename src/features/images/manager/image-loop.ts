@@ -48,9 +48,9 @@ const confirmedForMs = 5000
 const tickEveryMs = 1000
 
 /** Copies local images to the nodes that need them. The transfers are slow, so they run in the background. */
-export function imageLoop(calleeOf: ImageContext['calleeOf'], ownNodeId: string): LoopFactory {
+export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: string): LoopFactory {
   return ({ env, store, newQueue }) => {
-    const context: ImageContext = { env, store, calleeOf }
+    const context: ImageContext = { env, store, getCallee }
     const sweeper = new Sweeper(context, newQueue())
     /** The copies, by `getQueueKey`. A copy waits for a timer after a failure, and also after a success. */
     const queue = newQueue(copyBackoff)

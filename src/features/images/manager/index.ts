@@ -1,7 +1,7 @@
 import { memoize } from '../../../env/memoize.js'
 import { repeatable } from '../../../manager/leader-access.js'
 import type { ManagerContext, ManagerPart } from '../../../manager/part.js'
-import { nodeOf } from '../../../node/manager/manager-calls.js'
+import { requireNode } from '../../../node/manager/manager-calls.js'
 import { handleStream } from '../../../wire/rpc/server.js'
 import { fetchBlobCall, requestImageCall } from '../calls.js'
 import { getImageSource } from '../image-source.js'
@@ -16,18 +16,18 @@ const supplyOf = memoize(
 )
 
 export const imagesOnManager: ManagerPart = {
-  loops: ({ calleeOf, nodeId }) => [imageLoop(calleeOf, nodeId)],
+  loops: ({ getCallee, nodeId }) => [imageLoop(getCallee, nodeId)],
   calls: ({ onLeader, started }) => [
     handleStream(fetchBlobCall, async (request, { caller, signal }) => {
       const manager = started()
       // The leader has allowed this call only a moment ago.
       await manager.readBarrier()
-      const server = { view: manager.view, calleeOf: manager.calleeOf, images: getImageSource(manager) }
-      const nodeIds = { own: manager.nodeId, caller: nodeOf(caller).nodeId }
+      const server = { view: manager.view, getCallee: manager.getCallee, images: getImageSource(manager) }
+      const nodeIds = { own: manager.nodeId, caller: requireNode(caller).nodeId }
       return { reply: null, output: await serveBlob(server, nodeIds, request, signal) }
     }),
     onLeader(requestImageCall, ({ key }, manager, caller) =>
-      repeatable(() => supplyOf(manager).request(nodeOf(caller).nodeId, key)),
+      repeatable(() => supplyOf(manager).request(requireNode(caller).nodeId, key)),
     ),
   ],
   admitService: checkImageExists,

@@ -110,11 +110,11 @@ export class ImageSupply {
 
   /** Asks all possible sources at once, and tries them in the order of their replies. So a silent node delays no copy. */
   async #import(pinned: PinnedImage, target: Node, progress: Import['progress']): Promise<boolean> {
-    const { env, store, calleeOf } = this.#context
+    const { env, store, getCallee } = this.#context
     const query = { nameHash: hashImageName(pinned.name), cacheKey: pinned.cacheKey }
     const ask = async (node: Node) => {
       try {
-        return { node, offer: await calleeOf(node.id).call(imageCalls.offer, query) }
+        return { node, offer: await getCallee(node.id).call(imageCalls.offer, query) }
       } catch (error) {
         env.log.info({ node: node.id, err: errorText(error) }, 'cannot ask a node for an image')
         return { node, offer: null }
@@ -145,14 +145,14 @@ export class ImageSupply {
     target: Node,
     progress: Import['progress'],
   ): Promise<void> {
-    const { env, store, calleeOf } = this.#context
+    const { env, store, getCallee } = this.#context
     const files = offer.manifests.map((text) => Buffer.from(text, 'base64'))
     const genuine = [...provenConfigs(digest, files), ...this.#findRecords(cacheKey).map(({ id }) => id)]
     // A manager needs no proof, because it can run anything on any node. An engine that pushed the image has none.
     if (genuine.length === 0 && node.role !== 'manager')
       throw new Error("it cannot show the registry's manifest, which proves that a worker's copy is genuine")
     const image = await withDeadline(env, importMs, async (signal) => {
-      const { output } = await calleeOf(node.id).open(imageCalls.export, { id: offer.id }, { signal })
+      const { output } = await getCallee(node.id).open(imageCalls.export, { id: offer.id }, { signal })
       return this.#own.images
         .receivePinned(output, {
           onProgress: (bytes) => (progress.doneBytes += bytes),
@@ -174,7 +174,7 @@ export class ImageSupply {
 
 interface BlobServer {
   readonly view: View
-  readonly calleeOf: CalleeOf
+  readonly getCallee: CalleeOf
   readonly images: Pick<ImageSource, 'readBlob'>
 }
 
@@ -183,7 +183,7 @@ interface BlobServer {
  * @throws {SwarmError} PermissionDenied unless the leader is copying the image to the caller.
  */
 export async function serveBlob(
-  { view, calleeOf, images }: BlobServer,
+  { view, getCallee, images }: BlobServer,
   nodeIds: { readonly own: string; readonly caller: string },
   { image, blob, holder }: Static<typeof fetchBlobCall.request.schema>,
   signal: AbortSignal,
@@ -193,5 +193,5 @@ export async function serveBlob(
     throw new SwarmError('PermissionDenied', `this node does not need the image ${image}`)
   if (!holders.includes(holder)) throw new SwarmError('NotFound', `node ${holder} no longer holds the image`)
   if (holder === nodeIds.own) return images.readBlob(image, blob)
-  return (await calleeOf(holder).open(imageCalls.sendBlob, { image, blob }, { signal })).output
+  return (await getCallee(holder).open(imageCalls.sendBlob, { image, blob }, { signal })).output
 }

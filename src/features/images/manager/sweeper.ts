@@ -61,12 +61,12 @@ export class Sweeper {
   async #sweep(node: Node, use: ImageUse, signal: AbortSignal): Promise<void> {
     const { id: nodeId, role } = node
     const { digests, recent } = use
-    const { store, calleeOf } = this.#context
+    const { store, getCallee } = this.#context
     const before = store.view.localImages.unsorted()
     // For an image without a holder, an engine has the only copy.
     const unheld = before.flatMap(({ id, holders }) => (digests.has(id) && holders.length === 0 ? id : []))
     const request = { used: [...imagesToHold(store.view, use, node)], wanted: [...recent, ...unheld] }
-    const reply = await calleeOf(nodeId).call(imageCalls.sweep, request, { signal })
+    const reply = await getCallee(nodeId).call(imageCalls.sweep, request, { signal })
     const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
     const corrections = before.flatMap((image) => {
       // A worker that names itself as a holder would get no blobs, but keep other nodes from getting a copy.

@@ -13,7 +13,7 @@ import type { ResourceUsage, Usage } from '../../../routes/schema/usage.js'
 /** How many nodes to query at once. More concurrent TLS handshakes would delay each other until they time out. */
 const nodesAtOnce = 32
 
-type NodeAccess = Pick<SwarmBackend, 'calleeOf'>
+type NodeAccess = Pick<SwarmBackend, 'getCallee'>
 
 export interface UsageSelection {
   /** The services to report on. Defaults to all. */
@@ -72,7 +72,7 @@ async function ask(
   try {
     // The call names no purpose, because an open dashboard would flood the node's log with its polling.
     return {
-      report: await swarm.calleeOf(node.id).call(usageCall, serviceIds === undefined ? {} : { serviceIds }),
+      report: await swarm.getCallee(node.id).call(usageCall, serviceIds === undefined ? {} : { serviceIds }),
     }
   } catch (error) {
     return { warning: errorText(error) }

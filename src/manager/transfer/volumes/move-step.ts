@@ -363,7 +363,7 @@ export class MoveStep {
 
   #callee(end: NodeRef): Callee {
     this.#mustBeReady(end)
-    return this.#context.calleeOf(end.nodeId)
+    return this.#context.getCallee(end.nodeId)
   }
 
   get #options() {

@@ -6,7 +6,7 @@ import { MoveStep, type FetchFiles, type MoverContext } from './move-step.js'
 /** Control loop that moves volumes between nodes. A step of a move can take hours, so steps run in the background. */
 export function volumeMoverLoop(
   obstaclesOn: MoverContext['obstaclesOn'],
-  calleeOf: MoverContext['calleeOf'],
+  getCallee: MoverContext['getCallee'],
   fetchFiles?: FetchFiles,
 ): LoopFactory {
   return ({ env, store, newQueue }) => {
@@ -35,7 +35,7 @@ export function volumeMoverLoop(
       if (moves.failures(id) === 0) env.log.info({ move: id, volumes, state, err }, 'volume move: next step')
       const ageMs = env.monotonicMs() - (seenAtMs.get(id) ?? env.monotonicMs())
       try {
-        await new MoveStep({ env, store, obstaclesOn, calleeOf, fetchFiles }, move, signal).run(ageMs)
+        await new MoveStep({ env, store, obstaclesOn, getCallee, fetchFiles }, move, signal).run(ageMs)
       } catch (error) {
         env.log.debug({ move: id, err: error }, 'volume move: step was interrupted')
         throw new SwarmError('Unavailable', 'the move shows why its step failed', { cause: error })

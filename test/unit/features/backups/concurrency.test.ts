@@ -69,7 +69,7 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
     return new Promise(() => undefined)
   })
   const open: Callee['open'] = () => Promise.resolve({ reply: null as never, output: Readable.from([]) })
-  const calleeOf = () => ({ call, open })
+  const getCallee = () => ({ call, open })
   await store.update((tx) => {
     tx.create('clusters', newObject(aCluster()))
     for (const id of ['a', 'b']) tx.create('nodes', newObject(aNode({ id, description: { Hostname: id } })))
@@ -87,7 +87,7 @@ async function setUp(t: TestContext, duringSwarmCopy: () => Promise<unknown> = (
       tx.update('localVolumes', id, { users: [`${Name}.1`] })
     })
   }
-  const loops = [backupLoop(listNodeObstacles, calleeOf, 'a'), volumeMoverLoop(listNodeObstacles, calleeOf)]
+  const loops = [backupLoop(listNodeObstacles, getCallee, 'a'), volumeMoverLoop(listNodeObstacles, getCallee)]
   const leader = new LoopRunner(env, store, loops)
   leader.start()
   t.after(() => leader.stop())

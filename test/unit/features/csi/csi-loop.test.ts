@@ -28,9 +28,9 @@ async function setUp(t: TestContext) {
   const store = instantStore(env)
   const plugin = new FakeCsiPlugin()
   const handlers = new NodeCsi(env, () => Promise.resolve([plugin])).handlers(() => Promise.resolve())
-  const calleeOf = (nodeId: string) =>
+  const getCallee = (nodeId: string) =>
     nodeId === 'a' ? calleeServing('a', handlers, env) : unreachableCallee(nodeId, 'no session')
-  const leader = new LoopRunner(env, store, [csiLoop({ ownNodeId: 'a', calleeOf })])
+  const leader = new LoopRunner(env, store, [csiLoop({ ownNodeId: 'a', getCallee })])
   t.after(() => leader.stop())
   const times = { createdAtMs: 0, updatedAtMs: 0 }
   await store.update((tx) => {

@@ -35,7 +35,7 @@ async function aSite(t: TestContext, status = 200) {
   /** The numbers after `status` are the visitors' requests in a minute. */
   let now = { status, good: 0, bad: 0, bounced: 0 }
   const probes: number[] = []
-  const calleeOf = (nodeId: string) =>
+  const getCallee = (nodeId: string) =>
     calleeServing(nodeId, [
       handle(probeCall, () => {
         probes.push(now.status)
@@ -66,7 +66,7 @@ async function aSite(t: TestContext, status = 200) {
       )
     }
   })
-  const runner = new LoopRunner(env, store, [outageLoop(calleeOf)])
+  const runner = new LoopRunner(env, store, [outageLoop(getCallee)])
   runner.start()
   t.after(() => runner.stop())
   const web = () => store.view.services.get('web') ?? assert.fail()
@@ -107,7 +107,7 @@ async function aSite(t: TestContext, status = 200) {
         services: [web()],
         checkedForMs: 1000 * seconds,
       }
-      const objection = await siteCheck({ env, store, calleeOf })(trial, t.signal)
+      const objection = await siteCheck({ env, store, getCallee })(trial, t.signal)
       return objection ? `${objection.isFinal ? 'fails' : 'waits'}: ${objection.cause.text}` : 'passes'
     },
   }

@@ -30,7 +30,7 @@ test("a deployer tries its own site through another stack's proxies", async (t) 
     tx.create('tasks', newObject(aTask({ id: 'old', ...ofSite, status, desiredState: TaskState.Shutdown })))
   })
   const probe = async (replies: Readonly<Record<string, { fault?: string }>>) => {
-    swarm.calleeOf = (nodeId) => {
+    swarm.getCallee = (nodeId) => {
       const reply = replies[nodeId]
       if (reply === undefined) return unreachableCallee(nodeId, 'it has no session')
       const handler = handle(probeCall, (request) => {

@@ -64,7 +64,7 @@ async function setUp(t: TestContext) {
     [handle(imageCalls.copy, () => new Promise<never>(() => undefined))],
     env,
   )
-  const calleeOf = (nodeId: string): Callee =>
+  const getCallee = (nodeId: string): Callee =>
     nodeId in nodes
       ? nodes[nodeId as keyof typeof nodes].callee
       : nodeId.startsWith('trickling')
@@ -74,12 +74,12 @@ async function setUp(t: TestContext) {
     signal.aborted
       ? Promise.reject(new Error('the call has ended'))
       : serveBlob(
-          { view: store.view, calleeOf, images: nodes.a.images },
+          { view: store.view, getCallee, images: nodes.a.images },
           { own: 'a', caller },
           request,
           signal,
         )
-  const leader = new LoopRunner(env, store, [imageLoop(calleeOf, 'leader')])
+  const leader = new LoopRunner(env, store, [imageLoop(getCallee, 'leader')])
   t.after(() => leader.stop())
   await store.update((tx) => {
     for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id })))

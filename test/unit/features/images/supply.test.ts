@@ -67,7 +67,7 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
   )
   const images = new NodeImages(env.withFiles(files), engine, 'images', () => assert.fail('fetched'))
   const target = { copies: [] as string[], fault: '' }
-  const calleeOf = (nodeId: string) => {
+  const getCallee = (nodeId: string) => {
     const offer = offers[nodeId]
     const manifests = offer?.proof.map((file) => file.toString('base64'))
     const handlers = [
@@ -96,10 +96,10 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
       tx.create('nodes', newObject(aNode({ id, role, description })))
     }
   })
-  const loops = new LoopRunner(env, store, [imageLoop(calleeOf, 'leader')])
+  const loops = new LoopRunner(env, store, [imageLoop(getCallee, 'leader')])
   loops.start()
   t.after(() => loops.stop())
-  const supply = new ImageSupply({ env, store, calleeOf }, { nodeId: 'leader', images })
+  const supply = new ImageSupply({ env, store, getCallee }, { nodeId: 'leader', images })
   const TaskTemplate = { ContainerSpec: { Image: name } }
   const addTask = (nodeId: string, labels: Record<string, string>, state: TaskState) =>
     store.update((tx) => {

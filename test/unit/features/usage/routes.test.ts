@@ -49,7 +49,7 @@ function setUp(t: TestContext, more: { nodes?: Node[]; tasks?: Task[] } = {}) {
     ['b', reportOf(['web2'], [7])],
   ])
   const asked: string[] = []
-  swarm.calleeOf = (nodeId) => {
+  swarm.getCallee = (nodeId) => {
     const report = reports.get(nodeId)
     if (report === undefined) return unreachableCallee(nodeId, 'it has no session')
     const handler = handle(usageCall, ({ serviceIds = ['all'] }) => {

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { swarmNetworkNameLabel } from '../../../../src/worker/engine/swarm-networks.js'
 import { dockerBody, networkRefs, splitEndpoints } from '../../../../src/node/attachments/create-body.js'
-import { namespaceRequestOf, swarmNetworkOf } from '../../../../src/node/attachments/memberships.js'
+import { getNamespaceRequest, resolveSwarmNetwork } from '../../../../src/node/attachments/memberships.js'
 import { namespaceTask, podmanBody } from '../../../../src/node/attachments/podman.js'
 import {
   chosenSettings,
-  containerRequestOf,
-  endpointRequestOf,
+  parseContainerRequest,
+  getEndpointRequest,
   engineEndpoint,
   localEndpoint,
   requestLabel,
@@ -28,7 +28,7 @@ test('a network that the engine does not have, or has only for the swarm, may be
     { Id: 'db0123456789abcd', Name: 'local', Labels: {} },
     { Id: 'ef0123456789abcd', Name: 'skep-web', Labels: { [swarmNetworkNameLabel]: 'web' } },
   ]
-  const of = (...refs: string[]) => refs.flatMap((ref) => swarmNetworkOf(ref, networks) ?? [])
+  const of = (...refs: string[]) => refs.flatMap((ref) => resolveSwarmNetwork(ref, networks) ?? [])
   assert.deepEqual(of('', 'bridge', 'host', 'container:x', 'local', 'db0123456789'), [])
   assert.deepEqual(of('db', 'myhost', 'hosts', 'skep-web', 'ef0123456789'), [
     'db',
@@ -49,7 +49,7 @@ test("an endpoint stores the user's request, and passes links and the MAC addres
   }
   const request = { ...web, settings }
   const endpoint = engineEndpoint(request, { IPAMConfig: { IPv4Address: '10.0.1.2' } })
-  assert.deepEqual(endpointRequestOf(endpoint), request)
+  assert.deepEqual(getEndpointRequest(endpoint), request)
   const { IPAMConfig, Aliases, DriverOpts } = endpoint
   assert.deepEqual(
     [IPAMConfig, Aliases, DriverOpts?.[macOption], DriverOpts?.[linksOption]],
@@ -57,7 +57,7 @@ test("an endpoint stores the user's request, and passes links and the MAC addres
   )
   assert.deepEqual(chosenSettings(localEndpoint(request)), { ...settings, IPAMConfig: {} })
   assert.deepEqual(Object.keys(engineEndpoint(web).DriverOpts ?? {}), ['skep.request'])
-  for (const text of ['{', '{}']) assert.equal(containerRequestOf({ [requestLabel]: text }), undefined)
+  for (const text of ['{', '{}']) assert.equal(parseContainerRequest({ [requestLabel]: text }), undefined)
 })
 
 test('a new container gets the names of its swarm networks, and keeps its other networks', () => {
@@ -88,7 +88,7 @@ test('on Podman, the prepared namespace publishes the ports of its container', (
   const PortBindings = { '53/udp': [{ HostIp: '::', HostPort: '5353' }], 80: [{}], '81/tcp': null }
   const body = create({ PortBindings, Dns: ['10.0.0.53'] })
   assert.deepEqual(body.HostConfig, { NetworkMode: 'ns:/a1', PortBindings: {}, Dns: ['127.0.0.11'] })
-  const request = containerRequestOf(body.Labels) ?? assert.fail()
+  const request = parseContainerRequest(body.Labels) ?? assert.fail()
   assert.deepEqual([request.host.Dns, request.endpoints], [['10.0.0.53'], { web: none }])
   const { id, endpoint } = namespaceTask({ ...attachment, id: 'a2' }, request)
   assert.equal(id, 'a1')
@@ -116,7 +116,8 @@ test('on Podman, a network that needs no namespace replaces the network mode', (
 test('a label cannot name a namespace outside of the folder of namespaces', () => {
   const host = { NetworkMode: '', Dns: [], PortBindings: {} }
   const idOf = (namespaceId: string) =>
-    containerRequestOf({ [requestLabel]: JSON.stringify({ endpoints: {}, host, namespaceId }) })?.namespaceId
+    parseContainerRequest({ [requestLabel]: JSON.stringify({ endpoints: {}, host, namespaceId }) })
+      ?.namespaceId
   assert.deepEqual(['a1', 'a/../b'].map(idOf), ['a1', undefined])
 })
 
@@ -136,14 +137,14 @@ test('on Podman, a container without host settings keeps its labels, and stores 
   const prepared = [{ attachment, plan: {} }]
   const { Labels } = podmanBody({ Labels: { own: '1' } }, { requests: [web], others: {} }, prepared)
   assert.deepEqual(
-    [Labels?.['own'], containerRequestOf(Labels)?.host],
+    [Labels?.['own'], parseContainerRequest(Labels)?.host],
     ['1', { NetworkMode: '', Dns: [], PortBindings: {} }],
   )
 })
 
 test('a stored request that lacks a field is ignored', () => {
-  assert.equal(endpointRequestOf({ DriverOpts: { 'skep.request': '{"network":"web"}' } }), undefined)
-  assert.equal(containerRequestOf({ [requestLabel]: '{"endpoints":{},"host":{}}' }), undefined)
+  assert.equal(getEndpointRequest({ DriverOpts: { 'skep.request': '{"network":"web"}' } }), undefined)
+  assert.equal(parseContainerRequest({ [requestLabel]: '{"endpoints":{},"host":{}}' }), undefined)
 })
 
 test("a task's image cannot ask for networks with a label", () => {
@@ -152,7 +153,7 @@ test("a task's image cannot ask for networks with a label", () => {
   const requestWith = (labels: Readonly<Record<string, string>>) => {
     const Labels: Readonly<Record<string, string>> = { [requestLabel]: request, ...labels }
     const container = { Config: { Labels }, HostConfig: { NetworkMode: `ns:${namespacePath('t1')}` } }
-    return namespaceRequestOf(container as ContainerInspect)
+    return getNamespaceRequest(container as ContainerInspect)
   }
   assert.ok(requestWith({}))
   assert.equal(requestWith({ [taskIdLabel]: 't1' }), undefined)

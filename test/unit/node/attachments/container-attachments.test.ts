@@ -12,19 +12,19 @@ import { attachmentClient, type AttachmentClient } from '../../../../src/node/at
 import { ContainerAttachments } from '../../../../src/node/attachments/container-attachments.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import {
-  addressesOf,
-  changeOf,
+  listAssignedAddresses,
+  parseContainerEvent,
   covers,
   dnsNames,
   isStranded,
   mayBeMember,
-  membershipsOf,
+  listMemberships,
 } from '../../../../src/node/attachments/memberships.js'
 import { podmanBody } from '../../../../src/node/attachments/podman.js'
 import type { ContainerInspect, NetworkSummary } from '../../../../src/client/responses.js'
 import { Reconciler } from '../../../../src/node/attachments/reconciler.js'
 import {
-  containerRequestOf,
+  parseContainerRequest,
   engineEndpoint,
   requestLabel,
 } from '../../../../src/node/attachments/requests.js'
@@ -63,7 +63,7 @@ class FakeManagers implements AttachmentClient {
   #count = 1
 
   get addresses(): readonly string[] {
-    return [...this.tasks.values()].flatMap(addressesOf)
+    return [...this.tasks.values()].flatMap(listAssignedAddresses)
   }
 
   async attach({ containerId, addresses, names }: Parameters<AttachmentClient['attach']>[0]) {
@@ -82,7 +82,7 @@ class FakeManagers implements AttachmentClient {
   }
 
   rename(id: string, containerId: string, names: readonly string[]) {
-    const [address = ''] = addressesOf(this.tasks.get(id) ?? assert.fail(id))
+    const [address = ''] = listAssignedAddresses(this.tasks.get(id) ?? assert.fail(id))
     return Promise.resolve(this.tasks.set(id, attachment(id, containerId, address, names)))
   }
 
@@ -228,9 +228,9 @@ test('a container gets its address and DNS names when it starts, and joins a net
   const mode = attachments.create({ HostConfig: { NetworkMode: 'net1' } }, ({ HostConfig }) =>
     Promise.resolve(HostConfig?.NetworkMode),
   )
-  assert.deepEqual([await run(mode), managers.addresses, attachments.networksOf(box.id)], ['web', [], []])
+  assert.deepEqual([await run(mode), managers.addresses, attachments.getNetworks(box.id)], ['web', [], []])
   await start()
-  assert.deepEqual(attachments.networksOf(box.id)[0]?.aliases, ['box', 'api', box.id.slice(0, 12)])
+  assert.deepEqual(attachments.getNetworks(box.id)[0]?.aliases, ['box', 'api', box.id.slice(0, 12)])
   await assert.rejects(
     run(attachments.connect('box', 'net1', {})),
     /: box is already attached to network web/,
@@ -397,10 +397,10 @@ test('tasks, and containers in local networks, are no members of swarm networks'
   ] as const
   for (const [fields, expected] of summaries)
     assert.equal(mayBeMember({ Id: 'box', ...fields }, []), expected, JSON.stringify(fields))
-  assert.deepEqual(membershipsOf(aBox({ Config: { ...Config, Labels } }), []), [])
-  assert.deepEqual(membershipsOf(aBox({ NetworkSettings: { Networks: { bridge: {} } } }), []), [])
-  assert.deepEqual(membershipsOf(aBox(inNamespace), []), [{ network: 'web', settings: {} }])
-  assert.deepEqual(membershipsOf(aBox({ Config: inNamespace.Config }), []), [
+  assert.deepEqual(listMemberships(aBox({ Config: { ...Config, Labels } }), []), [])
+  assert.deepEqual(listMemberships(aBox({ NetworkSettings: { Networks: { bridge: {} } } }), []), [])
+  assert.deepEqual(listMemberships(aBox(inNamespace), []), [{ network: 'web', settings: {} }])
+  assert.deepEqual(listMemberships(aBox({ Config: inNamespace.Config }), []), [
     { network: 'web', settings: {}, endpoint: { name: 'web', addresses: [] } },
   ])
 })
@@ -450,7 +450,7 @@ test('events name the changed container, and mark the start of a standalone one'
     const stream = await node.client.events({}, t.signal)
     send()
     for await (const event of stream) {
-      const change = changeOf(event)
+      const change = parseContainerEvent(event)
       if (change !== undefined) changes.push(`${change.containerId} ${change.isStandaloneStart}`)
     }
     return changes
@@ -559,7 +559,7 @@ test('on Podman, a network is prepared only while a container is created, and ne
   node.plan = { NetworkMode: 'ns:/a2' }
   const create = () =>
     node.attachments.create({ HostConfig: { NetworkMode: 'web' } }, ({ Labels }) =>
-      Promise.resolve([containerRequestOf(Labels)?.namespaceId, node.planned.length]),
+      Promise.resolve([parseContainerRequest(Labels)?.namespaceId, node.planned.length]),
     )
   assert.deepEqual(await create(), ['a2', 1])
   assert.deepEqual([node.managers.addresses, node.planned], [[], []])
@@ -776,7 +776,7 @@ test('a stopped container keeps its network for five seconds after its last even
   await node.env.advanceAsync(4999)
   assert.equal(node.planned.length, 1)
   await node.env.advanceAsync(1)
-  assert.deepEqual([node.planned, node.attachments.networksOf('box')], [[], []])
+  assert.deepEqual([node.planned, node.attachments.getNetworks('box')], [[], []])
 })
 
 test('a removed container releases its network at once', async (t) => {

@@ -16,7 +16,7 @@ test('only the node that was asked can open the tunnel, and only once', async ()
   const asked: TunnelRequest[] = []
   const env = new SimulatedEnv(1)
   const tunnels = new Tunnels(env, 'n1', async (request) => asked.push(request))
-  const reply = tunnels.calleeOf('n2', 'db').call(echo, 'hello', { purpose: 'exec by me: ls' })
+  const reply = tunnels.getCallee('n2', 'db').call(echo, 'hello', { purpose: 'exec by me: ls' })
   await runFor(env, 1)
   const [{ tunnelId, ...request } = assert.fail()] = asked
   assert.deepEqual(request, { nodeId: 'n2', purpose: 'exec by me: ls' })
@@ -40,7 +40,7 @@ test('a call fails if its node cannot be asked or does not connect', async () =>
     return Promise.reject(new SwarmError('Unavailable', 'node n2 is not available'))
   })
   const message = 'db cannot be reached: node n2 is not available'
-  const refused = assert.rejects(refusing.calleeOf('n2', 'db').call(echo, null), {
+  const refused = assert.rejects(refusing.getCallee('n2', 'db').call(echo, null), {
     code: 'Unavailable',
     message,
   })
@@ -49,7 +49,7 @@ test('a call fails if its node cannot be asked or does not connect', async () =>
   assert.ok(asked > 10)
   await runFor(env, 200)
   await refused
-  const called = new Tunnels(env, 'n1', () => Promise.resolve()).calleeOf('n2', 'db').call(echo, null)
+  const called = new Tunnels(env, 'n1', () => Promise.resolve()).getCallee('n2', 'db').call(echo, null)
   const rejected = assert.rejects(called, { code: 'Unavailable', message: 'db does not answer' })
   await runFor(env, 10_100)
   await rejected
@@ -59,7 +59,7 @@ test('a call fails if its node cannot be asked or does not connect', async () =>
 test('a tunnel that is refused for good fails at once', async () => {
   const env = new SimulatedEnv(1)
   const tunnels = new Tunnels(env, 'n1', () => Promise.reject(new SwarmError('NotFound', 'no such node')))
-  await assert.rejects(tunnels.calleeOf('n2', 'db').call(echo, null), /no such node/)
+  await assert.rejects(tunnels.getCallee('n2', 'db').call(echo, null), /no such node/)
   assert.equal(env.nextDueMs(), undefined)
 })
 
@@ -73,8 +73,8 @@ test("only the manager's own node keeps its tunnel, and a call with a purpose ge
     tunnels.accept(near, tunnelId, { ...worker, nodeId })
     void server.serve(far, managerSender)
   })
-  for (const nodeId of ['n1', 'n1', 'n2', 'n2']) await tunnels.calleeOf(nodeId, '').call(echo, null)
-  await tunnels.calleeOf('n1', '').call(echo, null, { purpose: ' prune' })
+  for (const nodeId of ['n1', 'n1', 'n2', 'n2']) await tunnels.getCallee(nodeId, '').call(echo, null)
+  await tunnels.getCallee('n1', '').call(echo, null, { purpose: ' prune' })
   assert.deepEqual(opened, ['n1', 'n2', 'n2', 'n1 prune'])
   tunnels.close()
   await runFor(env, 1)
