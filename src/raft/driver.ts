@@ -26,7 +26,7 @@ import { openLog } from './log/open-log.js'
 import { PendingReads } from './reads.js'
 import { Saves } from './saves.js'
 import { Snapshots } from './snapshots.js'
-import { bestSuccessor, statusOf } from './status.js'
+import { bestSuccessor, buildStatus } from './status.js'
 
 /** A single-member cluster needs no heartbeats or elections, so its tick interval is multiplied by this factor. */
 const restingTicks = 50
@@ -168,7 +168,7 @@ export class RaftDriver {
   }
 
   status(): RaftStatus {
-    return statusOf(this.#core, { appliedIndex: this.#appliedIndex, isLeader: this.#isLeader() })
+    return buildStatus(this.#core, { appliedIndex: this.#appliedIndex, isLeader: this.#isLeader() })
   }
 
   /** Adds a member, by default as a learner (non-voter). Resolves once the membership change is committed. */

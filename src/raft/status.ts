@@ -1,7 +1,10 @@
 import { mayLead, type MemberId, type RaftCore } from './core/index.js'
 import type { RaftStatus } from './interfaces.js'
 
-export function statusOf(core: RaftCore, driver: Pick<RaftStatus, 'appliedIndex' | 'isLeader'>): RaftStatus {
+export function buildStatus(
+  core: RaftCore,
+  driver: Pick<RaftStatus, 'appliedIndex' | 'isLeader'>,
+): RaftStatus {
   const followers = new Map(core.followers)
   return {
     id: core.id,

@@ -129,7 +129,7 @@ export class Replica {
     if (leaderId === undefined) return undefined
     const listed = this.raft.membership.members.find(({ id }) => id === leaderId)?.context
     // Prefer the address that the leader itself sent, because the one in the log may be outdated.
-    return decodeMemberContext(this.transport.contextOf(leaderId) ?? listed ?? '')
+    return decodeMemberContext(this.transport.getContext(leaderId) ?? listed ?? '')
   }
 
   /** Writes a consistent copy of the database to `path`. It includes every entry applied before the call. */

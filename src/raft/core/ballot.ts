@@ -1,4 +1,4 @@
-import { quorumOf } from './membership.js'
+import { computeQuorum } from './membership.js'
 import type { MemberId } from './types.js'
 
 /** Tallies a candidate's votes in one election. */
@@ -9,7 +9,7 @@ export class Ballot {
   count(from: MemberId, granted: boolean, voters: readonly MemberId[]): 'won' | 'lost' | 'open' {
     if (!this.#votes.has(from)) this.#votes.set(from, granted)
     const responses = voters.map((voter) => this.#votes.get(voter))
-    const quorum = quorumOf(voters.length)
+    const quorum = computeQuorum(voters.length)
     if (responses.filter((response) => response === true).length >= quorum) return 'won'
     return responses.filter((response) => response === false).length > voters.length - quorum
       ? 'lost'

@@ -4,7 +4,7 @@ import {
   findMember,
   findWitness,
   mayLead,
-  quorumOf,
+  computeQuorum,
   voterIds,
   type MembershipChange,
   type MembershipHistory,
@@ -127,7 +127,7 @@ export class Leader {
       voter === id ? log.stable : (this.#progress.get(voter)?.match ?? 0),
     )
     matches.sort((a, b) => b - a)
-    const index = matches[quorumOf(matches.length) - 1] ?? 0
+    const index = matches[computeQuorum(matches.length) - 1] ?? 0
     const entryTerm = log.term(index)
     if (index <= log.committed || entryTerm === undefined) return log.committed
     return rules.mayCommit(entryTerm, term) ? index : log.committed
@@ -139,7 +139,7 @@ export class Leader {
     const voters = voterIds(members.current)
     const active = voters.filter((voter) => voter === id || this.#progress.get(voter)?.wasHeard === true)
     for (const progress of this.#progress.values()) progress.wasHeard = false
-    return active.length >= quorumOf(voters.length)
+    return active.length >= computeQuorum(voters.length)
   }
 
   tick(): void {
@@ -287,7 +287,7 @@ export class Leader {
       voter === id ? this.#readSequence : (this.#progress.get(voter)?.readSequence ?? 0),
     )
     sequences.sort((a, b) => b - a)
-    const confirmed = sequences[quorumOf(sequences.length) - 1] ?? 0
+    const confirmed = sequences[computeQuorum(sequences.length) - 1] ?? 0
     const waiting: PendingRead[] = []
     for (const read of this.#reads) {
       if (read.sequence > confirmed) waiting.push(read)

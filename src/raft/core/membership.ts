@@ -42,7 +42,7 @@ export function voterIds(membership: RaftMembership): MemberId[] {
 }
 
 /** Returns the size of a majority of `voterCount` voters. */
-export function quorumOf(voterCount: number): number {
+export function computeQuorum(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1
 }
 

@@ -107,7 +107,7 @@ export class SqliteLog implements LogStorage {
     this.#lastIndex = entries.at(-1)?.index ?? snapshot.index
     this.#stagedIndex = staged?.index ?? 0
     this.#hardState = hardState
-    this.#otherKinds = otherKindsOf(entries)
+    this.#otherKinds = listOtherKinds(entries)
     const oldest = await this.#db.read('SELECT min(entry_index) AS first FROM raft_entries')
     const first = oldest[0]?.['first']
     this.#firstIndex = typeof first === 'number' ? first : this.#lastIndex + 1
@@ -140,7 +140,7 @@ export class SqliteLog implements LogStorage {
     const { term, votedFor, commit } = batch.hardState
     ops.push({ sql: putHardState, params: [term, votedFor ?? null, commit] })
     this.#hardState = batch.hardState
-    this.#otherKinds = [...this.#otherKinds, ...otherKindsOf(batch.entries)]
+    this.#otherKinds = [...this.#otherKinds, ...listOtherKinds(batch.entries)]
     return this.#write(ops)
   }
 
@@ -213,7 +213,7 @@ export class SqliteLog implements LogStorage {
 
 type IndexedKind = readonly [index: number, kind: number]
 
-function otherKindsOf(entries: readonly Entry[]): readonly IndexedKind[] {
+function listOtherKinds(entries: readonly Entry[]): readonly IndexedKind[] {
   return entries.filter(({ kind }) => kind !== 'data').map(({ index, kind }) => [index, kindNumbers[kind]])
 }
 

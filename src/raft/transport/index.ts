@@ -1,4 +1,4 @@
 export { memberRemovedText, PeerClose, type PeerConnection } from './connection.js'
 export type { Dial } from './dialing.js'
 export { PeerTransport } from './peer-transport.js'
-export { refusalOf } from './peer-identity.js'
+export { findPeerRefusal } from './peer-identity.js'

@@ -150,7 +150,7 @@ function readEntries(from: ByteReader, prevIndex: number): Entry[] {
   for (let index = prevIndex + 1; index <= prevIndex + count; index++) {
     const kind = entryKinds[from.byte()]
     if (kind === undefined) throw new MalformedError('an entry of an unknown kind')
-    const entry = { index, kind, term: from.number(), data: copyOf(from.bytes()) }
+    const entry = { index, kind, term: from.number(), data: copyBytes(from.bytes()) }
     if (kind === 'membership') checkMembershipEntry(entry)
     entries.push(entry)
   }
@@ -158,7 +158,7 @@ function readEntries(from: ByteReader, prevIndex: number): Entry[] {
 }
 
 /** Copies the payload, because the log keeps entries for a long time. A view would retain the whole socket buffer. */
-function copyOf(bytes: Buffer): Buffer {
+function copyBytes(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length)
   bytes.copy(copy)
   return copy

@@ -24,7 +24,7 @@ export interface Listener {
  * Checks that a connecting node may act as the Raft member that it claims to be. Returns the reason to refuse it, or
  * undefined. A manager may claim an unknown member ID, because our membership list may be out of date.
  */
-export function refusalOf(
+export function findPeerRefusal(
   { from, to, context }: Pick<Hello, 'from' | 'to' | 'context'>,
   { nodeId, isWitness, isDemoted = false }: PeerNode,
   { id, nodeIdOf }: Listener,

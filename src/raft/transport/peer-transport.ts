@@ -8,7 +8,7 @@ import { transportVersion, type Hello } from './frames.js'
 import { Inbound, type InboundHost } from './inbound.js'
 import { Peer } from './peer.js'
 import { streamSnapshot } from './snapshot-sender.js'
-import { refusalOf, type Listener, type PeerNode } from './peer-identity.js'
+import { findPeerRefusal, type Listener, type PeerNode } from './peer-identity.js'
 
 /** Receives the messages of a transport. `RaftDriver` implements it. */
 export interface Receiver {
@@ -31,7 +31,7 @@ export interface PeerTransportOptions extends Listener {
 /**
  * Carries Raft messages between members. Each pair of members has one connection per direction, and each snapshot is
  * sent on a separate connection. The cluster port admits managers and the witness (a vote-only member).
- * `refusalOf` then checks that the caller may act as the Raft member it claims to be.
+ * `findPeerRefusal` then checks that the caller may act as the Raft member it claims to be.
  */
 export class PeerTransport implements Transport {
   readonly #env: Env
@@ -55,7 +55,7 @@ export class PeerTransport implements Transport {
     this.#options = options
     this.#inboundHost = {
       id: options.id,
-      check: (hello, node) => refusalOf(hello, node, options, this.#membership),
+      check: (hello, node) => findPeerRefusal(hello, node, options, this.#membership),
       onHello: (inbound, hello) => this.#onHello(inbound, hello),
       onMessages: (messages) => this.#receiver?.receive(messages),
       onSnapshot: (message, content) => this.#onSnapshot(message, content),
@@ -81,7 +81,7 @@ export class PeerTransport implements Transport {
    * Returns a member's node ID and address (its context), from its last `Hello` frame or else from the Raft membership.
    * Undefined for an unknown member.
    */
-  contextOf(id: MemberId): string | undefined {
+  getContext(id: MemberId): string | undefined {
     return this.#learned.get(id) ?? findMember(this.#membership, id)?.context
   }
 
@@ -94,7 +94,7 @@ export class PeerTransport implements Transport {
     message: MessageOf<'snapshot'>,
     content: AsyncIterable<Uint8Array>,
   ): Promise<void> {
-    const member = this.#memberOf(to)
+    const member = this.#getMember(to)
     if (member === undefined || this.#stopped) throw new Error(`there is no way to ${to}`)
     const connection = await connectTo(this.#env, this.#options.dial, member)
     this.#snapshots.set(connection, to)
@@ -115,7 +115,7 @@ export class PeerTransport implements Transport {
     }
     for (const id of membership.removedIds) this.#learned.delete(id)
     for (const [id, peer] of this.#peers) {
-      const member = this.#memberOf(id)
+      const member = this.#getMember(id)
       if (member !== undefined) {
         peer.update(member)
         continue
@@ -140,14 +140,14 @@ export class PeerTransport implements Transport {
   /** Aborts the snapshot transfers to removed members, which must receive no more state. */
   #endSnapshots(): void {
     for (const [connection, to] of this.#snapshots)
-      if (this.#memberOf(to) === undefined) connection.close(PeerClose.Removed, memberRemovedText)
+      if (this.#getMember(to) === undefined) connection.close(PeerClose.Removed, memberRemovedText)
   }
 
   #peer(to: MemberId): Peer | undefined {
     if (this.#stopped) return undefined
     const known = this.#peers.get(to)
     if (known !== undefined) return known
-    const member = this.#memberOf(to)
+    const member = this.#getMember(to)
     if (member === undefined) return undefined
     const { id, context, dial, onRemoved } = this.#options
     const peer = new Peer(
@@ -166,8 +166,8 @@ export class PeerTransport implements Transport {
     return peer
   }
 
-  #memberOf(id: MemberId): Member | undefined {
-    const context = this.contextOf(id)
+  #getMember(id: MemberId): Member | undefined {
+    const context = this.getContext(id)
     if (context === undefined) return undefined
     return { id, kind: findMember(this.#membership, id)?.kind ?? 'learner', context }
   }
@@ -180,7 +180,7 @@ export class PeerTransport implements Transport {
   /** Closes an incoming connection if the new membership no longer permits its sender. */
   #recheck(inbound: Inbound): void {
     if (inbound.hello === undefined) return
-    const refusal = refusalOf(inbound.hello, inbound.node, this.#options, this.#membership)
+    const refusal = findPeerRefusal(inbound.hello, inbound.node, this.#options, this.#membership)
     if (refusal !== undefined) inbound.close(refusal.code, refusal.reason)
   }
 
@@ -193,7 +193,7 @@ export class PeerTransport implements Transport {
     if (findMember(this.#membership, hello.from)?.context === hello.context) this.#learned.delete(hello.from)
     else this.#learned.set(hello.from, hello.context)
     const peer = this.#peers.get(hello.from)
-    const member = this.#memberOf(hello.from)
+    const member = this.#getMember(hello.from)
     if (peer === undefined || member === undefined) return
     peer.update(member)
     peer.retryNow()

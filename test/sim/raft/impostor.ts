@@ -1,6 +1,6 @@
 import { RefusedMessageError } from '../../../src/raft/core/index.js'
 import type { MemberId, Message, RaftDriver } from '../../../src/raft/index.js'
-import { refusalOf } from '../../../src/raft/transport/index.js'
+import { findPeerRefusal } from '../../../src/raft/transport/index.js'
 import type { SimulationContext } from './context.js'
 
 /** An attacker that has a member's certificate and tries to become leader. It passes the cluster port's checks. */
@@ -26,7 +26,7 @@ export class Impostor {
     const hello = { from, to: target.id, context: thief.id }
     const listener = { id: target.id, nodeIdOf: (context: string) => context }
     oracle.counts.forgeries++
-    if (refusalOf(hello, node, listener, driver.membership) !== undefined) return
+    if (findPeerRefusal(hello, node, listener, driver.membership) !== undefined) return
     try {
       driver.receive([this.#message(driver, from, target.id)])
     } catch (error) {
