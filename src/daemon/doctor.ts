@@ -17,7 +17,7 @@ import { packageVersion } from '../env/package-version.js'
 import { getCluster } from '../model/cluster/cluster-of.js'
 import { defaultClusterPort, parseHostPort, type HostPort } from '../node/cluster-port/addresses.js'
 import type { Node } from '../node/node.js'
-import { countManagers, managersIn } from '../routes/manager-count.js'
+import { countManagers, listManagers } from '../routes/manager-count.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig } from './config.js'
 
@@ -136,7 +136,7 @@ async function readQuorum(env: Env, node: Node): Promise<Facts['quorum']> {
     () => false,
   )
   const hasLeader = (await inTime(env, replyTimeoutMs, leading)) === true
-  const managers = managersIn(manager).map(({ node: { id, description }, status }) => ({
+  const managers = listManagers(manager).map(({ node: { id, description }, status }) => ({
     name: description?.Hostname ?? id,
     ...status,
   }))

@@ -6,7 +6,7 @@ import { findMismatch } from '../model/validation/structure.js'
 import type { SendOptions } from '../client/client.js'
 import { replies } from './replies.js'
 import type { AnswerOf, CallArguments, ApiRoute } from './schema/index.js'
-import { splitRoute, urlOf } from './schema/route-name.js'
+import { splitRoute, buildUrl } from './schema/route-name.js'
 
 /** The part of the client that `call` needs. */
 export type Api = Pick<DaemonClient, 'json'>
@@ -26,12 +26,12 @@ export function call<R extends ApiRoute>(
   ...request: CallArguments<R, Options>
 ): Promise<AnswerOf<R>>
 export async function call(api: Api, route: ApiRoute, request: AnyRequest = {}): Promise<unknown> {
-  return replyOf(route, await api.json(splitRoute(route)[0], urlOf(route, request), request))
+  return checkReply(route, await api.json(splitRoute(route)[0], buildUrl(route, request), request))
 }
 
 /** Checks a value that has the schema of a route's reply. @throws {Error} if it does not match. */
-export function replyOf<R extends ApiRoute>(route: R, reply: unknown): AnswerOf<R>
-export function replyOf(route: ApiRoute, reply: unknown): unknown {
+export function checkReply<R extends ApiRoute>(route: R, reply: unknown): AnswerOf<R>
+export function checkReply(route: ApiRoute, reply: unknown): unknown {
   const mismatch = findMismatch(replies[route] ?? {}, reply)
   if (mismatch === undefined) return reply
   throw unexpected(route, `: ${mismatch}`)
@@ -48,7 +48,7 @@ export function open(
   route: ApiRoute,
   request: AnyRequest = {},
 ): Promise<EngineStream> {
-  return api.open(splitRoute(route)[0], urlOf(route, request), request)
+  return api.open(splitRoute(route)[0], buildUrl(route, request), request)
 }
 
 /** @throws {Error} if skepd's reply does not match the shape. */

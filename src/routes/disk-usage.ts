@@ -73,11 +73,11 @@ function sums(usage: Usage, isVerbose: boolean) {
   const sum = (
     items: readonly Item[],
     shown: readonly object[] | null | undefined,
-    total = sizeOf(items),
+    total = sumSizes(items),
   ) => ({
     ActiveCount: items.filter(({ isActive }) => isActive).length,
     TotalCount: items.length,
-    Reclaimable: total - sizeOf(items.filter(({ isActive }) => isActive)),
+    Reclaimable: total - sumSizes(items.filter(({ isActive }) => isActive)),
     TotalSize: total,
     ...(isVerbose && { Items: shown ?? [] }),
   })
@@ -90,4 +90,4 @@ function sums(usage: Usage, isVerbose: boolean) {
   }
 }
 
-const sizeOf = (items: readonly Item[]): number => items.reduce((total, { size }) => total + size, 0)
+const sumSizes = (items: readonly Item[]): number => items.reduce((total, { size }) => total + size, 0)

@@ -95,7 +95,7 @@ export class DrainPlanner {
     const targets: Target[] = []
     const reasons = new Set<string>()
     let volumes: readonly string[] = []
-    for (const node of this.#candidatesFor(copy)) {
+    for (const node of this.#listCandidates(copy)) {
       try {
         const names = checkMove(view, copy.source, this.#node, node)
         targets.push(await this.#checkTarget(names, node))
@@ -138,7 +138,7 @@ export class DrainPlanner {
   }
 
   /** Returns the other nodes that take tasks: first those without a copy of the volume, then those with few tasks. */
-  #candidatesFor(copy: LocalVolume): readonly Node[] {
+  #listCandidates(copy: LocalVolume): readonly Node[] {
     const view = this.#view
     const takesTasks = (node: Node) => node.id !== this.#node.id && !node.witness && acceptsTasks(node)
     return view.nodes
@@ -170,14 +170,14 @@ export class DrainPlanner {
       // Replace only files that Skep knows to be outdated. The node refuses the move if it has others.
       replace ||= there !== undefined && !isCurrent(there) && !there.isNewer
     }
-    for (const replica of this.#replicasOf(volumes)) {
+    for (const replica of this.#listReplicas(volumes)) {
       const apart = view.localVolumes
         .by('replica', replica)
         .find((copy) => ![this.#node.id, node.id].includes(copy.nodeId) && mayMount(view, replica, copy))
       if (apart !== undefined)
         throw wrongState(`${replica} also uses ${volumeKey(apart)} on ${hostnameOfCopy(view, apart)}`)
     }
-    const tasks = this.#tasksOf(volumes, node.id)
+    const tasks = this.#listTasks(volumes, node.id)
     for (const task of tasks) {
       const assumed = [...this.#assumed, ...tasks]
       const obstacles = await listNodeObstacles(this.#env, this.#store, task, node.id, this.#signal, assumed)
@@ -188,11 +188,11 @@ export class DrainPlanner {
   }
 
   #assume(volumes: readonly string[], targets: readonly Target[]): Move {
-    for (const { nodeId } of targets.slice(0, 1)) this.#assumed.push(...this.#tasksOf(volumes, nodeId))
-    return { volumes, users: this.#replicasOf(volumes), targets }
+    for (const { nodeId } of targets.slice(0, 1)) this.#assumed.push(...this.#listTasks(volumes, nodeId))
+    return { volumes, users: this.#listReplicas(volumes), targets }
   }
 
-  #replicasOf(volumes: readonly string[]): readonly string[] {
+  #listReplicas(volumes: readonly string[]): readonly string[] {
     const replicas = volumes.flatMap(
       (name) => findCopy(this.#view, parseVolumeName(name), this.#node.id)?.users ?? [],
     )
@@ -200,14 +200,14 @@ export class DrainPlanner {
   }
 
   /** Returns the tasks that follow the volumes, as if they already ran on another node. */
-  #tasksOf(volumes: readonly string[], nodeId: string): readonly Task[] {
-    const replicas = this.#replicasOf(volumes)
+  #listTasks(volumes: readonly string[], nodeId: string): readonly Task[] {
+    const replicas = this.#listReplicas(volumes)
     const tasks = volumes.flatMap((name) =>
       this.#view.tasks.by('localVolume', volumeKey(parseVolumeName(name))),
     )
     return [...new Set(tasks)]
       .filter((task) => isLive(task) && isActiveTask(task) && replicas.includes(replicaName(task)))
-      .map((task) => placedOn(task, nodeId))
+      .map((task) => withNode(task, nodeId))
   }
 
   async #forecast(task: Task, moves: readonly Move[]): Promise<Forecast> {
@@ -254,7 +254,7 @@ export class DrainPlanner {
       return isMovable || data === ''
         ? forecast(outcome, 'no other node can run it')
         : { ...forecast(outcome, data), leavesData: true }
-    this.#assumed.push(placedOn(task, emptiest.nodeId))
+    this.#assumed.push(withNode(task, emptiest.nodeId))
     const hostnames = others.map(({ hostname }) => hostname)
     return data === ''
       ? forecast('move', '', hostnames)
@@ -271,6 +271,6 @@ export class DrainPlanner {
   }
 }
 
-function placedOn(task: Task, nodeId: string): Task {
+function withNode(task: Task, nodeId: string): Task {
   return { ...task, nodeId, status: { ...task.status, state: TaskState.Running } }
 }

@@ -122,7 +122,7 @@ const buildKit = '2'
 export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
   intercept(app, relayedRoutes.build, async (request, reply) => {
     const { pathname, searchParams } = new URL(request.url, 'http://engine')
-    const ended = endOf(reply)
+    const ended = waitForResponseEnd(reply)
     const ref = searchParams.get('version') === buildKit ? null : searchParams.get('networkmode')
     const isBuilt =
       ref !== null &&
@@ -140,7 +140,7 @@ export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }:
  * Resolves when the response is complete or the client has disconnected. Cancels the build when the client half-closes,
  * because the engine would otherwise notice Ctrl+C only at the build's next output.
  */
-function endOf({ raw }: FastifyReply): Promise<void> {
+function waitForResponseEnd({ raw }: FastifyReply): Promise<void> {
   onHalfClose(raw, () => raw.destroy())
   return new Promise((resolve) => raw.once('close', resolve))
 }

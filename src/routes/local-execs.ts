@@ -3,7 +3,7 @@ import { Type } from 'typebox'
 import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/validation/shape.js'
 import type { HostEngine } from '../worker/engine/interface.js'
-import { contentOf } from './http/engine.js'
+import { parseBody } from './http/engine.js'
 
 /** The number of exec IDs to remember. The oldest are dropped, because their clients have almost certainly gone. */
 export const maxExecs = 10_000
@@ -49,7 +49,7 @@ export class LocalExecs {
     const [, id] = inspectPath.exec(path) ?? []
     if (id === undefined || this.#started.has(id)) return
     const response = await this.#engine.call({ method: 'GET', path: `/exec/${id}/json` })
-    const exec = response.status === 200 ? contentOf(response) : undefined
+    const exec = response.status === 200 ? parseBody(response) : undefined
     if (!execShape.validate(exec) || this.#started.has(id)) return
     if ((exec.OpenStdout || exec.OpenStderr) && (exec.Pid > 0 || exec.CanRemove))
       throw new SwarmError(

@@ -4,7 +4,7 @@ import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../worker/engine/swa
 import type { Env } from '../env/env.js'
 import { overlayOptions } from '../model/networks/data-path-network.js'
 import type { NetworkInspect } from './convert/network.js'
-import { contentOf, latestResponse } from './http/engine.js'
+import { parseBody, latestResponse } from './http/engine.js'
 import type { LocalNetwork } from './find-network.js'
 
 /**
@@ -18,7 +18,7 @@ export async function localNetworks(
   query = '',
 ): Promise<readonly LocalNetwork[]> {
   try {
-    const networks = contentOf(await engine.ask(`/networks${query}`)) as readonly NetworkInspect[] | null
+    const networks = parseBody(await engine.ask(`/networks${query}`)) as readonly NetworkInspect[] | null
     const rank = ({ Driver }: NetworkInspect) => Number(Driver === driverName)
     return (networks ?? [])
       .toSorted((a, b) => rank(a) - rank(b))
@@ -38,7 +38,7 @@ export async function localNetwork(
 ): Promise<NetworkInspect | undefined> {
   const path = `/networks/${encodeURIComponent(id)}${verbose ? '?verbose=true' : ''}`
   const response = await latestResponse(engine, path)
-  return response && asCurrent(contentOf(response) as NetworkInspect)
+  return response && asCurrent(parseBody(response) as NetworkInspect)
 }
 
 /** The engine drivers that can back an overlay network: Skep's own, or `bridge` on nodes without overlay support. */

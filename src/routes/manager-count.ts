@@ -5,7 +5,7 @@ import type { SwarmState } from './schema/types.js'
 export type ManagerCount = SwarmState['managers']
 
 /** Returns each manager's node and status. Filters out workers first, because asking Raft about every node is slow. */
-export function managersIn(
+export function listManagers(
   manager: ManagerReader,
 ): readonly { readonly node: Node; readonly status: ManagerStatus }[] {
   return manager.view.nodes
@@ -19,7 +19,7 @@ export function managersIn(
 
 /** Counts all managers, and those that this manager sees as reachable. */
 export function countManagers(manager: ManagerReader): ManagerCount {
-  const managers = managersIn(manager)
+  const managers = listManagers(manager)
   const total = managers.length
   const reachable = managers.filter(({ status }) => status.reachability === 'reachable').length
   return { total, reachable, spare: reachable - (Math.floor(total / 2) + 1) }

@@ -10,7 +10,7 @@ import { getHostname } from '../model/objects.js'
 import { volumeCalls } from '../wire/calls/volume-calls.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
-import { inspectorOf } from './local-volumes/list.js'
+import { createInspector } from './local-volumes/list.js'
 import { pathOperations as operations } from './schema/path.js'
 import { serve } from './serve.js'
 
@@ -38,7 +38,7 @@ export function pathRoutes(app: FastifyInstance, context: RouteContext): void {
     const nodes = fitting.length > 0 ? fitting : all
     const asked = mapLimit(nodes, nodesAtOnce, async (node) => {
       const named = { nodeId: node.id, hostname: getHostname(node) }
-      const facts = await inspectorOf(context.env, access)(node, names.map(parseVolumeName))
+      const facts = await createInspector(context.env, access)(node, names.map(parseVolumeName))
       if (facts === undefined) return named
       const where = (test: (data: DataFacts) => boolean) =>
         facts.flatMap((data, at) => (test(data) ? (names[at] ?? []) : []))

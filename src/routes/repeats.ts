@@ -24,7 +24,7 @@ export function keyCheck(operation: Operation) {
     const parameter = refused.find((name) => headers[name.toLowerCase()])
     if (parameter !== undefined)
       throw invalidInput({ parameter }, 'unknown', 'would have no effect on this request: leave it out')
-    access.key = keyOf(request)
+    access.key = getRequestKey(request)
     if (!(await findEarlier(access)) || operation.repeats === 'answered') return
     return answerRepeat(operation, reply)
   }
@@ -78,7 +78,14 @@ export async function writeOnce<T>(
   return access.earlier ? { earlier: access.earlier } : { result: await write(await access.manager()) }
 }
 
-function keyOf({ access, headers, method, url, query, rawBody }: FastifyRequest): RequestKey | undefined {
+function getRequestKey({
+  access,
+  headers,
+  method,
+  url,
+  query,
+  rawBody,
+}: FastifyRequest): RequestKey | undefined {
   const sent = headers[keyHeader.toLowerCase()]
   if (!sent) return undefined
   const hash = createHash('sha256').update(JSON.stringify([access.caller.name, sent]))

@@ -11,18 +11,18 @@ interface Schema extends Structure {
 export const replies: Readonly<Record<string, Structure>> = Object.fromEntries(
   operations.flatMap(({ route, responses }) => {
     const [response] = Object.values<string | { readonly schema: object }>(responses)
-    return typeof response === 'object' ? [[route, structureOf(response.schema)]] : []
+    return typeof response === 'object' ? [[route, getStructure(response.schema)]] : []
   }),
 )
 
-function structureOf(schema: Schema): Structure {
+function getStructure(schema: Schema): Structure {
   const { type, nullable, required, properties, additionalProperties, patternProperties = {} } = schema
   const items = schema.items ?? Object.values(patternProperties)[0] ?? additionalProperties
   return {
     type,
     nullable,
     required,
-    properties: properties && mapValues(properties, structureOf),
-    items: typeof items === 'object' ? structureOf(items) : undefined,
+    properties: properties && mapValues(properties, getStructure),
+    items: typeof items === 'object' ? getStructure(items) : undefined,
   }
 }

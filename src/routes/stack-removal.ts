@@ -12,7 +12,7 @@ import type { RequestAccess } from './access/request-access.js'
 import type { RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { listVolumes } from './local-volumes/list.js'
-import { fateOf, specsOfStack, type VolumeOwner } from './local-volumes/of-stack.js'
+import { decideVolumeAction, specsOfStack, type VolumeOwner } from './local-volumes/of-stack.js'
 import { deleteCopies } from './local-volumes/remove.js'
 import { awaitOutcome, type WaitingRequest } from './progress/wait.js'
 import { writeOnce } from './repeats.js'
@@ -114,7 +114,9 @@ async function findVolumes(
 ) {
   const { wholeView } = await access.manager()
   const listed = await listVolumes(access, wholeView, { skipSizes })
-  const fates = new Map(listed.volumes.map((volume) => [volume, fateOf(wholeView, owner, volume)]))
+  const fates = new Map(
+    listed.volumes.map((volume) => [volume, decideVolumeAction(wholeView, owner, volume)]),
+  )
   const own = listed.volumes.filter((volume) => fates.get(volume))
   // Only its name ties such a volume to the stack, which is too little to delete it.
   const setAside = { action: 'leave', note: 'it has the files from before a restore or a move' } as const

@@ -20,7 +20,7 @@ import { toVerdict } from './convert/deployment.js'
 import { stringifyExact } from './convert/json.js'
 import { invalidInput } from './decode/strict.js'
 import { localNetworks } from './local-networks.js'
-import { inspectorOf } from './local-volumes/list.js'
+import { createInspector } from './local-volumes/list.js'
 import { sendJson, sendList } from './http/response.js'
 import { isNetworkPlugin, takenNames } from './networks/create.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
@@ -93,7 +93,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map((one) =>
           described(view, one),
         ),
-        stack: specsOf(state),
+        stack: toStackSpec(state),
       }
       return Buffer.from(stringifyExact(deployment))
     }
@@ -151,7 +151,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   const { control, view, wholeView } = manager
   const draft = await draftOf(view)
   const { stack, warnings = [] } = draft
-  const args = await deploymentOf(context, request, manager, draft)
+  const args = await buildDeployArguments(context, request, manager, draft)
   const { basis, changes, effects = [] } = await control.deployStack({ ...args, dryRun: true })
   const unplaced = await findUnplaced(context, access, { view: wholeView, clock: manager.clock }, changes)
   const notes = await checkData(context.env, access, view, stack)
@@ -178,7 +178,7 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
   const { name } = access.caller
   const { result, earlier } = await writeOnce(request, async (manager) => {
     const draft = await draftOf(manager.view)
-    const args = await deploymentOf(context, request, manager, draft)
+    const args = await buildDeployArguments(context, request, manager, draft)
     await checkData(context.env, access, manager.view, draft.stack)
     const stored = await manager.control.deployStack({
       ...args,
@@ -263,7 +263,7 @@ function earlierStack(
 ): WantedStack {
   const found = findInHistory(view, params.id, query.deployment)
   return {
-    stack: specsOf(found),
+    stack: toStackSpec(found),
     model: found.model,
     prune: true,
     leaveData: query.leaveData,
@@ -276,7 +276,13 @@ function earlierStack(
  * Converts a stored deployment back to a stack. It needs no configs or secrets, because those of its services still
  * exist.
  */
-function specsOf({ networks, services, dependencies, composeServices = [], sources }: StackState): StackSpec {
+function toStackSpec({
+  networks,
+  services,
+  dependencies,
+  composeServices = [],
+  sources,
+}: StackState): StackSpec {
   return {
     networks,
     configs: [],
@@ -290,7 +296,7 @@ function specsOf({ networks, services, dependencies, composeServices = [], sourc
 
 async function checkData(env: Env, access: RequestAccess, view: View, { services, homes = [] }: StackSpec) {
   const { checkStackData } = await import('../manager/data/check-stack.js')
-  return checkStackData(view, services, homes, inspectorOf(env, access))
+  return checkStackData(view, services, homes, createInspector(env, access))
 }
 
 function completed(body: StackBody): StackSpec {
@@ -327,7 +333,7 @@ function toDependency({
 }
 
 /** Returns the arguments of `deployStack`. A deployer's stack must pass its checks before any node is asked about it. */
-async function deploymentOf(
+async function buildDeployArguments(
   context: RouteContext,
   { access, params }: StackRequest,
   { control, view, wholeView }: CallerManager,

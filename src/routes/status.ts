@@ -34,7 +34,7 @@ import { countManagers, type ManagerCount } from './manager-count.js'
 import type { SiteResponse } from './schema/sites.js'
 import { statusOperations as operations } from './schema/status.js'
 import type { SwarmState } from './schema/types.js'
-import { cronStateOf } from './services/cron.js'
+import { describeCronState } from './services/cron.js'
 import { revisionEntries } from './services/history.js'
 import { serve } from './serve.js'
 import { toOutcome } from '../model/stacks/deployment.js'
@@ -52,14 +52,14 @@ export function statusRoutes(app: FastifyInstance, { backend, env }: RouteContex
     const facts = problemFacts(env, manager, hasLeader)
     const services = selectServices(view, name)
     const { findProblems, getConfirmedPhase } = await loadProblems()
-    const found = findProblems(facts, name === '' ? undefined : scopeOf(view, name, services))
+    const found = findProblems(facts, name === '' ? undefined : getScope(view, name, services))
     const portProblem = name === '' ? backend.userPortProblem?.() : undefined
     const ofPort = portProblem === undefined ? [] : [{ text: portProblem, services: [] }]
     const problems = { ...found, warnings: [...ofPort, ...found.warnings] }
     const states = describeServices(env, facts, services, name !== '')
     const managers = countManagers(manager)
-    const downNodes = nodesIn(view, 'down')
-    const disconnectedNodes = nodesIn(view, 'disconnected')
+    const downNodes = listNodes(view, 'down')
+    const disconnectedNodes = listNodes(view, 'disconnected')
     return sendJson(reply, {
       converged: problems.open.length === 0,
       summary: [
@@ -114,7 +114,7 @@ export function describeServices(
       outcome: toOutcome(judgeService(view, service, nowMs).state),
     }
     const dataMounts = isNamed ? dataTargets(service.spec) : []
-    const cron = cronStateOf(service, env.nowMs())
+    const cron = describeCronState(service, env.nowMs())
     const sites = facts.parts.flatMap((part) => part.siteStates?.(facts, service) ?? []).map(describeSite)
     return {
       ...describe(view, service, shownState(service, state)),
@@ -159,7 +159,7 @@ export function problemFacts(
 }
 
 /** A stack's scope includes its removed services, because they may have left data behind. */
-export function scopeOf(view: View, name: string, services: readonly Service[]): ProblemScope {
+export function getScope(view: View, name: string, services: readonly Service[]): ProblemScope {
   const names = new Set(services.map(({ spec }) => spec.Name))
   const isStack = services.some((service) => getStackName(service) === name)
   const wasInStack = (other: string) =>
@@ -263,7 +263,7 @@ function worstFirst(a: Described, b: Described): number {
   return rank(b) - rank(a) || (a.serviceName < b.serviceName ? -1 : 1)
 }
 
-function nodesIn(view: View, state: NodeState) {
+function listNodes(view: View, state: NodeState) {
   return view.nodes
     .list()
     .filter(({ status }) => status.state === state)

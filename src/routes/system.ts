@@ -6,7 +6,7 @@ import type { RouteContext } from './context.js'
 import { omitEmpty } from './convert/meta.js'
 import { toClusterInfo, unknownCluster } from './convert/swarm.js'
 import { sendUnchecked } from './http/response.js'
-import { contentOf, latestResponse } from './http/engine.js'
+import { parseBody, latestResponse } from './http/engine.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
 import { systemOperations as operations } from './schema/system.js'
 import type { NodeStatus } from '../node/status.js'
@@ -56,7 +56,7 @@ function swarmHeader({ state, controlAvailable }: NodeStatus): string {
 async function version({ engine, daemon }: Backend, asksEngine: boolean): Promise<Json> {
   const latest = asksEngine ? await latestResponse(engine, '/version') : undefined
   const response =
-    latest === undefined ? { Version: daemon.version, Os: 'linux' } : (contentOf(latest) as Json)
+    latest === undefined ? { Version: daemon.version, Os: 'linux' } : (parseBody(latest) as Json)
   const versions = { ApiVersion: maxApiVersion, MinAPIVersion: minApiVersion }
   const components = Array.isArray(response.Components) ? (response.Components as readonly Json[]) : []
   return {
@@ -79,7 +79,7 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   // This comes last, because a node that retries its start can become `pending` again while the engine responds.
   await swarm.settled()
   const own = swarmInfo(swarm)
-  const response = latest === undefined ? withoutEngine(daemon) : (contentOf(latest) as Json)
+  const response = latest === undefined ? withoutEngine(daemon) : (parseBody(latest) as Json)
   const { Swarm: _engines, Warnings: engineWarnings, ...rest } = response
   const warnings = [
     ...(Array.isArray(engineWarnings) ? (engineWarnings as readonly string[]) : []),

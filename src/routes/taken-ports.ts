@@ -36,7 +36,9 @@ export async function checkPortsAreFree(
       ...view.services.unsorted().flatMap((service) => keptPorts(view, service)),
     ].map(publishedText),
   )
-  const wanted = specs.flatMap(portsOf).filter(({ port }) => port.port > 0 && !published.has(portText(port)))
+  const wanted = specs
+    .flatMap(listPorts)
+    .filter(({ port }) => port.port > 0 && !published.has(portText(port)))
   if (wanted.length === 0) return
   const request = wanted.map(({ port }) => port)
   const nodes = view.nodes.list().filter((node) => node.status.state === 'ready' && isRealNode(node))
@@ -67,7 +69,7 @@ export async function checkPortsAreFree(
   }
 }
 
-function portsOf({ Name: name = '', Labels, EndpointSpec }: ServiceSpec) {
+function listPorts({ Name: name = '', Labels, EndpointSpec }: ServiceSpec) {
   const publishAddrsFor = publishAddrsOfPorts(readValidLabel(Labels, 'skep.publish-addr') ?? [])
   return (EndpointSpec?.Ports ?? []).map(({ PublishedPort = 0, TargetPort = 0, Protocol, PublishMode }) => {
     const [protocol, isHostMode] = [Protocol || 'tcp', PublishMode === 'host']

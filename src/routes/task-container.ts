@@ -19,16 +19,16 @@ const leastDigits = 12
 export function locate(view: View, reference: string): TaskContainer | undefined {
   const name = reference.replace(/^\//, '')
   const byName = view.tasks.get(name.slice(name.lastIndexOf('.') + 1))
-  if (byName !== undefined && taskName(byName) === name) return containerOf(byName)
+  if (byName !== undefined && taskName(byName) === name) return getTaskContainer(byName)
   if (name.length < leastDigits || !/^[0-9a-f]+$/.test(name)) return undefined
   const found = view.tasks
     .unsorted()
     .filter(({ status }) => status.container?.containerId.startsWith(name) === true)
   const [task] = found
-  return task !== undefined && found.length === 1 ? containerOf(task) : undefined
+  return task !== undefined && found.length === 1 ? getTaskContainer(task) : undefined
 }
 
-function containerOf(task: Task): TaskContainer | undefined {
+function getTaskContainer(task: Task): TaskContainer | undefined {
   const { nodeId, status } = task
   const containerId = status.container?.containerId
   return nodeId === undefined || !containerId ? undefined : { nodeId, task, containerId }

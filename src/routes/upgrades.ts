@@ -9,7 +9,7 @@ import type { BrowserGuard } from './http/browsers.js'
 import { checkVersionRange, splitVersion } from './http/versions.js'
 import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
-import { webSocketRouteOf, type WebSockets } from './web-sockets.js'
+import { findWebSocketRoute, type WebSockets } from './web-sockets.js'
 import { pathPattern, splitRoute } from './schema/route-name.js'
 import { undefinedRoute } from './access/roles.js'
 import { relayedRoutes } from './schema/engine/routes.js'
@@ -70,7 +70,7 @@ async function prepare(
 ): Promise<(() => void | Promise<void>) | undefined> {
   const { version, path } = splitVersion(request.url ?? '/')
   const [pathname = ''] = path.split('?')
-  const webSocketRoute = webSocketRouteOf(request, pathname)
+  const webSocketRoute = findWebSocketRoute(request, pathname)
   if (webSocketRoute !== undefined) {
     const access = await accessCheck.enter(request, webSocketRoute)
     return () => webSockets.accept(access, request, socket, head, path)

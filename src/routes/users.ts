@@ -42,7 +42,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     const { name, role, stacks = [], lifetimeSeconds, csr: csrPem, replace = false } = body
     const { view, control } = await access.manager()
     // This can be slow, so it comes first: a client that gave up later would lose the credential.
-    const inherited = await contentsOf(
+    const inherited = await listStackContents(
       access,
       view,
       stacks.filter((stack) => !view.users.get(name)?.stacks.includes(stack)),
@@ -99,7 +99,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
   })
 }
 
-async function contentsOf(access: RequestAccess, view: View, stacks: readonly string[]) {
+async function listStackContents(access: RequestAccess, view: View, stacks: readonly string[]) {
   if (stacks.length === 0) return { existing: [], warnings: [] }
   const { volumes, warnings } = await listVolumes(access, view, { skipSizes: true })
   return { existing: stacks.flatMap((stack) => stackContents(view, stack, volumes)), warnings }
@@ -140,16 +140,16 @@ function stackContents(
   stack: string,
   volumes: NodeVolumeList['volumes'],
 ): readonly StackContent[] {
-  const namesIn = (table: 'services' | 'networks' | 'secrets' | 'configs') =>
+  const listNames = (table: 'services' | 'networks' | 'secrets' | 'configs') =>
     view[table].by('stack', stack).map(({ spec }) => spec.Name)
   const isOwnReplica = (replica: string) => isNamedAfter(stack, replica)
   const { grants = [], images = [] } = view.stacks.get(stack) ?? {}
   const some = (count: number, noun: string) => (count === 0 ? [] : [counted(count, noun)])
   const contents = {
-    services: namesIn('services'),
-    networks: namesIn('networks'),
-    secrets: namesIn('secrets'),
-    configs: namesIn('configs'),
+    services: listNames('services'),
+    networks: listNames('networks'),
+    secrets: listNames('secrets'),
+    configs: listNames('configs'),
     volumes: volumes
       .filter(({ name, users }) => isNamedAfter(stack, name) || users.some(isOwnReplica))
       .map(({ name, hostname }) => `${name} on ${hostname}`),

@@ -9,7 +9,7 @@ import type { RouteContext } from './context.js'
 import { toVolume } from './convert/volume.js'
 import { forwardToEngine } from './engine.js'
 import { sendJson, sendNothing, sendUnchecked } from './http/response.js'
-import { contentOf, latestResponse, relay } from './http/engine.js'
+import { parseBody, latestResponse, relay } from './http/engine.js'
 import { Filters } from '../model/filters.js'
 import { liveReleases } from '../model/services/releases.js'
 import { lenientBoolean, objectVersion } from './http/query.js'
@@ -38,7 +38,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     async ({ access, url, query }, reply) => {
       const askEngine = async () => {
         const latest = await latestResponse(engine, url)
-        return latest === undefined ? { Warnings: [engineDownWarning] } : contentOf(latest)
+        return latest === undefined ? { Warnings: [engineDownWarning] } : parseBody(latest)
       }
       const local = (access.restriction === undefined ? await askEngine() : { Warnings: null }) as {
         readonly Volumes?: readonly object[] | null
@@ -101,7 +101,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   ) {
     return async (request: Request, reply: FastifyReply) => {
       if (request.access.restriction !== undefined) return
-      const view = await viewFor(request)
+      const view = await tryGetView(request)
       if (view !== undefined && concerns(view, request)) return
       if (inSwarm === undefined || swarm.removals === undefined) forwardToEngine(engine, request, reply)
       else await inSwarm(request, reply)
@@ -109,7 +109,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   }
 
   /** Returns a view of the store, or undefined if this node cannot read it or the API version is too old. */
-  async function viewFor({ access, apiVersion }: FastifyRequest): Promise<View | undefined> {
+  async function tryGetView({ access, apiVersion }: FastifyRequest): Promise<View | undefined> {
     const mayConcern = !isOlderThan(apiVersion, since) && swarm.status().controlAvailable
     return mayConcern ? viewIfManager(access) : undefined
   }

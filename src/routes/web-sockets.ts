@@ -20,7 +20,7 @@ const watchPath = pathPattern(watchOperation.route)
 const messageLimits = { maxPayload: 1024 * 1024, maxFragments: 256 }
 
 /** Returns the route of a request for one of Skep's WebSockets, or undefined for any other request. */
-export function webSocketRouteOf(
+export function findWebSocketRoute(
   { headers }: IncomingMessage,
   pathname: string,
 ): RouteDefinition | undefined {
@@ -40,7 +40,7 @@ export class WebSockets {
     this.#connectAs = connectAs
   }
 
-  /** Serves a request that has a `webSocketRouteOf`. `path` has no version prefix. */
+  /** Serves a request that has a `findWebSocketRoute`. `path` has no version prefix. */
   accept(access: RequestAccess, request: IncomingMessage, socket: Duplex, head: Buffer, path: string): void {
     const [pathname = ''] = path.split('?')
     const [, execId] = execPath.exec(pathname) ?? []

@@ -1,5 +1,5 @@
 import type { AnswerOf, CallArguments, ApiRoute } from '../../../src/routes/schema/index.js'
-import { splitRoute, urlOf } from '../../../src/routes/schema/route-name.js'
+import { splitRoute, buildUrl } from '../../../src/routes/schema/route-name.js'
 
 export interface Options {
   /** Aborts the call, even while its response is being read. */
@@ -36,7 +36,7 @@ function session(): string | null {
 /** Opens a WebSocket to the public API, at the address that served this page. */
 export function openSocket<R extends ApiRoute>(route: R, ...request: CallArguments<R>): WebSocket
 export function openSocket(route: ApiRoute, request?: AnyRequest): WebSocket {
-  const address = new URL(urlOf(route, request), location.href)
+  const address = new URL(buildUrl(route, request), location.href)
   address.protocol = address.protocol.replace('http', 'ws')
   const secret = session()
   return new WebSocket(address, secret === null ? [] : [sessionName, secret])
@@ -52,7 +52,7 @@ export async function open(route: ApiRoute, request: AnyRequest = {}): Promise<R
   const secret = session()
   let response: Response
   try {
-    response = await fetch(urlOf(route, request), {
+    response = await fetch(buildUrl(route, request), {
       method: splitRoute(route)[0],
       ...(signal !== undefined && { signal }),
       headers: {

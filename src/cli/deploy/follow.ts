@@ -2,7 +2,7 @@ import { tolerating, withMarkedLineBreaks, type DaemonClient } from '../../clien
 import { readLines } from '../../client/multiplexed.js'
 import { stages, type Stage } from '../../model/stacks/deployment.js'
 import type { DeploymentResponse } from '../../routes/schema/types.js'
-import { call, open, replyOf } from '../../routes/call.js'
+import { call, open, checkReply } from '../../routes/call.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'
 import type { DeployTimeout } from './timeout.js'
 import { quietMs, type Report, type ServiceDisplay } from './progress.js'
@@ -123,7 +123,7 @@ async function* reports(
   })
   for await (const line of readLines(body))
     yield toReport(
-      replyOf('GET /skep/v1/deployments/{id}', withMarkedLineBreaks<unknown>(JSON.parse(line.toString()))),
+      checkReply('GET /skep/v1/deployments/{id}', withMarkedLineBreaks<unknown>(JSON.parse(line.toString()))),
     )
 }
 

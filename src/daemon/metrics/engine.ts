@@ -1,5 +1,5 @@
 import type { HostEngine } from '../../worker/engine/interface.js'
-import { contentOf, latestResponse } from '../../routes/http/engine.js'
+import { parseBody, latestResponse } from '../../routes/http/engine.js'
 import type { Collector } from './collector.js'
 
 /**
@@ -66,5 +66,5 @@ export const engineMetrics: Collector = (gauge) => {
 /** Returns an empty object while the engine is down, so that a scrape still delivers the swarm's metrics. */
 async function ask(engine: HostEngine, path: string): Promise<Readonly<Record<string, unknown>>> {
   const response = await latestResponse(engine, path)
-  return response === undefined ? {} : (contentOf(response) as Readonly<Record<string, unknown>>)
+  return response === undefined ? {} : (parseBody(response) as Readonly<Record<string, unknown>>)
 }

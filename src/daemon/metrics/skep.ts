@@ -8,7 +8,7 @@ import { nextRunMs } from '../../model/services/cron.js'
 import type { Node } from '../../model/objects.js'
 import { sumReservations } from '../../manager/scheduler/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
-import { countManagers, managersIn } from '../../routes/manager-count.js'
+import { countManagers, listManagers } from '../../routes/manager-count.js'
 import { problemFacts } from '../../routes/status.js'
 import { nanosPerCpu, ofNode, type Collector } from './collector.js'
 
@@ -36,7 +36,7 @@ export const skepMetrics: Collector = (gauge) => {
     const { certificateExpiresMs, nodeId } = swarm.status()
     expiry.set((certificateExpiresMs ?? 0) / 1000)
     const manager = swarm.localManager()
-    const managers = manager === undefined ? [] : managersIn(manager)
+    const managers = manager === undefined ? [] : listManagers(manager)
     // A follower asks who is reachable only for a request, so its number could be old.
     const follows = managers.some(({ node, status }) => status.leader && node.id !== nodeId)
     if (manager === undefined || follows) spare.remove()
@@ -159,7 +159,7 @@ export const problemMetrics: Collector = (gauge) => {
   return (env, { swarm }) => {
     const manager = swarm.localManager()
     if (manager === undefined) return
-    const hasLeader = managersIn(manager).some(({ status }) => status.leader)
+    const hasLeader = listManagers(manager).some(({ status }) => status.leader)
     const problems = findProblems(problemFacts(env, manager, hasLeader))
     for (const kind of problemKinds) {
       const count = (list: readonly Problem[]) => list.filter((problem) => problem.kind === kind).length

@@ -70,7 +70,7 @@ export class AccessCheck {
     definition: RouteDefinition,
     reply?: FastifyReply,
   ): RequestAccess | Promise<RequestAccess> {
-    const caller = this.#callerOf(request)
+    const caller = this.#identifyCaller(request)
     if ('taskId' in caller) {
       if (reply === undefined) throw refusalOfTask()
       this.#tasks ??= new TaskRequests(this.#env)
@@ -83,7 +83,7 @@ export class AccessCheck {
 
   /** @throws {SwarmError} PermissionDenied for a task. */
   mustAllowUpgrades(request: IncomingMessage): void {
-    if ('taskId' in this.#callerOf(request)) throw refusalOfTask()
+    if ('taskId' in this.#identifyCaller(request)) throw refusalOfTask()
   }
 
   /** Lets a connection in memory act for the caller of a request. */
@@ -101,7 +101,7 @@ export class AccessCheck {
     outcome: AuditOutcome,
     route?: FastifyRequest,
   ): void {
-    if (outcome.result === 'ok' && this.#continuesBuild(caller, actionOf(request))) return
+    if (outcome.result === 'ok' && this.#continuesBuild(caller, describeAction(request))) return
     const manager = this.#swarm.localManager()
     const entry = { ...(attempt ?? describeRequest(request, route, manager?.view)), ...outcome }
     if (manager === undefined) this.#env.log.info({ user: caller.name, from: caller.from, ...entry }, 'audit')
@@ -121,7 +121,7 @@ export class AccessCheck {
     return false
   }
 
-  #callerOf(request: IncomingMessage): ConnectionCaller {
+  #identifyCaller(request: IncomingMessage): ConnectionCaller {
     const caller = this.#callers === undefined ? inProcess : this.#callers.get(getSocket(request))
     if (caller === undefined) throw new SwarmError('Unauthenticated', 'this connection has no caller')
     return caller
@@ -139,8 +139,8 @@ export class AccessCheck {
     try {
       const access = new RequestAccess(this.#swarm, caller, manager)
       if (!mayCall(access.role, definition)) {
-        const text = `${caller.name} may not call ${actionOf(request)}: that needs the role ${definition.role}, not ${access.role}`
-        const isGuess = access.restriction && isInspectGuess(access.restriction.view, actionOf(request))
+        const text = `${caller.name} may not call ${describeAction(request)}: that needs the role ${definition.role}, not ${access.role}`
+        const isGuess = access.restriction && isInspectGuess(access.restriction.view, describeAction(request))
         throw new SwarmError(isGuess ? 'NotFound' : 'PermissionDenied', text)
       }
       if (access.bodyBound !== undefined && reply === undefined) checkUpgrade(access.bodyBound.bytes, request)
@@ -157,7 +157,7 @@ export class AccessCheck {
   #recorded(access: RequestAccess, reply: FastifyReply | undefined): RequestAccess {
     if (reply === undefined || reply.request.method === 'GET') return access
     const { raw: response } = reply
-    if (reply.request.definition.isReadOnly || unrecorded.test(actionOf(response.req))) return access
+    if (reply.request.definition.isReadOnly || unrecorded.test(describeAction(response.req))) return access
     response.once('close', () => {
       const { headersSent, statusCode } = response
       const reason = headersSent ? `status ${statusCode}` : 'the client hung up'
@@ -179,7 +179,7 @@ function checkUpgrade(maxBytes: number, { headers }: IncomingMessage): void {
 }
 
 /** Leaves out the query, which may have secrets, such as the arguments of a build. */
-function actionOf({ method, url = '' }: RequestLine): string {
+function describeAction({ method, url = '' }: RequestLine): string {
   return `${method} ${url.replace(/^\/v[\d.]+|\?.*/gs, '')}`
 }
 

@@ -21,13 +21,13 @@ export function rateLimitOptions(callers?: WeakMap<Duplex, ApiCaller | TaskCalle
     timeWindow: 60_000,
     keyGenerator({ raw }) {
       const caller = callers?.get(getSocket(raw))
-      return caller === undefined || 'taskId' in caller ? '' : keyOf(caller)
+      return caller === undefined || 'taskId' in caller ? '' : getLimitKey(caller)
     },
   }
 }
 
 /** A replaced credential must not use up the limits of its successor, which has the same name. */
-const keyOf = ({ fingerprint = '' }: ApiCaller) => fingerprint
+const getLimitKey = ({ fingerprint = '' }: ApiCaller) => fingerprint
 
 /** Applies `userLimits`. */
 export class UserLimits {
@@ -54,7 +54,7 @@ export class UserLimits {
         rate.ttlInSeconds,
         `sent more than ${rate.max} requests in a minute: try again in ${rate.ttlInSeconds} seconds`,
       )
-    const key = keyOf(caller)
+    const key = getLimitKey(caller)
     if ((this.#open.get(key) ?? 0) >= userLimits.openRequests)
       throw refusal(1, `${userLimits.openRequests} open requests on this manager: close some logs or shells`)
     // A response that waits behind another one does not close with its connection.

@@ -5,7 +5,7 @@ import { ownTurn } from '../../env/turns.js'
 import type { RouteContext } from '../context.js'
 import { decodeBody } from '../decode/body.js'
 import { decodeStrictly } from '../decode/strict.js'
-import { leavingOf } from '../http/stream.js'
+import { createDisconnectSignal } from '../http/stream.js'
 import { stackOperations, type StackBody } from '../schema/stacks.js'
 import type { RequestOf } from '../serve.js'
 import type { TranslationJob } from './messages.js'
@@ -45,7 +45,7 @@ export async function translateModel(
   const { specs, model, paths, notes, warnings } = await translatorOf(context).translate(
     access,
     job,
-    leavingOf(request),
+    createDisconnectSignal(request),
   )
 
   const body = decodeBody(stackOperations.deploySpecs.body, specs, decodeStrictly) as StackBody

@@ -11,7 +11,8 @@ type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
 export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => network.hostPorts().size > 0,
-    inspect: (container) => withBindings(container, portsOf(container.NetworkSettings, network.hostPorts())),
+    inspect: (container) =>
+      withBindings(container, listPorts(container.NetworkSettings, network.hostPorts())),
     list(containers) {
       const ports = network.hostPorts()
       return containers.map((container) => withListedPorts(container, ports))
@@ -19,24 +20,24 @@ export function hostPortRewriter({ backend: { network } }: RouteContext): Contai
   }
 }
 
-function portsOf(settings: NetworkSettings | null | undefined, ports: HostPorts): readonly PortMapping[] {
+function listPorts(settings: NetworkSettings | null | undefined, ports: HostPorts): readonly PortMapping[] {
   const addresses = Object.values(settings?.Networks ?? {}).map(({ IPAddress = '' }) => IPAddress)
   // Each network of a container lists the same ports.
   return [...new Set(addresses.flatMap((address) => ports.get(address) ?? []))]
 }
 
 /** Returns a port's host addresses. Like Docker, defaults to all IPv4 and IPv6 addresses. */
-const addressesOf = ({ hostAddr }: PortMapping): readonly string[] =>
+const listAddresses = ({ hostAddr }: PortMapping): readonly string[] =>
   hostAddr === undefined ? ['0.0.0.0', '::'] : [hostAddr]
 
 function withListedPorts(container: ListedContainer, ports: HostPorts): ListedContainer {
-  const own = portsOf(container.NetworkSettings, ports)
+  const own = listPorts(container.NetworkSettings, ports)
   if (own.length === 0) return container
   const isPublished = ({ PrivatePort, Type }: { readonly PrivatePort: number; readonly Type: string }) =>
     own.some(({ containerPort, protocol }) => containerPort === PrivatePort && protocol === Type)
   const others = (container.Ports ?? []).filter((port) => port.PublicPort !== undefined || !isPublished(port))
   const added = own.flatMap((port) =>
-    addressesOf(port).map((IP) => ({
+    listAddresses(port).map((IP) => ({
       IP,
       PrivatePort: port.containerPort,
       PublicPort: port.hostPort,
@@ -53,7 +54,7 @@ export function withBindings(container: InspectedContainer, own: readonly PortMa
   const bindings = new Map<string, object[]>()
   for (const port of own) {
     const key = `${port.containerPort}/${port.protocol}`
-    const hosts = addressesOf(port).map((HostIp) => ({ HostIp, HostPort: String(port.hostPort) }))
+    const hosts = listAddresses(port).map((HostIp) => ({ HostIp, HostPort: String(port.hostPort) }))
     bindings.set(key, [...(bindings.get(key) ?? []), ...hosts])
   }
   const all = { ...settings?.Ports, ...Object.fromEntries(bindings) }

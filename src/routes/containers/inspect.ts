@@ -7,7 +7,7 @@ import { protocolOf } from '../../worker/dataplane/plan/published.js'
 import type { RouteContext } from '../context.js'
 import { forwardToEngine } from '../engine.js'
 import { sendUnchecked } from '../http/response.js'
-import { contentOf, relay } from '../http/engine.js'
+import { parseBody, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { withBindings } from './host-ports.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
@@ -31,7 +31,7 @@ export function inspectRoutes(
   ) => {
     const response = await engine.call({ method: 'GET', path, apiVersion: reply.request.apiVersion })
     if (response.status !== 200) return relay(reply, response)
-    const content = contentOf(response)
+    const content = parseBody(response)
     const changed = await change(content)
     return changed === content ? relay(reply, response) : sendUnchecked(reply, changed)
   }
@@ -52,7 +52,7 @@ export function inspectRoutes(
       if (response.status !== 200) return relay(reply, response)
       // Clients use the ID for their next request, so take it from the store, not from the remote node's response.
       const container = {
-        ...withoutSecretValues(withUserSources(contentOf(response) as InspectedContainer)),
+        ...withoutSecretValues(withUserSources(parseBody(response) as InspectedContainer)),
         Id: call.container.containerId,
       }
       return sendUnchecked(

@@ -10,14 +10,14 @@ const severalEndpointsSince = '1.44'
 
 type Endpoints = readonly (readonly [network: string, settings: EndpointSettings])[]
 
-function endpointsOf({ NetworkingConfig: networking }: Partial<ContainerCreateBody>): Endpoints {
+function getEndpoints({ NetworkingConfig: networking }: Partial<ContainerCreateBody>): Endpoints {
   return Object.entries(networking?.EndpointsConfig ?? {}).map(([name, settings]) => [name, settings ?? {}])
 }
 
 /** True if the Docker engine is too old to create a container with several networks or a per-network MAC. */
 export function needsEmulation(engine: HostEngine, body: Partial<ContainerCreateBody>): boolean {
   if (engine.kind === 'podman' || compareVersions(engine.apiVersion, severalEndpointsSince) >= 0) return false
-  const endpoints = endpointsOf(body)
+  const endpoints = getEndpoints(body)
   return endpoints.length > 1 || endpoints.some(([, { MacAddress = '' }]) => MacAddress !== '')
 }
 
@@ -31,7 +31,7 @@ export async function createContainer(
   body: Partial<ContainerCreateBody>,
 ): Promise<EngineResponse> {
   if (!needsEmulation(engine, body)) return engine.call({ method: 'POST', path, apiVersion, body })
-  const endpoints = endpointsOf(body)
+  const endpoints = getEndpoints(body)
   const first = endpoints.find(([name]) => name === body.HostConfig?.NetworkMode) ?? endpoints[0]
   const { MacAddress = '' } = first?.[1] ?? {}
   const made = await engine.call({

@@ -77,7 +77,7 @@ class Decoder {
 
   #map(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined, previous: unknown): unknown {
     if (!(value instanceof JsonObject)) return this.#mismatch(schema, value, path)
-    const item = itemOf(schema)
+    const item = getItemSchema(schema)
     const entries = value.fields.map(
       ([name, fieldValue]) => [name, this.read(item, fieldValue, path, undefined) ?? zero(item)] as const,
     )
@@ -117,13 +117,13 @@ class Decoder {
     schema: SchemaNode,
     value: JsonValue,
     path: FieldPath | undefined,
-    what = kindOf(value),
+    what = getJsonKind(value),
     reason = '',
   ): undefined {
     const target =
       path?.struct === undefined
         ? `Go value of type ${goType(schema)}`
-        : `Go struct field ${path.struct}.${pathOf(path)} of type ${goType(schema)}`
+        : `Go struct field ${path.struct}.${formatPath(path)} of type ${goType(schema)}`
     this.firstError ??= new DecodeError(`json: cannot unmarshal ${what} into ${target}${reason}`)
     return undefined
   }
@@ -149,7 +149,7 @@ function isNullable(schema: SchemaNode): boolean {
   return schema.properties !== undefined || schema.type === 'array' || schema.type === 'object'
 }
 
-function itemOf({ additionalProperties }: SchemaNode): SchemaNode {
+function getItemSchema({ additionalProperties }: SchemaNode): SchemaNode {
   return typeof additionalProperties === 'object' ? additionalProperties : {}
 }
 
@@ -184,7 +184,7 @@ export function isInRange(text: string, format: string): boolean {
   return value >= min && value <= max && !(min === 0n && text.startsWith('-'))
 }
 
-function kindOf(value: JsonValue): string {
+function getJsonKind(value: JsonValue): string {
   if (typeof value === 'string') return 'string'
   if (typeof value === 'boolean') return 'bool'
   if (value instanceof JsonNumber) return 'number'
@@ -225,14 +225,14 @@ function goType(schema: SchemaNode): string {
     case 'array':
       return `[]${goType(schema.items ?? {})}`
     case 'object':
-      return `map[string]${goType(itemOf(schema))}`
+      return `map[string]${goType(getItemSchema(schema))}`
     default:
       return 'interface {}'
   }
 }
 
-function pathOf({ parent, field }: FieldPath): string {
-  return parent === undefined ? field : `${pathOf(parent)}.${field}`
+function formatPath({ parent, field }: FieldPath): string {
+  return parent === undefined ? field : `${formatPath(parent)}.${field}`
 }
 
 export function toPlain(value: JsonValue): unknown {

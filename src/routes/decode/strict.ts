@@ -76,19 +76,19 @@ function members(schema: SchemaNode, { fields }: JsonObject, parent: string): ob
     required = [],
     additionalProperties: others = schema.properties === undefined,
   } = schema
-  const pathOf = (name: string) => (parent === '' ? name : `${parent}.${name}`)
+  const joinPath = (name: string) => (parent === '' ? name : `${parent}.${name}`)
   const found = new Map<string, unknown>()
   for (const [name, value] of fields) {
     const declared = ownValue(properties, name)
     const shown = name.slice(0, longestName)
-    const field = declared === undefined && others !== false ? `${parent}[${shown}]` : pathOf(shown)
+    const field = declared === undefined && others !== false ? `${parent}[${shown}]` : joinPath(shown)
     if (found.has(name)) throw invalidInput({ field }, 'repeated', 'is repeated')
     if (declared !== undefined) found.set(name, value === null ? undefined : read(declared, value, field))
     else if (others !== false) found.set(name, read(others === true ? {} : others, value, field))
     else throw unknownName({ field }, name, properties)
   }
   const missing = required.find((name) => found.get(name) === undefined)
-  if (missing !== undefined) throw invalidInput({ field: pathOf(missing) }, 'missing', 'is required')
+  if (missing !== undefined) throw invalidInput({ field: joinPath(missing) }, 'missing', 'is required')
   return Object.fromEntries([...found].filter(([, value]) => value !== undefined))
 }
 

@@ -52,7 +52,7 @@ async function streamEvents(
     env.log.warn({ client: request.ip }, 'a client reads events too slowly; closing its connection')
   })
   const tasks = wantsTasks(filters)
-  const lineOf = (event: SwarmEvent) => {
+  const formatEvent = (event: SwarmEvent) => {
     const isVisible = restriction?.seesEvent(event) ?? true
     const isWanted = isVisible && isWithin(event, range) && matchesEventFilters(event, filters)
     return isWanted ? format.encode(encodeEvent(event)) : ''
@@ -62,7 +62,7 @@ async function streamEvents(
     for (const chunk of splitIntoChunks(items, eventsPerWrite)) {
       let text = ''
       const add = (item: QueuedEvent) =>
-        (text += typeof item === 'string' ? format.encode(item) : lineOf(item))
+        (text += typeof item === 'string' ? format.encode(item) : formatEvent(item))
       await inSlices(env, chunk, add, stream.signal)
       if (text !== '') await stream.write(text)
     }
@@ -182,13 +182,13 @@ function matchesEventFilters(event: SwarmEvent, filters: Filters): boolean {
       (key) =>
         filters.allowsPrefix(key, event.id) ||
         filters.allowsPrefix(key, event.attributes.name ?? '') ||
-        (event.type === 'task' && isOf(key, event, filters)),
+        (event.type === 'task' && matchesFilter(key, event, filters)),
     ) &&
     filters.allowsLabels('label', event.attributes)
   )
 }
 
-function isOf(key: string, { attributes }: SwarmEvent, filters: Filters): boolean {
+function matchesFilter(key: string, { attributes }: SwarmEvent, filters: Filters): boolean {
   return [ownValue(attributes, key), attributes[`${key}.name`]].some(
     (value) => value !== undefined && filters.allowsPrefix(key, value),
   )

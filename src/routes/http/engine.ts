@@ -18,7 +18,7 @@ export async function latestResponse(engine: HostEngine, path: string): Promise<
 }
 
 /** Parses the JSON body of an engine response. @throws {DaemonError} if the response is an error. */
-export function contentOf(response: EngineResponse): unknown {
+export function parseBody(response: EngineResponse): unknown {
   return parseResponse('a request', getBody(response))
 }
 

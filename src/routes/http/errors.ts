@@ -30,7 +30,7 @@ const retryAfterSeconds = 2
 /** Returns the HTTP status for any thrown value. */
 export function httpStatus(error: unknown): number {
   if (error instanceof DaemonError) return error.status
-  if (codeOf(error) === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return 400
+  if (getErrorCode(error) === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return 400
   // Errors from Fastify carry their own status, and so do ours if no code stands for it.
   const status = error instanceof Error ? (error as { statusCode?: unknown }).statusCode : undefined
   if (typeof status === 'number' && status >= 400) return status
@@ -92,11 +92,11 @@ function ownRefusal(error: unknown, text: string): Pick<SwarmError, 'message' | 
 }
 
 function readableText(error: unknown, request: FastifyRequest): string {
-  if (codeOf(error) !== 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return errorText(error)
+  if (getErrorCode(error) !== 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return errorText(error)
   const contentType = request.headers['content-type'] ?? ''
   return `malformed Content-Type header (${contentType}): mime: ${mediaTypeFault(contentType) ?? 'invalid'}`
 }
 
-function codeOf(error: unknown): unknown {
+function getErrorCode(error: unknown): unknown {
   return (error as { readonly code?: unknown } | undefined)?.code
 }

@@ -17,7 +17,7 @@ export const closingOf = memoize((client: Writable): AbortSignal => {
 })
 
 /** Like `closingOf`, for long work that sends nothing. Until the next write, a client that has gone only looks half closed. */
-export function leavingOf({ response }: Pick<FastifyRequest, 'response'>): AbortSignal {
+export function createDisconnectSignal({ response }: Pick<FastifyRequest, 'response'>): AbortSignal {
   const left = new AbortController()
   onHalfClose(response, () => left.abort(hungUp))
   return anySignal([left.signal, closingOf(response)]).signal

@@ -23,7 +23,7 @@ import type { RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { sendJson } from '../http/response.js'
 import { localVolumeOperations as operations, type VolumeMoveResponse } from '../schema/local-volumes.js'
-import { inspectorOf, listVolumes } from './list.js'
+import { createInspector, listVolumes } from './list.js'
 import { removeVolume } from './remove.js'
 import { serve, serveWithPlan } from '../serve.js'
 
@@ -62,7 +62,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     const { view, control } = await access.manager()
     const { volume: name } = query
     const node = findReadyNode(view, query.node)
-    const marker = await markerOn(inspectorOf(context.env, access), node, parseVolumeName(name))
+    const marker = await markerOn(createInspector(context.env, access), node, parseVolumeName(name))
     const { former, oldSinceMs } = await control.useVolume({
       name,
       nodeId: node.id,

@@ -45,10 +45,10 @@ export async function listVolumes(
 ): Promise<NodeVolumeList> {
   const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
   const copies = groupBy(view.localVolumes.list(), ({ nodeId }) => nodeId)
-  const pathsOn = ({ id }: Node) =>
+  const listPaths = ({ id }: Node) =>
     copies.get(id)?.flatMap(({ type, source }) => (type === 'bind' ? source : [])) ?? []
   const reports = await Promise.all(
-    mapLimit(nodes, nodesAtOnce, (node) => askNode(access, node, { paths: pathsOn(node), skipSizes })),
+    mapLimit(nodes, nodesAtOnce, (node) => askNode(access, node, { paths: listPaths(node), skipSizes })),
   )
   const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
   const reported = reports.flatMap(({ nodeId, hostname, volumes }) =>
@@ -57,7 +57,7 @@ export async function listVolumes(
       ...(volume.driver === 'local' && volume.options === undefined && { isPlain: true }),
       nodeId,
       hostname,
-      ...useOf(view, parseVolumeName(volume.name), nodeId),
+      ...describeUse(view, parseVolumeName(volume.name), nodeId),
     })),
   )
   const unconfirmed = view.localVolumes.list().flatMap((copy): Row[] => {
@@ -66,8 +66,8 @@ export async function listVolumes(
     if (report?.volumes.some((volume) => volume.name === name) === true) return []
     const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.hold === undefined)
     if (isNoise && (copy.type === 'volume' || report === undefined)) return []
-    const use = useOf(view, copy, nodeId)
-    const absence = absenceOf(copy, report)
+    const use = describeUse(view, copy, nodeId)
+    const absence = explainAbsence(copy, report)
     const status = [use.status, absence].filter(Boolean).join('; ')
     return [
       {
@@ -110,7 +110,7 @@ async function askNode(
   }
 }
 
-function useOf(view: View, volume: VolumeName, nodeId: string) {
+function describeUse(view: View, volume: VolumeName, nodeId: string) {
   const copy = findCopy(view, volume, nodeId)
   const running = tasksUsing(view, volume, nodeId).map((task) =>
     task.slot === 0 ? task.serviceAnnotations.name : replicaName(task),
@@ -159,7 +159,7 @@ function describeLeftVolume(view: View, name: string, nodeId: string): string | 
 }
 
 /** Explains why a volume recorded in the store is missing from its node's report. Undefined if that is expected. */
-function absenceOf(copy: LocalVolume, report: NodeReport | undefined): Row['absence'] {
+function explainAbsence(copy: LocalVolume, report: NodeReport | undefined): Row['absence'] {
   if (report === undefined) return 'node removed'
   if (report.warning !== undefined) return 'node unreachable'
   return copy.type === 'bind' ||
@@ -171,6 +171,6 @@ function absenceOf(copy: LocalVolume, report: NodeReport | undefined): Row['abse
 }
 
 /** Returns the function with which a route asks a node about its volumes and paths. */
-export function inspectorOf(env: Env, access: RequestAccess): InspectData {
+export function createInspector(env: Env, access: RequestAccess): InspectData {
   return inspectThrough(env, (nodeId) => access.getCallee(nodeId))
 }

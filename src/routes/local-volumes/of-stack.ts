@@ -31,7 +31,7 @@ export interface VolumeOwner {
  * proves nothing.
  * @returns undefined if the stack has nothing to do with it.
  */
-export function fateOf(
+export function decideVolumeAction(
   view: View,
   { stack, specs, isConfined }: VolumeOwner,
   { name, stackName, users, containers, driver, absence }: ListedVolume,
@@ -41,7 +41,7 @@ export function fateOf(
   const leave = (note: string) => ({ action: 'leave', note }) as const
   if (driver === 'bind') return leave('it is a path of the host')
   if (absence === 'node removed') return leave('its node has left the swarm')
-  const mounts = specs.flatMap((spec) => mountsOf(spec, name))
+  const mounts = specs.flatMap((spec) => listMounts(spec, name))
   // One mount is enough, because a removed service may have declared a volume that is external by now.
   const isExternal = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] !== stack)
   if (isExternal) return leave('it is external')
@@ -59,11 +59,11 @@ export function fateOf(
 export function servicesMounting(view: View, name: string) {
   return view.services
     .unsorted()
-    .filter((one) => liveReleases(one).some(({ spec }) => mountsOf(spec, name).length > 0))
+    .filter((one) => liveReleases(one).some(({ spec }) => listMounts(spec, name).length > 0))
 }
 
 /** Returns the mounts that may mean this volume. A template for a slot, a node or a task stands for any text. */
-function mountsOf({ Name, TaskTemplate: task }: WithName<ServiceSpec>, name: string): readonly Mount[] {
+function listMounts({ Name, TaskTemplate: task }: WithName<ServiceSpec>, name: string): readonly Mount[] {
   return (task?.ContainerSpec?.Mounts ?? []).filter(({ Type, Source = '' }) => {
     if (Type !== 'volume' || !Source.includes('{{')) return Type === 'volume' && Source === name
     const [start = '', ...rest] = Source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, Name)

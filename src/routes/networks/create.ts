@@ -74,12 +74,12 @@ export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
 ): Readonly<Record<Found['owner'], readonly string[]>> {
-  const namesIn = (isOfSwarm: boolean) =>
+  const listNames = (isOfSwarm: boolean) =>
     local
       .filter(({ network }) => (network.Scope === 'swarm') === isOfSwarm)
       .map(({ network }) => network.Name)
-  const shared = view?.networks.list().map(({ spec }) => spec.Name) ?? namesIn(true)
-  return { swarm: shared, engine: namesIn(false) }
+  const shared = view?.networks.list().map(({ spec }) => spec.Name) ?? listNames(true)
+  return { swarm: shared, engine: listNames(false) }
 }
 
 /** Rejects a name in use. Host and cluster networks never share a name. @throws {SwarmError} AlreadyExists. */

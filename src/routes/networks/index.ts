@@ -19,7 +19,7 @@ import { createRoute } from './create.js'
 import { findNetworkToInspect, findNetworkToRemove, union, visibleNetworks } from '../find-network.js'
 import { localNetwork, localNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
-import { ipamStatusOf, membersOf } from './members.js'
+import { buildIpamStatus, listMembers } from './members.js'
 import { serve } from '../serve.js'
 
 const filterKeys = ['label', 'label!', 'until']
@@ -32,14 +32,14 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   const { env, backend } = context
   const { engine, swarm } = backend
   /** Only an administrator sees the networks of the host, and the containers in them. */
-  const localOf = async ({ role }: RequestAccess, query?: string) =>
+  const listLocal = async ({ role }: RequestAccess, query?: string) =>
     role === 'admin' ? localNetworks(env, engine, query) : []
 
   for (const definition of [operations.list, { route: 'GET /networks/', role: 'view' } as const]) {
     serve(app, definition, async ({ access, query }, reply) => {
       const filters = Filters.parse(query, listFilterKeys)
       const dangling = wantsDangling(filters)
-      const local = await localOf(access, filters.toQuery(['dangling']))
+      const local = await listLocal(access, filters.toQuery(['dangling']))
       // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
       const all = union(local, await viewIfManager(access))
         .filter(({ engineId }) => engineId !== undefined || dangling !== false)
@@ -51,7 +51,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   serve(app, operations.inspect, async (request, reply) => {
     const { params, query, apiVersion } = request
     const verbose = strictBoolean(query, 'verbose')
-    const local = await localOf(request.access)
+    const local = await listLocal(request.access)
     const view = await viewIfManager(request.access)
     const found = findNetworkToInspect(local, view, params.id, query.scope ?? '')
     const { network, owner, engineId } = found
@@ -60,7 +60,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
     const stored = view?.networks.get(network.Id)
     if (view === undefined || stored?.ipam === undefined)
       return sendUnchecked(reply, { ...network, Containers: own?.Containers ?? network.Containers })
-    const members = membersOf(view, stored, swarm.status().nodeId, verbose)
+    const members = listMembers(view, stored, swarm.status().nodeId, verbose)
     // Merge both lists. The engine's entries take precedence: they have more detail, and include standalone containers.
     const containers = { ...members.Containers, ...(own?.Containers as object | undefined) }
     const isHere = own !== undefined || Object.keys(containers).length > 0
@@ -68,14 +68,14 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
       ...network,
       ...members,
       Containers: isHere ? containers : null,
-      ...(!isOlderThan(apiVersion, '1.52') && { Status: ipamStatusOf(view, stored) }),
+      ...(!isOlderThan(apiVersion, '1.52') && { Status: buildIpamStatus(view, stored) }),
     })
   })
 
   createRoute(app, context)
 
   serve(app, operations.remove, async ({ access, params }, reply) => {
-    const local = await localOf(access)
+    const local = await listLocal(access)
     const { network, owner } = findNetworkToRemove(local, await viewIfManager(access), params.id)
     if (owner === 'engine') {
       const path = `/networks/${encodeURIComponent(network.Id)}`

@@ -12,24 +12,24 @@ import { isIpv6, macOf } from '../../worker/dataplane/addresses.js'
  * Shapes: moby api/types/network; texts: daemon/libnetwork/agent.go, Services.
  * @param nodeId the ID of this node.
  */
-export function membersOf(view: View, network: Network, nodeId: string | undefined, verbose: boolean) {
+export function listMembers(view: View, network: Network, nodeId: string | undefined, verbose: boolean) {
   const tasks = view.tasks
     .by('network', network.id)
-    .filter((task) => isRunning(task) && containerIdOf(task) !== '')
+    .filter((task) => isRunning(task) && getContainerId(task) !== '')
   const own = tasks.filter((task) => task.nodeId === nodeId)
-  const peers = peersOf(view, network, tasks)
+  const peers = listPeers(view, network, tasks)
   return {
     // Docker also omits the containers of other nodes.
-    Containers: Object.fromEntries(own.map((task) => [containerIdOf(task), endpointOf(task, network)])),
+    Containers: Object.fromEntries(own.map((task) => [getContainerId(task), buildEndpoint(task, network)])),
     ...(peers.length > 0 && {
       Peers: peers.map((node) => ({ Name: node.id.slice(0, 12), IP: dataPathAddress(node) ?? '' })),
     }),
-    ...(verbose && { Services: servicesOf(view, network, tasks) }),
+    ...(verbose && { Services: buildServices(view, network, tasks) }),
   }
 }
 
 /** Returns the number of used and available addresses in each subnet. */
-export function ipamStatusOf(view: View, network: Network): object {
+export function buildIpamStatus(view: View, network: Network): object {
   const subnets = countAddressUse(view, network).map(({ subnet, inUse, available }) => [
     subnet,
     { IPsInUse: inUse, DynamicIPsAvailable: available },
@@ -38,7 +38,7 @@ export function ipamStatusOf(view: View, network: Network): object {
 }
 
 /** Returns a network's peers: all live nodes for the ingress network, otherwise the nodes with a container in it. */
-function peersOf(view: View, { spec }: Network, tasks: readonly Task[]): readonly Node[] {
+function listPeers(view: View, { spec }: Network, tasks: readonly Task[]): readonly Node[] {
   if (spec.Ingress === true)
     return view.nodes
       .list()
@@ -47,16 +47,16 @@ function peersOf(view: View, { spec }: Network, tasks: readonly Task[]): readonl
   return [...ids].sort().flatMap((id) => view.nodes.get(id) ?? [])
 }
 
-const containerIdOf = ({ status, spec }: Task): string =>
+const getContainerId = ({ status, spec }: Task): string =>
   status.container?.containerId ?? spec.NetworkAttachmentSpec?.ContainerID ?? ''
 
-const containerNameOf = (task: Task): string =>
+const getContainerName = (task: Task): string =>
   task.spec.NetworkAttachmentSpec === undefined ? taskName(task) : (task.networks[0]?.aliases[0] ?? '')
 
-function endpointOf(task: Task, network: Network) {
-  const [address4, address6] = addressesOf(task, network)
+function buildEndpoint(task: Task, network: Network) {
+  const [address4, address6] = getAddresses(task, network)
   return {
-    Name: containerNameOf(task),
+    Name: getContainerName(task),
     EndpointID: '',
     MacAddress: address4 === '' ? '' : macOf(withoutPrefix(address4)),
     IPv4Address: address4,
@@ -64,7 +64,11 @@ function endpointOf(task: Task, network: Network) {
   }
 }
 
-function servicesOf(view: View, network: Network, tasks: readonly Task[]): Readonly<Record<string, object>> {
+function buildServices(
+  view: View,
+  network: Network,
+  tasks: readonly Task[],
+): Readonly<Record<string, object>> {
   const services = [...new Set(tasks.flatMap(({ serviceId }) => serviceId ?? []))]
     .flatMap((id) => view.services.get(id) ?? [])
     .map(({ id, spec, endpoint }) => {
@@ -93,15 +97,15 @@ function servicesOf(view: View, network: Network, tasks: readonly Task[]): Reado
 function taskInfo(view: View, task: Task, network: Network) {
   const node = view.nodes.get(task.nodeId)
   return {
-    Name: containerNameOf(task),
+    Name: getContainerName(task),
     EndpointID: '',
-    EndpointIP: withoutPrefix(addressesOf(task, network)[0]),
+    EndpointIP: withoutPrefix(getAddresses(task, network)[0]),
     Info: { 'Host IP': (node && dataPathAddress(node)) ?? '' },
   }
 }
 
 /** Returns the task's IPv4 and IPv6 addresses in a network. A missing address is an empty string. */
-function addressesOf({ networks }: Task, { id }: Network): readonly [string, string] {
+function getAddresses({ networks }: Task, { id }: Network): readonly [string, string] {
   const addresses = networks.find(({ networkId }) => networkId === id)?.addresses ?? []
   return [addresses.find((address) => !isIpv6(address)) ?? '', addresses.find(isIpv6) ?? '']
 }

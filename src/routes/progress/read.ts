@@ -33,7 +33,7 @@ import type { RouteContext } from '../context.js'
 import { summariseStack, toDeployment } from '../convert/deployment.js'
 import type { ProgressReport } from '../schema/progress.js'
 import type { DeploymentResponse } from '../schema/types.js'
-import { describeServices, problemFacts, scopeOf } from '../status.js'
+import { describeServices, problemFacts, getScope } from '../status.js'
 
 type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'startedAtMs'>>
 
@@ -64,8 +64,15 @@ function stackAfter(
   const state = attempt.isRepaired ? 'done' : attempt.state
   const deployed = deployedServices(view, deployment)
   const verdict = { state, startedAtMs: attempt.startedAtMs }
-  const progress = progressOf(env, manager, stack, verdict, view.services.by('stack', stack), deployed)
-  const listed = (test: (service: Service) => boolean) => deployed.filter(test).map(nameOf).sort()
+  const progress = buildProgressReport(
+    env,
+    manager,
+    stack,
+    verdict,
+    view.services.by('stack', stack),
+    deployed,
+  )
+  const listed = (test: (service: Service) => boolean) => deployed.filter(test).map(getName).sort()
   const good = rollbackTarget(view, deployment)
   return {
     ...progress,
@@ -89,12 +96,12 @@ export function readStack(env: Env, manager: CallerManager, name: string, anyRel
   const { attempt } = openDeployment(view, name) ?? {}
   const holdsBack = attempt?.isHalted && services.some((one) => one.waitsFor !== undefined && !one.isStopped)
   // The culprit comes first, because its failure pauses the other services.
-  const culprits = services.filter((one) => nameOf(one) === attempt?.cause?.serviceName)
+  const culprits = services.filter((one) => getName(one) === attempt?.cause?.serviceName)
   const verdict =
     attempt && (attempt.state === 'running' || holdsBack)
       ? attempt
       : pickWorst([...culprits, ...services].map((one) => judgeService(view, one, clock.nowMs())))
-  return { ...summariseStack(manager, name), ...progressOf(env, manager, name, verdict, services) }
+  return { ...summariseStack(manager, name), ...buildProgressReport(env, manager, name, verdict, services) }
 }
 
 /** @throws {SwarmError} NotFound. */
@@ -106,9 +113,13 @@ export function readService(
 ): ProgressReport {
   const service = findService(manager.view, ref)
   if (anyRelease) return progressOfReplicas(env, manager, service.id, [service])
-  return progressOf(env, manager, service.id, judgeService(manager.view, service, manager.clock.nowMs()), [
-    service,
-  ])
+  return buildProgressReport(
+    env,
+    manager,
+    service.id,
+    judgeService(manager.view, service, manager.clock.nowMs()),
+    [service],
+  )
 }
 
 /** Reads a service together with the dependents that its restart affects. @throws {SwarmError} NotFound. */
@@ -150,7 +161,7 @@ export async function untilRouted(
   await withDeadline(env, routingTimeoutMs, (late) => backend.network.untilRouted(taskIds, late))
 }
 
-const nameOf = ({ spec }: Service) => spec.Name
+const getName = ({ spec }: Service) => spec.Name
 
 function progressOfReplicas(
   env: Env,
@@ -160,10 +171,10 @@ function progressOfReplicas(
 ): ProgressReport {
   const { view, clock } = manager
   const verdict = pickWorst(services.map((one) => judgeReplicas(view, one, clock.nowMs())))
-  const progress = progressOf(env, manager, name, verdict, services)
+  const progress = buildProgressReport(env, manager, name, verdict, services)
   if (verdict.state !== 'done' || progress.outcome === 'running') return progress
   // The request was for replicas that serve. It repairs no failed release or backup, so those do not spoil its outcome.
-  const started = services.filter(({ isStopped }) => !isStopped).map(nameOf)
+  const started = services.filter(({ isStopped }) => !isStopped).map(getName)
   const problems = progress.problems.filter(
     (one) => getTraits(one.kind).blocksTraffic && one.services.some((other) => started.includes(other)),
   )
@@ -171,7 +182,7 @@ function progressOfReplicas(
 }
 
 /** @param judged the services that the verdict covers. */
-function progressOf(
+function buildProgressReport(
   env: Env,
   manager: CallerManager,
   name: string,
@@ -181,7 +192,7 @@ function progressOf(
 ): ProgressReport {
   const facts = problemFacts(env, manager, true)
   const { view, nowMs } = facts
-  const { open, warnings } = findProblems(facts, scopeOf(view, name, shown))
+  const { open, warnings } = findProblems(facts, getScope(view, name, shown))
   const progress = {
     outcome: toOutcome(state),
     ...(cause && { cause }),
@@ -195,7 +206,7 @@ function progressOf(
       (sinceMs) => nowMs < sinceMs + monitorPeriodMs(spec.UpdateConfig) + slowStartMs,
     ),
   )
-  const names = judged.map(nameOf)
+  const names = judged.map(getName)
   // A verdict that needs no monitor period is ahead of the services' own outcomes.
   const services = progress.services.map((one) =>
     one.outcome === 'running' && names.includes(one.serviceName)

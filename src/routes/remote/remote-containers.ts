@@ -23,7 +23,7 @@ import { bodyOfUpgrade, refusedUpgrade } from '../../client/upgrade-request.js'
 import type { RequestAccess } from '../access/request-access.js'
 import type { SwarmBackend } from '../backend.js'
 import { readBody } from '../http/body.js'
-import { contentOf, relay, takeOver } from '../http/engine.js'
+import { parseBody, relay, takeOver } from '../http/engine.js'
 import { closingOf } from '../http/stream.js'
 import { confinedExecBody, RemoteExecs, type RemoteExec } from './remote-execs.js'
 import { locate, type TaskContainer } from '../task-container.js'
@@ -120,7 +120,7 @@ export class RemoteContainers {
       )
     if (call.verb === 'exec') {
       const response = await this.fetch(call, reply)
-      if (response.status === 201) this.#remember(contentOf(response), call)
+      if (response.status === 201) this.#remember(parseBody(response), call)
       await relay(reply, response)
       return
     }
@@ -191,7 +191,7 @@ export class RemoteContainers {
       request.method === 'POST' ? await readBody(this.#env, request.raw, maxRequestBytes, values) : ''
     const json = call.verb === 'exec' ? await this.#admitExec(call, body.toString()) : body.toString()
     const relayed = { apiVersion: request.apiVersion, body: json, isUpgrade: false }
-    const options = { signal, ...(request.method === 'PUT' && { input: inputOf(request.raw) }) }
+    const options = { signal, ...(request.method === 'PUT' && { input: getInput(request.raw) }) }
     const opened = await this.#open(call, request.raw, relayed, options)
     if (opened.reply.status !== 101) return opened
     opened.output.destroy()
@@ -222,7 +222,7 @@ export class RemoteContainers {
     let purpose = ''
     if (['exec', 'attach', 'archive', 'kill'].includes(verb)) {
       const client = `${call.access.caller.name} (${call.access.caller.from})`
-      const command = verb === 'exec' ? commandOf(relayed.body) : ''
+      const command = verb === 'exec' ? parseCommand(relayed.body) : ''
       this.#env.log.info(
         { client, node: container.nodeId, task: container.task.id, command },
         `${verb} on another node`,
@@ -233,7 +233,7 @@ export class RemoteContainers {
       return await call.access
         .getCallee(container.nodeId)
         .open(
-          engineCallOf(verb),
+          buildEngineCall(verb),
           { ...relayed, method: request.method ?? 'GET', path },
           { ...options, purpose },
         )
@@ -255,14 +255,14 @@ export class RemoteContainers {
 const isFollowed = (verb: string) => verb === 'logs' || verb === 'stats' || verb === 'wait'
 const isProcess = (verb: string) => verb === 'attach' || verb === 'start'
 
-function engineCallOf(verb: string) {
+function buildEngineCall(verb: string) {
   if (isFollowed(verb)) return engineCalls.follow
   if (isProcess(verb)) return engineCalls.attach
   return verb === 'archive' ? engineCalls.copy : engineCalls.request
 }
 
 /** A call destroys its input when it ends. The client must still get the response, so the rest of its body is discarded. */
-function inputOf(request: IncomingMessage): Readable {
+function getInput(request: IncomingMessage): Readable {
   return request.pipe(new PassThrough()).once('close', () => request.resume())
 }
 
@@ -305,7 +305,7 @@ function decode(reference: string): string {
 }
 
 /** Returns the command in the JSON of an exec. */
-function commandOf(json: string): string {
+function parseCommand(json: string): string {
   const body = parseJsonInput(json)
   const command: unknown = typeof body === 'object' && body !== null && 'Cmd' in body ? body.Cmd : undefined
   return Array.isArray(command) ? command.join(' ') : ''

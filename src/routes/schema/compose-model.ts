@@ -36,10 +36,10 @@ function longForm(node: SpecNode, title: string): Readonly<Record<string, unknow
   if (name !== undefined) return longForm({ description, ...root.$defs[name] }, `Compose${pascalCase(name)}`)
   if (node.oneOf !== undefined) {
     const forms = node.oneOf.map((form) => longForm({ ...form, description }, title))
-    const formOf = (type: string) => forms.find((form) => form['type'] === type)
+    const findForm = (type: string) => forms.find((form) => form['type'] === type)
     // Otherwise, Java's client sends an unset `entrypoint` as an empty list, which clears that of the image.
-    if (formOf('null') && formOf('array')) return { ...formOf('array'), nullable: true }
-    return formOf('object') ?? formOf('array') ?? forms[0] ?? {}
+    if (findForm('null') && findForm('array')) return { ...findForm('array'), nullable: true }
+    return findForm('object') ?? findForm('array') ?? forms[0] ?? {}
   }
   const [type] = [node.type ?? 'object'].flat()
   if (type === 'array') return { type, description, items: longForm(node.items ?? {}, `${title}Entry`) }

@@ -84,28 +84,30 @@ const keyArgument = {
 export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-skep-role': string } {
   const headers =
     isOwnWrite(op) && op.repeats !== 'unchecked' ? { ...keyArgument, ...op.headers } : op.headers
-  const responses: Record<number, unknown> = mapValues(op.responses, responseOf)
+  const responses: Record<number, unknown> = mapValues(op.responses, buildResponse)
   for (const status of new Set([...commonErrors(op), ...(op.errors ?? [])])) {
     const isStale = status === 500 && op.query?.version !== undefined
     const description = isStale ? staleText : (errorTexts[status] ?? '')
-    responses[status] = responseOf({ description, schema: ErrorResponseSchema })
+    responses[status] = buildResponse({ description, schema: ErrorResponseSchema })
   }
   return {
     'x-skep-role': op.role === 'discover' ? 'view' : op.role,
     operationId: op.id,
-    tags: [op.tag ?? tagIn(op.id)],
+    tags: [op.tag ?? getTag(op.id)],
     summary: op.summary,
     ...(op.description !== undefined && { description: op.description }),
-    ...(op.route.includes('{id}') && { params: Type.Object({ id: text(op.idText ?? idTextOf(op)) }) }),
-    ...(op.query !== undefined && { querystring: argumentsOf(op.query, op.required) }),
-    ...(headers !== undefined && { headers: argumentsOf(headers, op.required) }),
+    ...(op.route.includes('{id}') && {
+      params: Type.Object({ id: text(op.idText ?? describeOperationId(op)) }),
+    }),
+    ...(op.query !== undefined && { querystring: buildArguments(op.query, op.required) }),
+    ...(headers !== undefined && { headers: buildArguments(headers, op.required) }),
     ...(op.body !== undefined && { body: op.body }),
     ...(op.takesArchive && { body: tarBody }),
     response: responses,
   }
 }
 
-function tagIn(id: string): string {
+function getTag(id: string): string {
   const tag = tags.find(({ name }) => id.startsWith(name))
   if (tag === undefined) throw new Error(`operation ${id} needs a tag`)
   return tag.name
@@ -124,7 +126,7 @@ const idTexts: Readonly<Record<string, string>> = {
   '/skep/v1/volume-moves': 'ID of the move, or the name of a volume that is being moved.',
 }
 
-function idTextOf({ route }: Operation): string {
+function describeOperationId({ route }: Operation): string {
   const [path = ''] = splitRoute(route)[1].split('/{id}')
   const kind = /(\w+)s$/.exec(path)?.[1]
   return idTexts[path] ?? `ID or name of the ${kind}, or an unambiguous beginning of its ID.`
@@ -149,7 +151,7 @@ function commonErrors(op: Operation): readonly number[] {
   ]
 }
 
-function responseOf(given: ResponseSpec): unknown {
+function buildResponse(given: ResponseSpec): unknown {
   if (typeof given === 'string') return { description: given, type: 'null' }
   const { description, schema, mediaTypes = ['application/json'], itemSchema } = given
   // OpenAPI 3.2 has `itemSchema` for streams. Our document is version 3.0, so it uses an `x-` extension.
@@ -162,7 +164,10 @@ function responseOf(given: ResponseSpec): unknown {
   return { description, content: Object.fromEntries(content) }
 }
 
-function argumentsOf(fields: Readonly<Record<string, TSchema>>, required: readonly string[] = []): TSchema {
+function buildArguments(
+  fields: Readonly<Record<string, TSchema>>,
+  required: readonly string[] = [],
+): TSchema {
   return Type.Object(
     mapValues(fields, (schema, name) => (required.includes(name) ? schema : optional(schema))),
   )

@@ -1,5 +1,5 @@
 import { int64, text } from '../../model/spec/schema.js'
-import { linesOf, operation } from './operation.js'
+import { jsonLinesResponse, operation } from './operation.js'
 import { optional, responseStruct } from './response.js'
 
 const StoreProgressSchema = responseStruct(
@@ -22,7 +22,7 @@ export const storeImageOperation = operation({
     'A write of a service with the label `skep.image=local` stores its image too, but shows no progress. If no service uses the image within an hour, Skep releases it.',
   query: { image: text('Tag or ID of the image.') },
   required: ['image'],
-  responses: linesOf(
+  responses: jsonLinesResponse(
     StoreProgressSchema,
     'One `ImageStoreProgress` per line, every two seconds and at the end.',
   ),

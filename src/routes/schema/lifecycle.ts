@@ -5,7 +5,7 @@ import { serviceStateNames } from '../../manager/orchestrator/status/service-sta
 import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { deploymentId, timeoutSeconds, waitArguments } from './deployments.js'
 import { nodeRef } from './objects.js'
-import { operation, planOf } from './operation.js'
+import { operation, definePlan } from './operation.js'
 import { message, progressFields, ProgressSchema, stackName } from './progress.js'
 import { objectResponse, oneOf, optional, responseStruct } from './response.js'
 import { stackChanges } from './stacks.js'
@@ -84,14 +84,18 @@ function actionOperations<const A extends ServiceAction>(
     action,
     stack,
     service,
-    planStack: planOf(`POST /skep/v1/stacks/{id}/${action}/plan`, `Preview the ${action} of a stack`, {
+    planStack: definePlan(`POST /skep/v1/stacks/{id}/${action}/plan`, `Preview the ${action} of a stack`, {
       ...stack,
       ...planning,
     }),
-    planService: planOf(`POST /skep/v1/services/{id}/${action}/plan`, `Preview the ${action} of a service`, {
-      ...service,
-      ...planning,
-    }),
+    planService: definePlan(
+      `POST /skep/v1/services/{id}/${action}/plan`,
+      `Preview the ${action} of a service`,
+      {
+        ...service,
+        ...planning,
+      },
+    ),
   }
 }
 
@@ -177,7 +181,7 @@ export const lifecycleOperations = {
   }),
   remove,
   planRemoval: {
-    ...planOf('POST /skep/v1/stacks/{id}/remove/plan', 'Preview the removal of a stack', remove),
+    ...definePlan('POST /skep/v1/stacks/{id}/remove/plan', 'Preview the removal of a stack', remove),
     query: { volumes: remove.query.volumes },
   },
 }

@@ -3,7 +3,7 @@ import { example, flag, int64, list, text, texts, type Spec } from '../../model/
 import { moveStates, recoverySteps } from '../../model/volumes/volume-move.js'
 import { nodeRef } from './objects.js'
 import { responseStruct, oneOf, optional, time } from './response.js'
-import { operation, planOf } from './operation.js'
+import { operation, definePlan } from './operation.js'
 
 const VolumeNodeSchema = responseStruct('VolumeNode', nodeRef, 'A node that has or gets a volume.')
 
@@ -149,7 +149,11 @@ export const localVolumeOperations = {
     responses: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
   }),
   remove,
-  planRemoval: planOf('POST /skep/v1/volumes/{id}/remove/plan', 'Preview the deletion of a volume', remove),
+  planRemoval: definePlan(
+    'POST /skep/v1/volumes/{id}/remove/plan',
+    'Preview the deletion of a volume',
+    remove,
+  ),
   use: operation({
     route: 'POST /skep/v1/volumes/use',
     role: 'admin',

@@ -68,7 +68,7 @@ export type ResponseSpec =
     }
 
 /** The response of a stream with one JSON object per line. */
-export const linesOf = (itemSchema: TSchema, description: string) => ({
+export const jsonLinesResponse = (itemSchema: TSchema, description: string) => ({
   200: { description, schema: Type.String({ format: 'binary' }), itemSchema, mediaTypes: [linesType] },
 })
 
@@ -78,7 +78,7 @@ export const operation = <const O extends Operation>(
 ): O => definition
 
 /** Defines the preview of a write, with its parameters and its response. */
-export function planOf<const O extends Operation, const R extends `POST /${string}/plan`>(
+export function definePlan<const O extends Operation, const R extends `POST /${string}/plan`>(
   route: R,
   summary: string,
   { id, route: _route, summary: _summary, description: _description, repeats: _repeats, ...write }: O,

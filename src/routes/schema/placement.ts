@@ -1,7 +1,7 @@
 import { strategies } from '../../model/labels/table.js'
 import { example, flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { nodeRef, serviceId, taskId, taskStates } from './objects.js'
-import { operation, planOf } from './operation.js'
+import { operation, definePlan } from './operation.js'
 import { responseStruct, oneOf, optional } from './response.js'
 
 const use = {
@@ -133,7 +133,7 @@ const rebalance = operation({
 
 export const placementOperations = {
   rebalance,
-  planRebalance: planOf('POST /skep/v1/rebalance/plan', 'Preview a rebalance', rebalance),
+  planRebalance: definePlan('POST /skep/v1/rebalance/plan', 'Preview a rebalance', rebalance),
   explain: operation({
     route: 'GET /skep/v1/tasks/{id}/explain',
     role: 'view',

@@ -1,7 +1,7 @@
 import { stages } from '../../model/stacks/deployment.js'
 import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { CauseSchema, outcome, timeoutSeconds, verdictFields, waitArguments } from './deployments.js'
-import { linesOf, operation } from './operation.js'
+import { jsonLinesResponse, operation } from './operation.js'
 import { oneOf, optional, responseStruct } from './response.js'
 import { ProblemSchema, ServiceStateSchema } from './status.js'
 
@@ -102,6 +102,6 @@ export const deploymentOperations = {
     description:
       'Sends the deployment whenever it changes, and every few seconds, until `status` and `stack.outcome` are no longer `running`. If the stream ends earlier, ask again.',
     query: { timeoutSeconds },
-    responses: linesOf(DeploymentSchema, 'One `Deployment` per line.'),
+    responses: jsonLinesResponse(DeploymentSchema, 'One `Deployment` per line.'),
   }),
 }

@@ -1,6 +1,6 @@
 import { int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { nodeRef } from './objects.js'
-import { operation, planOf } from './operation.js'
+import { operation, definePlan } from './operation.js'
 import { optional, responseStruct } from './response.js'
 
 const KeptDataSchema = responseStruct(
@@ -59,5 +59,5 @@ const prune = operation({
 
 export const pruneOperations = [
   prune,
-  planOf('POST /skep/v1/prune/plan', 'Preview the removal of images', prune),
+  definePlan('POST /skep/v1/prune/plan', 'Preview the removal of images', prune),
 ] as const

@@ -17,7 +17,7 @@ export function pathPattern(route: RouteName, parameter = '[^/]+'): RegExp {
 export const isOwnPath = (path: string): boolean => path.startsWith('/skep/')
 
 /** Returns the path and query of a request. It leaves out undefined, repeats the name for a list, and sends an object as JSON. */
-export function urlOf(route: RouteName, request: { readonly query?: object } = {}): string {
+export function buildUrl(route: RouteName, request: { readonly query?: object } = {}): string {
   const params = new Map<string, unknown>(Object.entries(request))
   const [, pattern] = splitRoute(route)
   const path = pattern.replaceAll(/\{(\w+)\}/g, (_, name: string) =>

@@ -4,7 +4,7 @@ import { responseStruct, oneOf, optional } from './response.js'
 import { StackSummarySchema } from './lifecycle.js'
 import { NetworkSummarySchema } from './networks.js'
 import { ConfigSchema, NodeSchema, SecretSchema, ServiceSchema, TaskSchema } from './objects.js'
-import { linesOf, operation } from './operation.js'
+import { jsonLinesResponse, operation } from './operation.js'
 import { DeploymentSchema } from './progress.js'
 import { VolumeSchema } from './volumes.js'
 
@@ -69,5 +69,5 @@ export const watchOperation = operation({
       description: 'Ends the stream after this number of seconds.',
     }),
   },
-  responses: linesOf(WatchMessageSchema, 'The changes, one `WatchMessage` per line.'),
+  responses: jsonLinesResponse(WatchMessageSchema, 'The changes, one `WatchMessage` per line.'),
 })

@@ -36,12 +36,12 @@ function imageTexts(
   const [tag = '', newTag = ''] = [before, after].map((image) => image.split('@')[0])
   if (tag !== newTag) return [tag, newTag]
   const messagesDiffer = beforeRelease?.message !== afterRelease?.message
-  const textOf = (image: string, release: SpecChange['afterRelease']) => {
+  const formatImage = (image: string, release: SpecChange['afterRelease']) => {
     if (release === undefined) return image.replace(/(@\w+:\w{12})\w+$/, '$1')
     const { message, deployment } = release
     return `${tag} (${(messagesDiffer && message) || (deployment === undefined ? 'new' : `deployment ${deployment}`)})`
   }
-  return [textOf(before, beforeRelease), textOf(after, afterRelease)]
+  return [formatImage(before, beforeRelease), formatImage(after, afterRelease)]
 }
 
 function itemText(path: string, item: unknown): string {

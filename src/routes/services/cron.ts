@@ -18,7 +18,7 @@ export function runRoute(app: FastifyInstance): void {
 }
 
 /** Describes a cron job for `/skep/v1/status`. Undefined for other services, and while it is stopped. @param nowMs Unix time. */
-export function cronStateOf({ spec, cron, isStopped }: Service, nowMs: number): CronState | undefined {
+export function describeCronState({ spec, cron, isStopped }: Service, nowMs: number): CronState | undefined {
   const rules = cron && parseCronRules(spec.Labels)
   if (cron === undefined || rules === undefined || isStopped) return undefined
   const { handled, run, lastRun } = cron

@@ -40,7 +40,7 @@ export async function listServices(
 
 /** Caches each service's JSON, keyed by its task list, which stays the same array until one of the tasks changes. */
 const encodeOnce = memoize((tasks: readonly Task[], service: Service, view: View, _nodes: readonly Node[]) =>
-  encodeServiceWithStatus(service, statusOf(service, tasks, view)),
+  encodeServiceWithStatus(service, countTasks(service, tasks, view)),
 )
 
 function encodeWithStatus(service: Service, view: View): Buffer {
@@ -65,8 +65,8 @@ function selectServices(services: readonly Service[], filters: Filters): readonl
  * task on a node that is down does not count as running.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, ListServiceStatuses.
  */
-function statusOf(service: Service, tasks: readonly Task[], view: View): ServiceStatus {
-  const nodeOf: NodeOf = (id) => view.nodes.get(id)
+function countTasks(service: Service, tasks: readonly Task[], view: View): ServiceStatus {
+  const getNode: NodeOf = (id) => view.nodes.get(id)
   const mode = service.spec.Mode ?? {}
   const iteration = service.jobStatus?.iteration
   let running = 0
@@ -75,7 +75,7 @@ function statusOf(service: Service, tasks: readonly Task[], view: View): Service
   for (const task of tasks) {
     const { jobIteration, desiredState } = task
     if (iteration !== undefined && jobIteration !== iteration) continue
-    if (isSeenRunning(task, nodeOf) && !awaitsPorts(task)) running++
+    if (isSeenRunning(task, getNode) && !awaitsPorts(task)) running++
     if (hasCompleted(task)) completed++
     if (desiredState === TaskState.Running) desiredGlobal++
     if (desiredState === TaskState.Complete && !hasCompleted(task)) desiredGlobal++

@@ -60,7 +60,9 @@ export class LogEncoder {
   /** Returns the timestamp and details of a line. The result is ASCII, so its length equals its size in bytes. */
   #prefix({ source, timestampNs }: TaskLogMessage): string {
     const { timestamps, details } = this.#format
-    return (timestamps ? `${this.#time(timestampNs)} ` : '') + (details ? `${this.#detailsOf(source)} ` : '')
+    return (
+      (timestamps ? `${this.#time(timestampNs)} ` : '') + (details ? `${this.#formatDetails(source)} ` : '')
+    )
   }
 
   /** Formats a timestamp with exactly nine fractional digits, so that log lines align. */
@@ -73,7 +75,7 @@ export class LogEncoder {
     return `${this.#secondText}.${String(ns % nanosPerSecond).padStart(9, '0')}Z`
   }
 
-  #detailsOf(source: LogSource): string {
+  #formatDetails(source: LogSource): string {
     if (source !== this.#source) {
       this.#source = source
       this.#details = formatDetails(source)

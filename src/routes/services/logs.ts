@@ -60,7 +60,7 @@ export async function streamLogs(
   })
   const contentType =
     framed && !isOlderThan(request.apiVersion, multiplexedSince) ? multiplexedStream : rawStream
-  const selector = selectorOf(target)
+  const selector = buildSelector(target)
   const stream = new ResponseStream(request, reply, contentType, closing)
   try {
     const batches = manager.logs(selector, options, stream.signal)
@@ -136,7 +136,7 @@ function hasTerminal(target: LogTarget): boolean {
   return spec.ContainerSpec.TTY ?? false
 }
 
-function selectorOf(target: LogTarget): LogSelector {
+function buildSelector(target: LogTarget): LogSelector {
   if ('stack' in target) return { serviceIds: target.stack.map(({ id }) => id), taskIds: [] }
   return 'service' in target
     ? { serviceIds: [target.service.id], taskIds: [] }

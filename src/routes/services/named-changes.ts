@@ -13,7 +13,7 @@ export interface PlannedRelease {
   readonly services: readonly ServiceSpec[]
 }
 
-const imageOf = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
+const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
 
 /** Like `specChanges`, but gives networks their names, and says which release each image comes from. */
 export function namedChanges(
@@ -22,9 +22,9 @@ export function namedChanges(
   after: ServiceSpec,
   planned?: PlannedRelease,
 ): readonly SpecChange[] {
-  function releaseOf(spec: ServiceSpec) {
+  function pickReleaseFields(spec: ServiceSpec) {
     const first = listDeployments(view, getStackName({ spec })).find(({ services }) =>
-      services.some((one) => one.Name === spec.Name && imageOf(one) === imageOf(spec)),
+      services.some((one) => one.Name === spec.Name && getImage(one) === getImage(spec)),
     )
     return first && { deployment: first.number, ...(first.message && { message: first.message }) }
   }
@@ -41,9 +41,9 @@ export function namedChanges(
       return isDeepStrictEqual(old, now) ? [] : { ...change, before: old, after: now }
     }
     if (change.path !== 'TaskTemplate.ContainerSpec.Image') return change
-    const beforeRelease = releaseOf(before)
+    const beforeRelease = pickReleaseFields(before)
     const afterRelease =
-      releaseOf(after) ?? (planned && { ...(planned.message && { message: planned.message }) })
+      pickReleaseFields(after) ?? (planned && { ...(planned.message && { message: planned.message }) })
     return { ...change, ...(beforeRelease && { beforeRelease }), ...(afterRelease && { afterRelease }) }
   })
 }
@@ -53,8 +53,8 @@ export function namedChanges(
  * environment, which is compared by variable and whose values are never shown.
  */
 export function specChanges(before: ServiceSpec, after: ServiceSpec): readonly SpecChange[] {
-  const left = new Map(leavesOf(before))
-  const right = new Map(leavesOf(after))
+  const left = new Map(listLeaves(before))
+  const right = new Map(listLeaves(after))
   const paths = [...new Set([...left.keys(), ...right.keys()])].sort()
   return paths.flatMap((path) => {
     const [old, now] = [left.get(path), right.get(path)]
@@ -69,7 +69,7 @@ interface Leaf {
 }
 
 /** Lists the values in a spec, each with its path. */
-function leavesOf(value: unknown, path = ''): readonly (readonly [string, Leaf])[] {
+function listLeaves(value: unknown, path = ''): readonly (readonly [string, Leaf])[] {
   if (value === undefined || value === null) return []
   if (path.endsWith('.Env') && Array.isArray(value))
     return value.map((text: string) => [`${path}[${text.split('=')[0]}]`, { compared: text, shown: hidden }])
@@ -80,6 +80,6 @@ function leavesOf(value: unknown, path = ''): readonly (readonly [string, Leaf])
     return [[path, { compared: JSON.stringify(value), shown: value }]]
   const prefix = path === '' ? '' : `${path}.`
   return Object.entries(value).flatMap(([name, field]) =>
-    leavesOf(field, isMap ? `${path}[${name}]` : prefix + name),
+    listLeaves(field, isMap ? `${path}[${name}]` : prefix + name),
   )
 }

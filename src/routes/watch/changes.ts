@@ -67,7 +67,7 @@ export async function* changeLines(
     if (changed.stack) note({ table: 'stacks', id: changed.stack, version: changed.version })
     change.notify()
   }
-  const isFailing = (name: string) => stackIn(manager, name)?.state === 'failing'
+  const isFailing = (name: string) => readStack(manager, name)?.state === 'failing'
   /** These stacks can recover without a commit, once their tasks have stayed up. */
   const failing = new Set(stackNames(manager.view).filter(isFailing))
   const encode = (changed: Changed) => {
@@ -98,13 +98,13 @@ export async function* changeLines(
 
 const hasStack = (view: View, name: string) =>
   view.services.by('stack', name).some(({ spec }) => !isOneOff(spec))
-const stackIn = (manager: ManagerReader, name: string) =>
+const readStack = (manager: ManagerReader, name: string) =>
   hasStack(manager.view, name) ? summariseStack(manager, name) : undefined
 
 /** Returns a test that passes the changes of objects that are in the view, or were until this change. */
 function visibleChanges(view: View): (changed: Changed) => boolean {
   const tables = Object.keys(kinds) as WatchedTable[]
-  const idsIn = (table: WatchedTable) => {
+  const listIds = (table: WatchedTable) => {
     if (table === 'stacks') return stackNames(view)
     return (table === 'deployments' ? view[table].list().flatMap(listAttempts) : view[table].list()).map(
       ({ id }) => id,
@@ -114,7 +114,7 @@ function visibleChanges(view: View): (changed: Changed) => boolean {
     if (table === 'stacks') return hasStack(view, id)
     return (table === 'deployments' ? findAttempt(view, id) : view[table].get(id)) !== undefined
   }
-  const shown = new Set(tables.flatMap((table) => idsIn(table).map((id) => `${table}/${id}`)))
+  const shown = new Set(tables.flatMap((table) => listIds(table).map((id) => `${table}/${id}`)))
   return ({ table, id }) => {
     if (!has(table, id)) return shown.delete(`${table}/${id}`)
     shown.add(`${table}/${id}`)
@@ -190,7 +190,7 @@ function encodeObject(manager: ManagerReader, table: WatchedTable, id: string): 
       return deployment && stringifyExact(toDeployment(deployment))
     }
     case 'stacks': {
-      const stack = stackIn(manager, id)
+      const stack = readStack(manager, id)
       return stack && JSON.stringify(stack)
     }
     default:

@@ -6,7 +6,7 @@ import { noLeaderError } from '../../../src/manager/leader-access.js'
 import type { SwarmError } from '../../../src/model/errors.js'
 import { examples } from '../../../src/routes/schema/examples/index.js'
 import type { AnswerOf } from '../../../src/routes/schema/index.js'
-import { urlOf, type Method } from '../../../src/routes/schema/route-name.js'
+import { buildUrl, type Method } from '../../../src/routes/schema/route-name.js'
 import { addAuditRecord } from '../../../src/store/audit.js'
 import { shopService } from '../../lib/attacks/escapes.js'
 import { runFor } from '../../lib/fakes/run-for.js'
@@ -57,7 +57,7 @@ function send(method: Method, path: string, { operationId, parameters }: Operati
   const payload = upload ?? body
   return app.inject({
     method,
-    url: urlOf(`${method} /${path.slice(1)}`, request),
+    url: buildUrl(`${method} /${path.slice(1)}`, request),
     headers,
     ...(payload && { payload }),
   })
@@ -192,7 +192,7 @@ test('a list in a query keeps its items apart', async (t) => {
   const { post, control } = await userApp(t)
   await control.createService({ spec: shopService('shop_own') })
   const request = { id: 'shop_own', query: { revision: 1, leaveData: ['shop_own:/a', 'zebra_db:/b\nc'] } }
-  const refused = await post(urlOf('POST /skep/v1/services/{id}/rollback/plan', request), {})
+  const refused = await post(buildUrl('POST /skep/v1/services/{id}/rollback/plan', request), {})
   assert.equal(refused.json<Refusal>().details.name, 'zebra_db:/b\nc')
 })
 

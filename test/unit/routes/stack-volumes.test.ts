@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ServiceSpec, WithName } from '../../../src/model/spec/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
-import { fateOf, type ListedVolume } from '../../../src/routes/local-volumes/of-stack.js'
+import { decideVolumeAction, type ListedVolume } from '../../../src/routes/local-volumes/of-stack.js'
 import { testApp } from './fake-backend.js'
 
 function db(stack: string, own: readonly string[], external: readonly string[]): WithName<ServiceSpec> {
@@ -39,7 +39,7 @@ test("a stack's removal deletes only the volumes that are provably its own", asy
       status: '',
       ...more,
     }
-    const found = fateOf(store.view, { stack: 'shop', specs, isConfined }, volume)
+    const found = decideVolumeAction(store.view, { stack: 'shop', specs, isConfined }, volume)
     return found?.note ?? found?.action
   }
   const [created, used] = [{ stackName: 'shop' }, { users: ['shop_db.1'] }]

@@ -7,17 +7,17 @@ import { HostConfigSchema } from './host-config.js'
 /** Schemas of a container's configuration, for both requests and responses. Engines write `null` for empty lists. */
 
 /** Go encodes a set as a map of empty objects. */
-const setOf = (description: string) =>
+const setSchema = (description: string) =>
   nullable(mapOf({ type: 'object' }, `${description} Each value is an empty object.`))
 
 /** Fields that both a container and an image can set. */
 const program = {
   User: text('User and group that run the command: `user[:group]`, as names or IDs.'),
-  ExposedPorts: setOf('Ports that the container listens on, such as `80/tcp`.'),
+  ExposedPorts: setSchema('Ports that the container listens on, such as `80/tcp`.'),
   Env: nullable(texts('Environment variables, each `NAME=value`.')),
   Cmd: nullable(texts('The command, or the arguments of the entrypoint.')),
   Healthcheck: nullable(HealthConfigSchema),
-  Volumes: setOf('Paths in the container that are volumes.'),
+  Volumes: setSchema('Paths in the container that are volumes.'),
   WorkingDir: text('Working directory of the command.'),
   Entrypoint: nullable(texts('Program that runs the command.')),
   Labels: nullable(stringMap('Labels, such as `{"tier": "front"}`.')),

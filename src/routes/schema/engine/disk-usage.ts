@@ -4,7 +4,7 @@ import { responseStruct, nullable, optional } from '../response.js'
 import { filtersArgument, operation } from '../operation.js'
 import { relayedRoutes } from './routes.js'
 
-const usageOf = (kind: string, title: string) =>
+const usageSchema = (kind: string, title: string) =>
   optional(
     responseStruct(
       title,
@@ -21,10 +21,10 @@ const usageOf = (kind: string, title: string) =>
 const DiskUsageSchema = responseStruct(
   'DiskUsage',
   {
-    ImageUsage: usageOf('images', 'ImageDiskUsage'),
-    ContainerUsage: usageOf('containers', 'ContainerDiskUsage'),
-    VolumeUsage: usageOf('volumes', 'VolumeDiskUsage'),
-    BuildCacheUsage: usageOf('build cache records', 'BuildCacheDiskUsage'),
+    ImageUsage: usageSchema('images', 'ImageDiskUsage'),
+    ContainerUsage: usageSchema('containers', 'ContainerDiskUsage'),
+    VolumeUsage: usageSchema('volumes', 'VolumeDiskUsage'),
+    BuildCacheUsage: usageSchema('build cache records', 'BuildCacheDiskUsage'),
   },
   'Disk usage of the engine, by kind. Contains only the kinds that the request names.',
 )

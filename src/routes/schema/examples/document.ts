@@ -72,13 +72,13 @@ function mapOperations<T extends { readonly paths?: object }>(
 function curlCommand(method: string, path: string, example: Example): string {
   const { id = '', query = {}, headers = {}, reads = {}, prepare, body, upload, output } = example
   const isGet = method === 'get'
-  const valueOf = (name: string, value: unknown) => (name in reads ? `$${name}` : String(value))
+  const formatValue = (name: string, value: unknown) => (name in reads ? `$${name}` : String(value))
   // curl's `--data-urlencode` builds a query string only for GET, so encode the values here for other methods.
   const search = Object.entries(query).map(
     ([name, value]) =>
-      `${name}=${isGet || name in reads ? valueOf(name, value) : encodeURIComponent(String(value))}`,
+      `${name}=${isGet || name in reads ? formatValue(name, value) : encodeURIComponent(String(value))}`,
   )
-  const url = exampleHost + path.replace('{id}', valueOf('id', id))
+  const url = exampleHost + path.replace('{id}', formatValue('id', id))
   const hasBody = body !== undefined || upload !== undefined
   const options = [
     ...(isGet ? search.map((argument) => `--data-urlencode ${quoted(argument)}`) : []),

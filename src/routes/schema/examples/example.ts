@@ -32,11 +32,11 @@ export type Examples = Readonly<Record<string, Example>>
 export const exampleHost = 'http://127.0.0.1:2375'
 
 /** Returns a shell command that prints an object's current version, for use in `Example.reads`. */
-export const versionOf = (path: string) =>
+export const readVersionCommand = (path: string) =>
   `curl -s ${exampleHost}${path} | sed -E 's/.*"Version":\\{"Index":([0-9]+).*/\\1/'`
 
 /** Returns a shell command that prints an object's ID (the first, for a list), for use in `Example.reads`. */
-export const idOf = (path: string, filters?: string) => {
+export const readIdCommand = (path: string, filters?: string) => {
   const search = filters === undefined ? '' : ` --get --data-urlencode 'filters=${filters}'`
   return `curl -s ${exampleHost}${path}${search} | cut -d '"' -f 4`
 }

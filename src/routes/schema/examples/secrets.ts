@@ -1,4 +1,4 @@
-import { head, ids, versionOf, type Examples } from './example.js'
+import { head, ids, readVersionCommand, type Examples } from './example.js'
 
 const secretSpec = { Name: 'db-password', Labels: { tier: 'db' } }
 const secret = { ...head(ids.secret, 9, '09:30:03.652'), Spec: secretSpec }
@@ -18,7 +18,7 @@ export const secretExamples: Examples = {
   SecretUpdate: {
     id: 'db-password',
     query: { version: 9 },
-    reads: { version: versionOf('/secrets/db-password') },
+    reads: { version: readVersionCommand('/secrets/db-password') },
     body: { ...secretSpec, Labels: { tier: 'db', owner: 'ops' } },
   },
   SecretDelete: { id: 'db-password' },
@@ -28,7 +28,7 @@ export const secretExamples: Examples = {
   ConfigUpdate: {
     id: 'web-config',
     query: { version: 11 },
-    reads: { version: versionOf('/configs/web-config') },
+    reads: { version: readVersionCommand('/configs/web-config') },
     body: { Name: 'web-config', Labels: { tier: 'front', owner: 'ops' } },
   },
   ConfigDelete: { id: 'web-config' },

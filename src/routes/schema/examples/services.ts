@@ -1,4 +1,4 @@
-import { at, head, idOf, ids, versionOf, type Examples } from './example.js'
+import { at, head, readIdCommand, ids, readVersionCommand, type Examples } from './example.js'
 
 const containerSpec = {
   Image: 'nginx:1.27',
@@ -19,7 +19,7 @@ const template = {
 }
 const port = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 }
 
-const specOf = (replicas: number) => ({
+const buildSpec = (replicas: number) => ({
   Name: 'web',
   Labels: { tier: 'front' },
   TaskTemplate: template,
@@ -57,8 +57,8 @@ const storedTemplate = {
 }
 const endpoint = { Mode: 'vip', Ports: [{ ...port, PublishMode: 'ingress' }] }
 
-export const storedSpecOf = (replicas: number) => {
-  const { UpdateConfig, ...spec } = specOf(replicas)
+export const buildStoredSpec = (replicas: number) => {
+  const { UpdateConfig, ...spec } = buildSpec(replicas)
   return {
     ...spec,
     TaskTemplate: { ...storedTemplate, Runtime: 'container' },
@@ -69,8 +69,8 @@ export const storedSpecOf = (replicas: number) => {
 
 const service = {
   ...head(ids.service, 22, '09:30:05.972', '09:30:07.08'),
-  Spec: storedSpecOf(3),
-  PreviousSpec: storedSpecOf(2),
+  Spec: buildStoredSpec(3),
+  PreviousSpec: buildStoredSpec(2),
   Endpoint: {
     Spec: endpoint,
     Ports: endpoint.Ports,
@@ -81,7 +81,7 @@ const service = {
   },
 }
 
-const secretId = { SecretID: idOf('/secrets/db-password') }
+const secretId = { SecretID: readIdCommand('/secrets/db-password') }
 
 const ingress = {
   ...head(ids.ingress, 4, '09:30:00.827'),
@@ -126,22 +126,22 @@ const task = {
 
 const runningTasks = '{"service":["web"],"desired-state":["running"]}'
 /** The task used in the API examples. Each example first looks up the task's ID, which is not known in advance. */
-export const aTask = { id: ids.task, reads: { id: idOf('/tasks', runningTasks) } }
+export const aTask = { id: ids.task, reads: { id: readIdCommand('/tasks', runningTasks) } }
 
 export const serviceExamples: Examples = {
-  ServiceCreate: { reads: secretId, body: specOf(2), response: { ID: ids.service, Warnings: null } },
+  ServiceCreate: { reads: secretId, body: buildSpec(2), response: { ID: ids.service, Warnings: null } },
   ServiceList: {
     query: { filters: '{"name":["web"]}', status: true },
     response: [{ ...service, ServiceStatus: { RunningTasks: 3, DesiredTasks: 3, CompletedTasks: 0 } }],
   },
   ServiceInspect: { id: 'web', response: service },
-  ServicePlan: { id: 'web', reads: secretId, body: specOf(2), response: servicePlan },
+  ServicePlan: { id: 'web', reads: secretId, body: buildSpec(2), response: servicePlan },
   ServiceRollbackPlan: { id: 'web', query: { revision: 1 }, response: servicePlan },
   ServiceUpdate: {
     id: 'web',
     query: { version: 17 },
-    reads: { ...secretId, version: versionOf('/services/web') },
-    body: specOf(3),
+    reads: { ...secretId, version: readVersionCommand('/services/web') },
+    body: buildSpec(3),
     response: { Warnings: null },
   },
   ServiceLogs: { id: 'web', query: { stdout: true, stderr: true, tail: '20' }, output: '-' },

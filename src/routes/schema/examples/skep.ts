@@ -1,5 +1,5 @@
 import { at, ids, type Examples } from './example.js'
-import { aTask, storedSpecOf } from './services.js'
+import { aTask, buildStoredSpec } from './services.js'
 
 const ofService = { serviceId: ids.service, serviceName: 'web' }
 
@@ -306,7 +306,7 @@ export const skepExamples: Examples = {
           setAt: at('09:30:07.08'),
           cause: 'update',
           changes: [{ path: 'Mode.Replicated.Replicas', before: 2, after: 3 }],
-          spec: storedSpecOf(3),
+          spec: buildStoredSpec(3),
         },
         {
           revision: 1,
@@ -314,7 +314,7 @@ export const skepExamples: Examples = {
           setAt: at('09:30:05.972'),
           cause: 'create',
           changes: null,
-          spec: storedSpecOf(2),
+          spec: buildStoredSpec(2),
         },
       ],
     },

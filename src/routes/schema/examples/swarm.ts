@@ -1,4 +1,4 @@
-import { head, idOf, ids, tlsInfo, versionOf, type Examples } from './example.js'
+import { head, readIdCommand, ids, tlsInfo, readVersionCommand, type Examples } from './example.js'
 
 /** The example sends a full spec, because an update replaces the spec instead of merging into it. */
 const spec = {
@@ -66,7 +66,7 @@ const node = {
   ManagerStatus: { Leader: true, Reachability: 'reachable', Addr: '192.0.2.10:2377' },
 }
 
-const reads = { id: idOf('/nodes') }
+const reads = { id: readIdCommand('/nodes') }
 
 export const swarmExamples: Examples = {
   SwarmInit: {
@@ -84,7 +84,7 @@ export const swarmExamples: Examples = {
   },
   SwarmUpdate: {
     query: { version: 7, rotateWorkerToken: true },
-    reads: { version: versionOf('/swarm') },
+    reads: { version: readVersionCommand('/swarm') },
     body: spec,
   },
   SwarmUnlockkey: { response: { UnlockKey: unlockKey } },
@@ -98,7 +98,7 @@ export const swarmExamples: Examples = {
   NodeUpdate: {
     id: ids.node,
     query: { version: 6 },
-    reads: { ...reads, version: versionOf('/nodes/$id') },
+    reads: { ...reads, version: readVersionCommand('/nodes/$id') },
     body: { Role: 'manager', Availability: 'active', Labels: { zone: 'eu' } },
   },
   NodeDelete: { id: 'node-2' },

@@ -1,4 +1,4 @@
-import { at, versionOf, type Examples } from './example.js'
+import { at, readVersionCommand, type Examples } from './example.js'
 
 const volume = {
   CreatedAt: at('09:30:09.141'),
@@ -21,7 +21,7 @@ export const volumeExamples: Examples = {
   VolumeUpdate: {
     id: 'shared',
     query: { version: 30 },
-    reads: { version: versionOf('/volumes/shared') },
+    reads: { version: readVersionCommand('/volumes/shared') },
     body: { Spec: { Availability: 'drain' } },
   },
   VolumeDelete: { id: 'data' },
