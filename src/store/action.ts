@@ -72,11 +72,11 @@ export function decodeActions(data: Uint8Array): readonly Action[] {
   const text = Buffer.from(data).toString()
   if (!text.startsWith('[')) throw new UnsupportedStateError('another encoding of log entries')
   const actions = JSON.parse(text) as readonly Action[]
-  for (const action of actions) checkSupported(action.table, fieldsOf(action))
+  for (const action of actions) checkSupported(action.table, getFields(action))
   return actions
 }
 
-function fieldsOf(action: Action): object {
+function getFields(action: Action): object {
   const op: string = action.op
   switch (action.op) {
     case 'create':

@@ -46,10 +46,10 @@ export class ClusterClock {
 
 /** Returns the object's latest timestamp in cluster time, or -Infinity if it has none. */
 function latestTime(table: TableName, object: Tables[TableName]): number {
-  return Math.max(...timesOf(table, object).map((atMs) => atMs ?? -Infinity))
+  return Math.max(...listTimes(table, object).map((atMs) => atMs ?? -Infinity))
 }
 
-function timesOf(table: TableName, object: Tables[TableName]): readonly (number | undefined)[] {
+function listTimes(table: TableName, object: Tables[TableName]): readonly (number | undefined)[] {
   switch (table) {
     case 'tasks': {
       const { clusterMs, status, requested } = object as Tables['tasks']

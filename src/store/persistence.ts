@@ -216,7 +216,7 @@ export class ObjectPersistence {
     const isComplete = this.#isMostlyOutdated(state)
     // Collect the objects now, while the store is at `index`. They are immutable, so commits cannot alter them
     // mid-write.
-    const changes = isComplete ? this.#allObjects() : this.#changesOf(dirty)
+    const changes = isComplete ? this.#allObjects() : this.#collectChanges(dirty)
     this.#dirty = new Map()
     const companion = this.#companion?.take()
     const segments = new FlushSegments(this.#sealer, state, isComplete)
@@ -246,7 +246,7 @@ export class ObjectPersistence {
     return tableNames.map((table) => ({ table, objects: this.#store.view[table].unsorted(), gone: [] }))
   }
 
-  #changesOf(dirty: ReadonlyMap<TableName, ReadonlySet<string>>): readonly ChangedObjects[] {
+  #collectChanges(dirty: ReadonlyMap<TableName, ReadonlySet<string>>): readonly ChangedObjects[] {
     return Array.from(dirty, ([table, ids]) => {
       const objects: Meta[] = []
       const gone: string[] = []

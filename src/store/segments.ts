@@ -223,10 +223,10 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
     for (const id of gone) found.delete(id)
   }
   if (entries !== state.entries) throw new Error(`it has ${entries} of ${state.entries} stored objects`)
-  const listOf = (table: TableName) => [...(tables.get(table)?.values() ?? [])]
-  shareSpecs(listOf('services') as readonly Service[], listOf('tasks') as readonly StoredTask[])
+  const listRows = (table: TableName) => [...(tables.get(table)?.values() ?? [])]
+  shareSpecs(listRows('services') as readonly Service[], listRows('tasks') as readonly StoredTask[])
   const objects = [...tables.keys()].flatMap((table) =>
-    listOf(table).map((object) => ({ table, object }) as StoredObject),
+    listRows(table).map((object) => ({ table, object }) as StoredObject),
   )
   return {
     appliedIndex: state.appliedIndex,
@@ -269,14 +269,14 @@ async function* readSegments(
     db.read(
       `SELECT flush, number, data FROM segments WHERE (flush, number) > (?, ?) AND flush <= ?
         ORDER BY flush, number LIMIT ${segmentsAtOnce}`,
-      [...(row === undefined ? [base, -1] : primaryKeyOf(row)), flush],
+      [...(row === undefined ? [base, -1] : getPrimaryKey(row)), flush],
     )
   for (let rows = await readAfter(undefined); rows.length > 0;) {
     const next = readAfter(rows.at(-1))
     // Prevent an unhandled rejection in case decryption throws below.
     next.catch(() => undefined)
     for (const row of rows) {
-      const opened = sealer.open(blobColumn(row, 'data'), segmentContext(...primaryKeyOf(row)))
+      const opened = sealer.open(blobColumn(row, 'data'), segmentContext(...getPrimaryKey(row)))
       yield Buffer.from(opened.buffer, opened.byteOffset, opened.byteLength)
     }
     rows = await next
@@ -322,7 +322,7 @@ export async function deleteStraySegments(db: ObjectDatabase, { base, flush }: S
     await db.write(
       strays.map((row) => ({
         sql: 'DELETE FROM segments WHERE flush = ? AND number = ?',
-        params: primaryKeyOf(row),
+        params: getPrimaryKey(row),
       })),
     )
   }
@@ -333,10 +333,10 @@ export const sealedObjects: SealedColumn = {
   table: 'segments',
   column: 'data',
   key: ['flush', 'number'],
-  context: (row) => segmentContext(...primaryKeyOf(row)),
+  context: (row) => segmentContext(...getPrimaryKey(row)),
 }
 
-function primaryKeyOf(row: SqlRow): [flush: number, number: number] {
+function getPrimaryKey(row: SqlRow): [flush: number, number: number] {
   return [numberColumn(row, 'flush'), numberColumn(row, 'number')]
 }
 

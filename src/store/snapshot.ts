@@ -92,7 +92,7 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
     else if ('end' in line) end = line.end
     else {
       count++
-      const stored = 'task' in line ? taskOf(line.task, specs) : (line as StoredObject)
+      const stored = 'task' in line ? restoreTask(line.task, specs) : (line as StoredObject)
       checkSupported(stored.table, stored.object)
       if (stored.table === 'services') sharing.learn(stored.object)
       yield stored
@@ -101,7 +101,7 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
   if (end !== count) throw new Error(`the snapshot is cut off after ${count} objects`)
 }
 
-function taskOf(
+function restoreTask(
   task: Omit<Task, 'spec'> & { readonly spec: number },
   specs: readonly TaskSpec[],
 ): StoredObject {

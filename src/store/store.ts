@@ -21,7 +21,7 @@ export interface TimedView {
   readonly clock: Pick<ClusterClock, 'nowMs'>
 }
 
-export const timedViewOf = (tx: Tx): TimedView => ({ view: tx, clock: { nowMs: () => tx.clusterMs } })
+export const createTimedView = (tx: Tx): TimedView => ({ view: tx, clock: { nowMs: () => tx.clusterMs } })
 
 export type CommitListener = (commit: Commit) => void
 

@@ -35,11 +35,11 @@ export function indexBy<T, P>(
   partOf: (object: T) => P,
   keys: (part: P) => string | readonly string[] | undefined,
 ): IndexRule<T> {
-  const keysOf = (object: T) => {
+  const getKeys = (object: T) => {
     const found = keys(partOf(object)) ?? none
     return typeof found === 'string' ? [found] : found
   }
-  return { hasSameKeys: (a, b) => partOf(a) === partOf(b), keysOf }
+  return { hasSameKeys: (a, b) => partOf(a) === partOf(b), keysOf: getKeys }
 }
 
 /** Holds an object's current version. Indexes point to rows, so most updates leave the indexes untouched. */

@@ -12,7 +12,7 @@ import type { Mount } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { type Tx, timedViewOf } from '../../store/store.js'
+import { type Tx, createTimedView } from '../../store/store.js'
 import { anonymousTargets, isSameContainer } from '../data/anonymous.js'
 import { isKnownData } from '../data/kept-volumes.js'
 import { forecastRollout, forecastStop, type Forecast } from '../orchestrator/deployment.js'
@@ -112,7 +112,7 @@ function forecastChange(
     }
   }
   const forecast = forecastRollout(tx, after, (old) =>
-    fitsOnlyAsReplacement(timedViewOf(tx), buildSuccessor(env, after, old), old),
+    fitsOnlyAsReplacement(createTimedView(tx), buildSuccessor(env, after, old), old),
   )
   const runsAgain = mustComplete(tx, after) && forecast.started + forecast.restarted > 0
   return { ...(runsAgain ? idle : forecast), runsAgain }

@@ -15,7 +15,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollingBack, isUpdating } from '../../model/services/update-state.js'
 import { isTiedToNode } from '../data/mounts.js'
 import type { Loop, LoopContext, LoopFactory } from '../loop/loop.js'
-import { type Change, type Store, type Tx, type TimedView, timedViewOf } from '../../store/store.js'
+import { type Change, type Store, type Tx, type TimedView, createTimedView } from '../../store/store.js'
 import { lacksDependency } from './dependencies/related.js'
 import { planGlobalSlot, isDue, planSlot, type SlotView } from './plan-slot.js'
 import { hasUnfinishedUpdate, returnsToProven } from './dirty.js'
@@ -285,7 +285,7 @@ class ServiceLoop implements Loop {
       mayStop: () => mayStopAnother(tx, service, (other) => rollout?.skipped.has(other) === true),
       lacksDependency: () => lacksDependency(tx, service, tx.clusterMs),
       isExcused: (task) => isExcused(tx, service, task),
-      fitsInsteadOf: (task, old) => this.#fitsInsteadOf(timedViewOf(tx), task, old),
+      fitsInsteadOf: (task, old) => this.#fitsInsteadOf(createTimedView(tx), task, old),
     }
     const actions = 'nodeId' in slotId ? planGlobalSlot(view, view.nodeOf(slotId.nodeId)) : planSlot(view)
     for (const action of actions) {

@@ -11,7 +11,7 @@ import { isSamePrefix, sitePrefixes } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { hasPlacementError, isActiveTask } from '../../../model/tasks/task-predicates.js'
-import { type Tx, type View, timedViewOf } from '../../../store/store.js'
+import { type Tx, type View, createTimedView } from '../../../store/store.js'
 import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { deployedServices, type Attempted } from '../../policy/deployments.js'
 import { tasksInTheWay } from '../../scheduler/index.js'
@@ -106,7 +106,7 @@ export function pruneForRoom(tx: Tx, deployment: Attempted): void {
     .flatMap(activeTasks)
   for (const service of deployedServices(tx, deployment)) {
     const task = service.waitsFor === undefined ? activeTasks(service).find(hasPlacementError) : undefined
-    for (const { serviceId = '' } of task === undefined ? [] : tasksInTheWay(timedViewOf(tx), task, old))
+    for (const { serviceId = '' } of task === undefined ? [] : tasksInTheWay(createTimedView(tx), task, old))
       if (tx.services.get(serviceId) !== undefined) deleteService(tx, serviceId)
   }
 }
