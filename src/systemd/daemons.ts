@@ -6,7 +6,7 @@ import { replaceFile } from '../env/io.js'
 import { systemFiles } from '../env/system-files.js'
 import { dockerSocketFdName, movedDockerSocket } from '../model/services/docker-socket.js'
 import { errorText } from '../model/errors.js'
-import { commandLineOf, execute, propertyOf, systemctl } from './systemd.js'
+import { readCommandLine, execute, readProperty, systemctl } from './systemd.js'
 import {
   checkDockerd,
   dockerDropIn,
@@ -28,8 +28,8 @@ export async function checkHost(): Promise<readonly string[]> {
     throw new Error('this host does not run systemd: use a context instead')
   const taken = [socketUnit, serviceDropIn].find((path) => existsSync(path))
   if (taken !== undefined) throw new Error(`${taken} already exists: move it away`)
-  const listen = await propertyOf('docker.socket', 'Listen')
-  const warnings = checkDockerd(await commandLineOf('docker.service'), listen)
+  const listen = await readProperty('docker.socket', 'Listen')
+  const warnings = checkDockerd(await readCommandLine('docker.service'), listen)
   await checkSkepd()
   return warnings
 }
@@ -39,7 +39,7 @@ export async function checkHost(): Promise<readonly string[]> {
  * socket, every Docker client would hang.
  */
 async function checkSkepd(): Promise<void> {
-  const args = await commandLineOf('skepd.service')
+  const args = await readCommandLine('skepd.service')
   if (args.length === 0)
     throw new Error('skepd.service is not running: start it, or see "journalctl -u skepd"')
   const script = `LISTEN_PID=$$ LISTEN_FDS=1 LISTEN_FDNAMES=${dockerSocketFdName} exec "$@" --validate`
@@ -48,7 +48,7 @@ async function checkSkepd(): Promise<void> {
 
 /** Reads the owner, group and mode of Docker's socket. Call it before skepd takes the socket over. */
 export async function socketAccess(): Promise<SocketAccess> {
-  const ofSocket = (name: string) => propertyOf('docker.socket', name)
+  const ofSocket = (name: string) => readProperty('docker.socket', name)
   return {
     user: await ofSocket('SocketUser'),
     group: await ofSocket('SocketGroup'),

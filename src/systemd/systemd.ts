@@ -19,15 +19,15 @@ export function execute(command: string, args: readonly string[]): Promise<strin
 
 export const systemctl = (line: string): Promise<string> => execute('systemctl', line.split(' '))
 
-export const propertyOf = (unit: string, name: string): Promise<string> =>
+export const readProperty = (unit: string, name: string): Promise<string> =>
   systemctl(`show --value --property=${name} ${unit}`)
 
 export const isActive = async (unit: string): Promise<boolean> =>
-  (await propertyOf(unit, 'ActiveState')) === 'active'
+  (await readProperty(unit, 'ActiveState')) === 'active'
 
 /** Returns the command line of a systemd service's main process, or an empty list if the service is not active. */
-export async function commandLineOf(unit: string): Promise<readonly string[]> {
+export async function readCommandLine(unit: string): Promise<readonly string[]> {
   if (!(await isActive(unit))) return []
-  const text = await readFile(`/proc/${await propertyOf(unit, 'MainPID')}/cmdline`, 'utf8')
+  const text = await readFile(`/proc/${await readProperty(unit, 'MainPID')}/cmdline`, 'utf8')
   return text.split('\0').slice(0, -1)
 }
