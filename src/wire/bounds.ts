@@ -71,7 +71,7 @@ export function bounded(schema: TSchema, exceptions: Readonly<Record<string, TSc
     case 'object':
       return { ...schema, maxProperties: maxItems, additionalProperties: within(additionalProperties) }
     case 'integer':
-      return { ...schema, ...rangeOf(format) }
+      return { ...schema, ...getRange(format) }
     case 'string':
       return { ...schema, maxLength: maxTextLength, ...(format === 'byte' && { pattern: base64 }) }
     default:
@@ -82,7 +82,7 @@ export function bounded(schema: TSchema, exceptions: Readonly<Record<string, TSc
 /** Matches padded standard base64, as Go writes it. */
 const base64 = '^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$'
 
-function rangeOf(format = ''): { readonly minimum: number; readonly maximum: number } {
+function getRange(format = ''): { readonly minimum: number; readonly maximum: number } {
   return {
     minimum: format.startsWith('uint') ? 0 : Number.MIN_SAFE_INTEGER,
     maximum: format === 'uint32' ? 2 ** 32 - 1 : Number.MAX_SAFE_INTEGER,
@@ -102,13 +102,13 @@ function plainValue(schema: SchemaNode, value: unknown): unknown {
   if (typeof value === 'string') return schema.multiline === true ? printableLines(value) : printable(value)
   if (typeof value !== 'object' || value === null) return value
   if (!Array.isArray(value))
-    return plainObject(variantOf(schema, value), value as Readonly<Record<string, unknown>>)
+    return plainObject(findVariant(schema, value), value as Readonly<Record<string, unknown>>)
   const items = value.map((item) => plainValue(schema.items ?? {}, item))
   return items.every((item, index) => item === value[index]) ? value : items
 }
 
 /** Returns the member of a union that has the value's `kind`. Returns any other schema as it is. */
-function variantOf(schema: SchemaNode, value: object): SchemaNode {
+function findVariant(schema: SchemaNode, value: object): SchemaNode {
   if (!('kind' in value)) return schema
   return schema.anyOf?.find(({ properties }) => properties?.['kind']?.const === value.kind) ?? schema
 }

@@ -11,8 +11,8 @@ import {
   type ManagerMessage,
 } from './messages.js'
 
-const agentShapes = shapesOf(agentMessageSchemas)
-const managerShapes = shapesOf(managerMessageSchemas)
+const agentShapes = compileShapes(agentMessageSchemas)
+const managerShapes = compileShapes(managerMessageSchemas)
 
 export function encodeMessage(message: AgentMessage | ManagerMessage): string {
   const { type, ...rest } = message
@@ -75,6 +75,6 @@ function decode(
  */
 const isSmall = (text: string) => jsonWeight(text, 2000) !== Infinity
 
-function shapesOf(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, Shape> {
+function compileShapes(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, Shape> {
   return new Map(Object.entries(schemas).map(([type, schema]) => [type, new Shape(schema)]))
 }
