@@ -12,7 +12,7 @@ import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/c
 import { localCallerName, loginCallerName } from '../model/access/access.js'
 import type { ConnectionCaller, Callers } from '../routes/access/access-check.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
-import { peerUidsOf, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
+import { createPeerUidLookup, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
 import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
@@ -108,7 +108,7 @@ export class Listeners {
       }
     const secured = (next: Accept) => (tls === undefined ? next : secure(tls, this.#unauthenticated, next))
     if (tls?.clientCa !== undefined) return secured(serve)
-    const peerUid = allowsInsecureTcp ? undefined : peerUidsOf(server)
+    const peerUid = allowsInsecureTcp ? undefined : createPeerUidLookup(server)
     if (peerUid !== undefined) return secured(onlyForOwner(peerUid, this.#unauthenticated, serve))
     const url = formatAddress({ kind: 'tcp', host: bound.address, port: bound.port })
     this.#log.warn(

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { runtimeFolderOf, type SpawnSettings } from '../worker/engine/index.js'
+import { getRuntimeDirectory, type SpawnSettings } from '../worker/engine/index.js'
 import type { Defaults, Machine } from './program.js'
 import { OptionError, type RawOptions } from './options.js'
 
@@ -37,7 +37,7 @@ export function spawnConfig(
   return {
     dockerd,
     folder: join(roots.own, 'spawn'),
-    runtimeFolder: runtimeFolderOf(roots.own, base),
+    runtimeFolder: getRuntimeDirectory(roots.own, base),
     engineRoot: join(roots.user, defaults.engineFolder),
     execRoot: options['exec-root'] ?? defaults.execRoot,
     args: engineArgs(options),

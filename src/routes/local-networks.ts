@@ -1,4 +1,4 @@
-import { driverName, purposeOf } from '../worker/dataplane/attach/index.js'
+import { driverName, parsePurpose } from '../worker/dataplane/attach/index.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../worker/engine/swarm-networks.js'
 import type { Env } from '../env/env.js'
@@ -68,7 +68,7 @@ function asSeen(network: NetworkInspect): LocalNetwork {
  * to Skep's network driver, because the engine's local network is configured differently.
  */
 function overlaySettings({ Options }: NetworkInspect): object {
-  const purpose = purposeOf(Options ?? {})
+  const purpose = parsePurpose(Options ?? {})
   if (purpose?.kind !== 'overlay') return {}
   const { internal, subnets } = purpose.network
   const Config = subnets.map(({ subnet, gateway }) => ({ Subnet: subnet, Gateway: gateway }))

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test'
 import { decode, encode } from 'dns-packet'
 import { takeDatagrams } from '../../src/worker/dataplane/dns/server/datagrams.js'
 import { DnsForwarder } from '../../src/worker/dataplane/dns/server/forwarder.js'
-import { codeOf, rcode, readQuery } from '../../src/worker/dataplane/dns/server/messages.js'
+import { getResponseCode, rcode, readQuery } from '../../src/worker/dataplane/dns/server/messages.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/runner/own-network.js'
@@ -45,7 +45,7 @@ async function start(t: TestContext, isReusable = true) {
     const query = readQuery(message)
     assert.ok(query !== undefined && !Buffer.isBuffer(query))
     const response = await new Promise<Buffer>((reply) => forwarder.forward('udp', query, message, reply))
-    return codeOf(response) === rcode.noError ? decode(response).questions?.[0]?.name : 'failed'
+    return getResponseCode(response) === rcode.noError ? decode(response).questions?.[0]?.name : 'failed'
   }
   assert.equal(await ask(1, 'first'), 'first')
   return { env, upstream, forwarder, ask }

@@ -3,7 +3,7 @@ import { execSync } from 'node:child_process'
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
-import { namespaceOf, type DataPath } from '../../src/worker/dataplane/interface.js'
+import { getNamespaceName, type DataPath } from '../../src/worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../src/worker/dataplane/local-endpoint.js'
 import { openDataPath } from '../../src/worker/dataplane/node-network.js'
 import { ProbeResponder } from '../../src/worker/dataplane/peers/host-probe.js'
@@ -25,7 +25,7 @@ if (skip === false) enterOwnNetwork(import.meta.url)
 
 const sweepMs = 5000
 const forwarding = '/proc/sys/net/ipv4/ip_forward'
-const namespace = namespaceOf(network.id)
+const namespace = getNamespaceName(network.id)
 const inside = `nsenter --net=/run/netns/${namespace}`
 const inGateway = 'nsenter --net=/run/netns/sk-gateway'
 const ingress = {

@@ -1,5 +1,5 @@
 import { gatewayRoutes } from '../../src/worker/dataplane/attach/routes.js'
-import { addressIn, withPrefixOf, type Gateway } from '../../src/worker/dataplane/gateway.js'
+import { offsetAddress, withPrefixLength, type Gateway } from '../../src/worker/dataplane/gateway.js'
 import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
 import { withoutPrefix } from '../../src/model/networks/ip.js'
 import type {
@@ -114,7 +114,7 @@ export class MeshBed {
     const device = `skg${id}`
     const mac = `02:42:f2:00:00:${number.toString(16).padStart(2, '0')}`
     const gateway = this.#gateway(host)
-    const cidrs = gateway.subnets.map(({ subnet }) => withPrefixOf(subnet, addressIn(subnet, number)))
+    const cidrs = gateway.subnets.map(({ subnet }) => withPrefixLength(subnet, offsetAddress(subnet, number)))
     const addresses = cidrs.map(withoutPrefix)
     const { nextHops, routes } = gatewayRoutes(gateway)
     const lines = [

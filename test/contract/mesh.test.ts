@@ -5,7 +5,7 @@ import type {
   DataPathService,
   ServiceNetworkOptions,
 } from '../../src/model/networks/data-path.js'
-import { gatewayOf } from '../../src/worker/dataplane/gateway.js'
+import { parseGateway } from '../../src/worker/dataplane/gateway.js'
 import { eventually } from '../lib/eventually.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../lib/network/gateway.js'
 import { needs } from '../lib/needs.js'
@@ -518,7 +518,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
 })
 
 describe('published ports of hosts whose gateway networks differ', { skip: needs('nftables') }, () => {
-  const narrow = gatewayOf(
+  const narrow = parseGateway(
     gatewaySettings(['192.168.77.0/24'], {
       'com.docker.network.bridge.name': 'gw-own',
       'com.docker.network.driver.mtu': '1300',

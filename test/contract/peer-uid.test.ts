@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer, type AddressInfo, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { peerUidsOf } from '../../src/worker/dataplane/netlink/peer-uid.js'
+import { createPeerUidLookup } from '../../src/worker/dataplane/netlink/peer-uid.js'
 import { needs } from '../lib/needs.js'
 
 const uid = 4711
@@ -19,7 +19,7 @@ for (const [listenAt, connectTo] of [
     const server = createServer({ allowHalfOpen: true }).listen(0, listenAt)
     t.after(() => server.close())
     await once(server, 'listening')
-    const peerUid = peerUidsOf(server) ?? assert.fail('this kernel cannot tell')
+    const peerUid = createPeerUidLookup(server) ?? assert.fail('this kernel cannot tell')
     const { port } = server.address() as AddressInfo
     const client = spawn('bash', ['-c', `exec 3<>/dev/tcp/${connectTo}/${port}; read`], { uid, cwd: '/' })
     const [socket] = (await once(server, 'connection')) as [Socket]

@@ -12,7 +12,7 @@ import type { Verdict } from '../../worker/doctor/finding.js'
 import { nodeProbe } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
 import { Prober } from '../../worker/doctor/packets/prober.js'
-import { goalChecks, verdictOf } from '../../worker/doctor/packets/verdicts.js'
+import { goalChecks, toVerdict } from '../../worker/doctor/packets/verdicts.js'
 import { tolerating } from '../../client/client.js'
 import type { DockerApi } from '../docker-api.js'
 import type { HostContext } from './context.js'
@@ -49,7 +49,7 @@ export async function faultsBeforeSwitch(
     const between = await Promise.all(overlays.map(({ Id }) => overlayProbes(dockerd, Id)))
     const perNode = new Map(between.flat().map((probe) => [probe.nodeId, probe]))
     const results = await prober.run([...outward, ...perNode.values(), ...tunnelProbes(tunnelPeers)])
-    const faults = results.map(verdictOf).filter(({ result }) => result === 'fail' || result === 'warn')
+    const faults = results.map(toVerdict).filter(({ result }) => result === 'fail' || result === 'warn')
     const untried =
       outward.length === 0
         ? ['no container is in a swarm network, so none could try to reach the outside']

@@ -6,7 +6,7 @@ import { sleep } from '../../env/env.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import { Iptables } from '../../worker/dataplane/apply/iptables.js'
 import { hostKernel } from '../../worker/dataplane/apply/host-kernel.js'
-import { namespaceOf } from '../../worker/dataplane/interface.js'
+import { getNamespaceName } from '../../worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../worker/dataplane/local-endpoint.js'
 import { tolerating } from '../../client/client.js'
 import {
@@ -130,7 +130,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
       await tryEach(
         () => execute('nft', ['delete', 'table', 'inet', 'skep']),
         // The host's interface goes with this namespace. Docker needs its name for the bridge.
-        () => execute('ip', ['netns', 'delete', namespaceOf(gatewayNetworkId)]),
+        () => execute('ip', ['netns', 'delete', getNamespaceName(gatewayNetworkId)]),
         () => new Iptables(hostKernel).repair([]),
       )
     }

@@ -3,7 +3,7 @@ import { predefinedNetworkLabel, type Task } from '../../model/objects.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import { chosenOptions } from '../../worker/executor/task-networks.js'
 import type { View } from '../../store/store.js'
-import { protocolOf } from '../../worker/dataplane/plan/published.js'
+import { parseProtocol } from '../../worker/dataplane/plan/published.js'
 import type { RouteContext } from '../context.js'
 import { forwardToEngine } from '../engine.js'
 import { sendUnchecked } from '../http/response.js'
@@ -83,7 +83,7 @@ function withTaskNetworking(
   if (view === undefined || task === undefined) return container
   const published = isRunning(task) ? (task.status.ports ?? []) : []
   const ports = published.map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
-    protocol: protocolOf(Protocol),
+    protocol: parseProtocol(Protocol),
     hostPort: PublishedPort,
     containerPort: TargetPort,
   }))

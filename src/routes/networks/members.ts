@@ -4,7 +4,7 @@ import { withoutPrefix } from '../../model/networks/ip.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/store.js'
-import { isIpv6, macOf } from '../../worker/dataplane/addresses.js'
+import { isIpv6, deriveMac } from '../../worker/dataplane/addresses.js'
 
 /**
  * Lists the containers, peers and services that `docker network inspect` shows for a cluster network. They come from the
@@ -58,7 +58,7 @@ function buildEndpoint(task: Task, network: Network) {
   return {
     Name: getContainerName(task),
     EndpointID: '',
-    MacAddress: address4 === '' ? '' : macOf(withoutPrefix(address4)),
+    MacAddress: address4 === '' ? '' : deriveMac(withoutPrefix(address4)),
     IPv4Address: address4,
     IPv6Address: address6,
   }

@@ -136,8 +136,8 @@ export class Agent {
     this.#env = env
     this.#options = options
     this.#reporter = new Reporter(env)
-    const serviceOf = (key: string) => this.#running?.worker.managers.get(key)?.task.serviceId ?? key
-    this.#errors = new LoopErrors(env.log, serviceOf, () => this.redescribe())
+    const getServiceId = (key: string) => this.#running?.worker.managers.get(key)?.task.serviceId ?? key
+    this.#errors = new LoopErrors(env.log, getServiceId, () => this.redescribe())
     this.sink = this.#errors.createSink('agent')
     const { parts = [] } = options
     this.#helpers = {

@@ -33,7 +33,7 @@ export async function watchEngine(
     await sleep(env, downSinceMs === undefined ? pingEveryMs : pingAgainMs, stopped).catch(() => undefined)
     if (stopped.aborted) return
     const beganMs = env.monotonicMs()
-    const problem = await problemOf(env, ping)
+    const problem = await checkPing(env, ping)
     if (stopped.aborted) return
     downSinceMs = problem === undefined ? undefined : (downSinceMs ?? beganMs)
     const isDown = downSinceMs !== undefined && env.monotonicMs() - downSinceMs >= maxOutageMs
@@ -45,7 +45,7 @@ export async function watchEngine(
 }
 
 /** Returns why a ping has failed, if it has. It times out even if the ping ignores its signal. */
-function problemOf(env: Env, ping: Ping): Promise<string | undefined> {
+function checkPing(env: Env, ping: Ping): Promise<string | undefined> {
   const silence = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
   return withDeadline(env, responseTimeoutMs, (late) =>
     abortable(late, ping(late)).then(

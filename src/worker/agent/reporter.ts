@@ -140,7 +140,7 @@ export class Reporter {
     let bytes = 0
     for (const taskId of this.#unsent) {
       const status = this.#pending.get(taskId)
-      bytes += status === undefined ? 0 : maxBytesOf(status)
+      bytes += status === undefined ? 0 : estimateMaxBytes(status)
       if (taken.size === maxUpdatesPerReport || (taken.size > 0 && bytes > maxReportBytes)) break
       if (status !== undefined) taken.set(taskId, status)
       this.#unsent.delete(taskId)
@@ -150,6 +150,6 @@ export class Reporter {
 }
 
 /** Upper bound of a status's size in JSON, where one character can take six bytes. */
-function maxBytesOf({ message, err = '', ports = [] }: TaskReport): number {
+function estimateMaxBytes({ message, err = '', ports = [] }: TaskReport): number {
   return 6 * (message.length + err.length) + 128 * ports.length + 512
 }

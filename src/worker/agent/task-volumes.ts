@@ -5,13 +5,13 @@ export function usesVolume({ assignment }: AssignedTask, volumeId: string): bool
   return (assignment?.volumes ?? []).some(({ id }) => id === volumeId)
 }
 
-export function attachedVolumesOf({ clusterVolumes }: AssignedTask): readonly AttachedVolume[] {
+export function listAttachedVolumes({ clusterVolumes }: AssignedTask): readonly AttachedVolume[] {
   return clusterVolumes !== undefined && 'attached' in clusterVolumes ? clusterVolumes.attached : []
 }
 
 /** Whether `other` uses a cluster volume of `task` that allows only one writer. */
 export function competeForVolume(task: AssignedTask, other: AssignedTask): boolean {
-  return attachedVolumesOf(task).some(
+  return listAttachedVolumes(task).some(
     ({ id, spec }) => usesVolume(other, id) && !['all', 'readonly'].includes(spec.AccessMode?.Sharing ?? ''),
   )
 }

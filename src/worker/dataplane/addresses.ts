@@ -16,15 +16,15 @@ export const resolverAddress = '127.0.0.11'
 /** Linux switches IPv6 off on a device with a smaller MTU. */
 export const minIpv6Mtu = 1280
 
-/** Returns the IPv4 address at `offset` in a /8 block. For example, `addressIn(240, 5)` is `240.0.0.5`. */
-const addressIn = (first: number, offset: number): string =>
+/** Returns the IPv4 address at `offset` in a /8 block. For example, `offsetAddress(240, 5)` is `240.0.0.5`. */
+const offsetAddress = (first: number, offset: number): string =>
   formatIp({ family: 4, value: BigInt(first * 2 ** 24 + offset) })
 
 /**
  * A node's address on the data path. It is the next hop of routes to that node, and the source of connections that the
  * node itself opens to the routing mesh.
  */
-export const nodeAddress = (index: number): string => addressIn(240, index)
+export const nodeAddress = (index: number): string => offsetAddress(240, index)
 export const nodeAddress6 = (index: number): string => `${prefix6}::${index.toString(16)}`
 /** The subnet of all nodes' addresses on the data path. */
 export const nodeSubnet = '240.0.0.0/16'
@@ -34,7 +34,7 @@ export const nodeSubnet6 = `${prefix6}::/112`
  * The internal address at which the routing mesh reaches a task with published ports.
  * @param offset the position of the task's ingress address within the ingress subnet. Must be below 2^24.
  */
-export const taskAddress = (offset: number): string => addressIn(241, offset)
+export const taskAddress = (offset: number): string => offsetAddress(241, offset)
 export const taskAddress6 = (offset: number): string =>
   `${prefix6}:1::${Math.floor(offset / 65536).toString(16)}:${(offset % 65536).toString(16)}`
 /** The subnet that contains every `taskAddress`, the internal addresses of tasks with published ports. */
@@ -51,7 +51,7 @@ export const tunnelDevice = 'skwg0'
 export const tunnelSubnet = '243.0.0.0/16'
 
 /** A node's address inside the WireGuard tunnel that carries encrypted networks. */
-export const tunnelAddress = (index: number): string => addressIn(243, index)
+export const tunnelAddress = (index: number): string => offsetAddress(243, index)
 
 export const isTunnelAddress = (address: string): boolean => address.startsWith('243.0.')
 
@@ -74,7 +74,7 @@ export const hostPrefix = (address: string): string => `${address}/${isIpv6(addr
 export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::'
 
 /** Returns the two halves of a subnet. Routes to them override the kernel's own route to the whole subnet. */
-export function halvesOf(text: string): readonly string[] {
+export function splitSubnet(text: string): readonly string[] {
   const subnet = parseIpSubnet(text)
   if (subnet === undefined) return []
   const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
@@ -82,7 +82,7 @@ export function halvesOf(text: string): readonly string[] {
 }
 
 /** Returns the MAC address that Docker derives from an IPv4 address. */
-export function macOf(address: string): string {
+export function deriveMac(address: string): string {
   if (parseIp(address)?.family !== 4) {
     throw badRequest(`${address} is not an IPv4 address`)
   }

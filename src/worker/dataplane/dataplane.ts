@@ -31,20 +31,20 @@ import type { DnsSupervisor } from './dns/supervisor.js'
 import { hasEncryptedPeers } from './encryption/peers.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { gatewayNetworkName, type Gateway, type GatewaySettings } from './gateway.js'
-import { namespaceOf, type DataPath, type Drift } from './interface.js'
+import { getNamespaceName, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import { namespaceAt } from './namespace-at.js'
 import { hostPart, Parts } from './parts.js'
-import { gatewayEndpointsOf } from './plan/gateway-endpoints.js'
+import { listGatewayEndpoints } from './plan/gateway-endpoints.js'
 import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { areSameForHost, planHost } from './plan/host.js'
-import { hasIpv6Mesh, ingressTable, planMesh, portsOf, type MeshInput } from './plan/mesh.js'
+import { hasIpv6Mesh, ingressTable, planMesh, listPortsToReserve, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
-import { mtuOf, tunnelMtu, type Underlay } from './plan/underlay.js'
+import { computeMtu, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
 import {
-  claimOf,
+  toClaim,
   collide,
   haveMoved,
   meshAddresses,
@@ -261,7 +261,7 @@ export class KernelDataPath implements DataPath {
 
   get publishedPorts(): readonly PublishedPort[] {
     const input = this.#meshInput()
-    return input === undefined ? [] : portsOf(input)
+    return input === undefined ? [] : listPortsToReserve(input)
   }
 
   get #hasIpv6Mesh(): boolean {
@@ -318,7 +318,7 @@ export class KernelDataPath implements DataPath {
   }
 
   mtu(network: DataPathNetwork): number {
-    return mtuOf(network, this.#underlay)
+    return computeMtu(network, this.#underlay)
   }
 
   /**
@@ -337,9 +337,9 @@ export class KernelDataPath implements DataPath {
   async setTables(sent: NetworkTables): Promise<void> {
     const tables = { ...sent, nodes: this.#usableNodes(sent) }
     const before = this.#tables
-    const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
+    const getAddr = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
     const isNewPhase = before?.encryption !== tables.encryption
-    if (addrOf(before) === addrOf(tables) && !isNewPhase) this.#tables = tables
+    if (getAddr(before) === getAddr(tables) && !isNewPhase) this.#tables = tables
     else await this.#readHost(tables)
     // The tunnel and its rules come before the VXLAN devices that use them. The devices must follow even after a
     // failure, because a retry finds the tables unchanged.
@@ -374,13 +374,13 @@ export class KernelDataPath implements DataPath {
     const { gateway } = this
     if (before === undefined || now === undefined || before === now || gateway === undefined) return
     const addresses = stalledProxies(before, now).flatMap((proxy) => {
-      const local = gatewayEndpointsOf(this.endpoints(), this.#networks, gateway).find(
+      const local = listGatewayEndpoints(this.endpoints(), this.#networks, gateway).find(
         ({ taskId }) => taskId === proxy.id,
       )
       return local?.addresses ?? meshAddresses(now.network, proxy, this.#hasIpv6Mesh)
     })
     if (addresses.length > 0)
-      await resetConnections(this.#kernel, namespaceOf(gatewayNetworkId), isOneOf(addresses))
+      await resetConnections(this.#kernel, getNamespaceName(gatewayNetworkId), isOneOf(addresses))
   }
 
   async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
@@ -391,15 +391,15 @@ export class KernelDataPath implements DataPath {
       const behind = [...endpoints.values()].filter(({ nodeId }) => lost.has(nodeId))
       const isOpen = network.ingress ? this.gateway !== undefined : this.#networks.has(id)
       if (behind.length === 0 || !isOpen) continue
-      const addressesOf = (endpoint: DataPathEndpoint) =>
+      const listAddresses = (endpoint: DataPathEndpoint) =>
         network.ingress ? meshAddresses(network, endpoint, this.#hasIpv6Mesh) : endpoint.addresses
-      const name = namespaceOf(network.ingress ? gatewayNetworkId : id)
-      await forgetUnaccepted(this.#kernel, name, isOneOf(behind.flatMap(addressesOf)))
+      const name = getNamespaceName(network.ingress ? gatewayNetworkId : id)
+      await forgetUnaccepted(this.#kernel, name, isOneOf(behind.flatMap(listAddresses)))
       // Reset only the connections to proxies. A browser would hang on its one connection, while others may survive a
       // short fault.
       const proxies = behind.filter(({ isProxy }) => isProxy === true && network.ingress)
       if (proxies.length > 0)
-        await resetConnections(this.#kernel, name, isOneOf(proxies.flatMap(addressesOf)))
+        await resetConnections(this.#kernel, name, isOneOf(proxies.flatMap(listAddresses)))
     }
   }
 
@@ -482,7 +482,7 @@ export class KernelDataPath implements DataPath {
   }
 
   #discard({ id, networkId, device }: LocalEndpoint): Promise<void> {
-    return this.detach(id, () => this.#kernel.deleteLink(namespaceOf(networkId), device))
+    return this.detach(id, () => this.#kernel.deleteLink(getNamespaceName(networkId), device))
   }
 
   #staleConnections({ networkId }: LocalEndpoint) {
@@ -511,7 +511,7 @@ export class KernelDataPath implements DataPath {
     const others = this.endpoints().filter((other) => other.id !== id)
     for (const port of hostPorts) {
       const isTaken = others.some((other) => other.hostPorts?.some((own) => collide(own, port)))
-      const problem = isTaken ? 'another container has it' : this.#ports.problem(claimOf(port))
+      const problem = isTaken ? 'another container has it' : this.#ports.problem(toClaim(port))
       if (problem !== undefined) return `port ${port.hostPort}/${port.protocol} of the host: ${problem}`
     }
     return undefined
@@ -797,7 +797,7 @@ export class KernelDataPath implements DataPath {
     })
     if (hadTunnel !== this.#tunnel.isNeeded) await this.#updateZones()
     // A port may open at more addresses only after its balancer has dropped the tasks that forbid them.
-    if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], portsOf(input)))
+    if (input !== undefined && haveMoved(this.#reservation?.ports ?? [], listPortsToReserve(input)))
       await this.#parts.apply([gatewayNetworkId])
     const reservation = this.#reserve(input, !isIncomplete || this.#isUnused)
     const held = await reservation.held
@@ -810,7 +810,7 @@ export class KernelDataPath implements DataPath {
   /** Reserves the published ports. Returns the last reservation if it still fits, so that its rules are reused too. */
   #reserve(input: MeshInput | undefined, isComplete: boolean): Reservation {
     const [last, gateway] = [this.#reservation, input?.gateway]
-    const ports = input === undefined ? [] : portsOf(input)
+    const ports = input === undefined ? [] : listPortsToReserve(input)
     const mustRetry = this.#hasSharedFailure || this.#ports.conditions.length > 0
     if (!mustRetry && gateway && last?.gateway === gateway && areSameForHost(last.ports, ports, gateway))
       return last

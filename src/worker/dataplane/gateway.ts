@@ -50,14 +50,14 @@ const bridgeOption = (name: string) => `com.docker.network.bridge.${name}`
  * Interprets the settings of `docker_gwbridge` as Docker's bridge driver does.
  * @throws {RangeError} if they have no IPv4 subnet.
  */
-export function gatewayOf(settings: GatewaySettings): Gateway {
+export function parseGateway(settings: GatewaySettings): Gateway {
   const { Config, Options } = settings
   // Podman stores Docker's option as `mtu`.
   const mtu = Number(Options['com.docker.network.driver.mtu'] ?? Options['mtu']) || 1500
   const range4 = Config.find(({ Subnet }) => !isIpv6(Subnet))
   const range6 = mtu < minIpv6Mtu ? undefined : Config.find(({ Subnet }) => isIpv6(Subnet))
   if (range4 === undefined) throw new RangeError(`${gatewayNetworkName} has no IPv4 subnet`)
-  const subnet4 = subnetOf(range4, Options)
+  const subnet4 = parseGatewaySubnet(range4, Options)
   const name = Options[bridgeOption('name')] ?? ''
   const bindAddress = Options[bridgeOption('host_binding_ipv4')] ?? ''
   return {
@@ -65,19 +65,19 @@ export function gatewayOf(settings: GatewaySettings): Gateway {
     // The name becomes part of sysctl keys and of rules.
     device: /^\w[\w-]{0,14}$/.test(name) ? name : gatewayNetworkName,
     mtu,
-    subnets: range6 === undefined ? [subnet4] : [subnet4, subnetOf(range6, Options)],
+    subnets: range6 === undefined ? [subnet4] : [subnet4, parseGatewaySubnet(range6, Options)],
     connectsContainers: /^(1|t|true)$/i.test(Options[bridgeOption('enable_icc')] ?? ''),
     ...(parseIp(bindAddress) !== undefined && bindAddress !== '0.0.0.0' && { bindAddress }),
   }
 }
 
-function subnetOf(range: GatewayRange, options: GatewaySettings['Options']): GatewaySubnet {
+function parseGatewaySubnet(range: GatewayRange, options: GatewaySettings['Options']): GatewaySubnet {
   const { Subnet: subnet, Gateway: given = '', AuxiliaryAddresses = {} } = range
   const family = isIpv6(subnet) ? 6 : 4
-  const gateway = withoutPrefix(given) || addressIn(subnet, 1)
+  const gateway = withoutPrefix(given) || offsetAddress(subnet, 1)
   const taken = [gateway, ...Object.values(AuxiliaryAddresses)].map((address) => parseIp(address)?.value)
   let offset = 1
-  while (taken.includes(parseIp(addressIn(subnet, offset))?.value)) offset++
+  while (taken.includes(parseIp(offsetAddress(subnet, offset))?.value)) offset++
   const address = options[`com.docker.network.host_ipv${family}`] ?? ''
   const isUnchanged =
     /^(0|f|false)$/i.test(options[bridgeOption('enable_ip_masquerade')] ?? '') ||
@@ -86,7 +86,7 @@ function subnetOf(range: GatewayRange, options: GatewaySettings['Options']): Gat
   return {
     subnet,
     gateway,
-    router: addressIn(subnet, offset),
+    router: offsetAddress(subnet, offset),
     source: isUnchanged ? 'unchanged' : translated,
   }
 }
@@ -95,11 +95,11 @@ function subnetOf(range: GatewayRange, options: GatewaySettings['Options']): Gat
  * Returns the address at `offset` from the start of a subnet.
  * @throws {RangeError} if the subnet is malformed.
  */
-export function addressIn(text: string, offset: number): string {
+export function offsetAddress(text: string, offset: number): string {
   const subnet = parseIpSubnet(text)
   if (subnet === undefined) throw new RangeError(`${text} is not a subnet`)
   return formatIp({ family: subnet.family, value: subnet.base + BigInt(offset) })
 }
 
 /** Appends the prefix length of `subnet` to an address. */
-export const withPrefixOf = (subnet: string, address: string): string => subnet.replace(/^[^/]+/, address)
+export const withPrefixLength = (subnet: string, address: string): string => subnet.replace(/^[^/]+/, address)

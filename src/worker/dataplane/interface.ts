@@ -70,7 +70,7 @@ export interface DataPath {
 
   /**
    * Adds the routes, neighbour entries and rules for a container's new interface. The caller must create the veth pair
-   * first. Its other end belongs in the network's namespace (see `namespaceOf`).
+   * first. Its other end belongs in the network's namespace (see `getNamespaceName`).
    */
   attach(endpoint: LocalEndpoint): Promise<void>
   /**
@@ -120,4 +120,4 @@ export interface DataPath {
 }
 
 /** Returns the name of a network's namespace in `/run/netns`. */
-export const namespaceOf = (networkId: string): string => `sk-${networkId.slice(0, 12)}`
+export const getNamespaceName = (networkId: string): string => `sk-${networkId.slice(0, 12)}`

@@ -4,7 +4,7 @@ import type { Kernel } from './apply/kernel.js'
 import { firstError } from './apply/programs.js'
 import type { StaleConnections } from './apply/stale-connections.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
-import { namespaceOf, type Drift } from './interface.js'
+import { getNamespaceName, type Drift } from './interface.js'
 import { Coalescer } from './coalescer.js'
 import type { DesiredNamespace } from './plan/desired.js'
 
@@ -175,13 +175,13 @@ export class Parts {
   }
 
   #names(): ReadonlySet<string> {
-    return new Set([...this.#parts.keys()].map(namespaceOf))
+    return new Set([...this.#parts.keys()].map(getNamespaceName))
   }
 
   #part(id: string): Part {
     const known = this.#parts.get(id)
     if (known !== undefined) return known
-    const name = id === hostPart ? undefined : namespaceOf(id)
+    const name = id === hostPart ? undefined : getNamespaceName(id)
     const namespace = new Namespace(name, this.#kernel, this.#env.log, () => this.#names())
     const part = { namespace, work: new Coalescer(() => this.#work(id, namespace)) }
     this.#parts.set(id, part)

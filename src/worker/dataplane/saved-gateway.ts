@@ -6,7 +6,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { systemFiles } from '../../env/system-files.js'
 import { tryOr } from '../../env/expected-errors.js'
 import { Shape } from '../../model/validation/shape.js'
-import { gatewayOf, type Gateway, type GatewaySettings } from './gateway.js'
+import { parseGateway, type Gateway, type GatewaySettings } from './gateway.js'
 import { readSavedState } from './saved-state.js'
 
 const settingsShape = new Shape(
@@ -32,7 +32,7 @@ export class SavedGateway {
     this.#removeNamespace = removeNamespace
     const settings = readSavedState(env, path, settingsShape, () => systemFiles.read(path))
     // Settings without a usable subnet count as none, so the engine's take their place.
-    this.#current = settings && tryOr(undefined, () => gatewayOf(settings), RangeError)
+    this.#current = settings && tryOr(undefined, () => parseGateway(settings), RangeError)
   }
 
   get current(): Gateway | undefined {
@@ -54,7 +54,7 @@ export class SavedGateway {
       this.#isOpen = true
       if (old !== undefined && isDeepStrictEqual(old.settings, settings))
         return { gateway: old, isNew: !wasOpen }
-      const gateway = gatewayOf(settings)
+      const gateway = parseGateway(settings)
       await replaceFile(systemFiles, this.#path, JSON.stringify(settings), 0o600)
       // A plan cannot change the host's end of the link.
       this.#current = undefined

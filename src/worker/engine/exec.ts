@@ -23,7 +23,7 @@ const outputBytes = { perSecond: 2 * 2 ** 20, burst: 2 ** 20 }
 const minFrameBytes = 256
 
 /** Runs a command in a container, and resolves with its exit code. An abort does not end the command. */
-export async function execIn(
+export async function execInContainer(
   env: Env,
   api: EngineApi,
   containerId: string,

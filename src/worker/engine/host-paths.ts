@@ -38,7 +38,10 @@ export function boundPath({ Driver, Options }: VolumeSettings): string | undefin
 }
 
 /** The engine ignores a mount's options if its volume exists. */
-function volumeOf({ Source, VolumeOptions }: EngineMount, volumes: readonly EngineVolume[]): VolumeSettings {
+function getVolumeSettings(
+  { Source, VolumeOptions }: EngineMount,
+  volumes: readonly EngineVolume[],
+): VolumeSettings {
   const { Name, Options = {} } = VolumeOptions?.DriverConfig ?? {}
   return volumes.find((one) => one.Name === Source) ?? { Driver: Name || 'local', Options }
 }
@@ -46,7 +49,7 @@ function volumeOf({ Source, VolumeOptions }: EngineMount, volumes: readonly Engi
 /** Turns the mount of a volume with the option `bind` into a mount of its path. Returns other mounts unchanged. */
 export function asBind(mount: EngineMount, volumes: readonly EngineVolume[]): EngineMount {
   const { Type, Target, ReadOnly, VolumeOptions: { Subpath = '' } = {} } = mount
-  const volume = volumeOf(mount, volumes)
+  const volume = getVolumeSettings(mount, volumes)
   const path = Type === 'volume' ? boundPath(volume) : undefined
   if (path === undefined) return mount
   const isReadOnly = ReadOnly === true || /(^|,)ro(,|$)/.test(volume.Options?.['o'] ?? '')

@@ -29,7 +29,9 @@ export const nodeIdLabel = 'com.docker.swarm.node.id'
 export const secretVariablesLabel = 'com.docker.skep.secret-variables'
 
 /** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
-export function containerSpecOf(task: Pick<AssignedTask, 'spec' | 'migrated' | 'assignment'>): ContainerSpec {
+export function requireContainerSpec(
+  task: Pick<AssignedTask, 'spec' | 'migrated' | 'assignment'>,
+): ContainerSpec {
   const spec = task.spec.ContainerSpec
   if (spec === undefined) throw new TaskError('dockerexec: unsupported runtime: only containers can run here')
   if (spec.Image === undefined || spec.Image === '')
@@ -48,7 +50,7 @@ export function containerConfig(
   files: readonly FileMount[] = [],
   network: NetworkPlan = {},
 ): ContainerCreateBody {
-  const written = containerSpecOf(task)
+  const written = requireContainerSpec(task)
   const expanded = asTaskError(() =>
     expandContainerSpec(written, taskTemplateContext(task, dependencies.node), (id) =>
       secretText(id, dependencies),
@@ -65,7 +67,7 @@ export function containerConfig(
     name && ownAddress ? `${name}:${ownAddress}` : [],
   )
   return {
-    Image: engineImageOf(task),
+    Image: getEngineImage(task),
     ...(hasCommand && { Entrypoint: entrypoint(spec) }),
     Cmd: spec.Args ?? null,
     Env: [...(spec.Env ?? []), ...genericResourceEnv(task.assignment?.genericResources ?? [])],
@@ -180,10 +182,10 @@ function systemLabels(task: AssignedTask): Record<string, string> {
 }
 
 /** Returns the name or ID under which the local container engine knows the task's image. */
-export function engineImageOf(task: AssignedTask): string {
+export function getEngineImage(task: AssignedTask): string {
   if (task.migrated?.imageId !== undefined) return task.migrated.imageId
   const digest = localDigestOfTask(task)
-  return digest === undefined ? familiarImage(containerSpecOf(task).Image ?? '') : localImageTag(digest)
+  return digest === undefined ? familiarImage(requireContainerSpec(task).Image ?? '') : localImageTag(digest)
 }
 
 /** Formats an image name like Docker's CLI: without `docker.io/library/`, and with `:latest` by default. */

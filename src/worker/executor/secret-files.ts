@@ -9,7 +9,7 @@ import {
   type Expand,
   type PayloadSources,
 } from '../../model/services/template.js'
-import { containerSpecOf } from './container-config.js'
+import { requireContainerSpec } from './container-config.js'
 import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
 
 /** A secret or config as the container sees it. */
@@ -34,7 +34,7 @@ type Payload = ReturnType<Dependencies['secret']>
  * @throws {TaskError} if one is missing on this node, or its template cannot be expanded.
  */
 export function planFiles(task: AssignedTask, dependencies: Dependencies): readonly PlannedFile[] {
-  const spec = containerSpecOf(task)
+  const spec = requireContainerSpec(task)
   const archives = shippedTargets(spec.Labels)
   let expand: Expand | undefined
   const render = (payload: NonNullable<Payload>): Buffer => {

@@ -13,14 +13,14 @@ test('a moved copy is whole once it counts as verified', { skip }, async (t) => 
   disk.write('source/table', 'rows')
   await hostFiles.stage(hostFiles.pack(disk.path('source'), t.signal), disk.root, t.signal)
   await disk.losePower()
-  assert.deepEqual([await hostFiles.stateOf(disk.root), disk.read('copy/table')], ['verified', 'rows'])
+  assert.deepEqual([await hostFiles.getState(disk.root), disk.read('copy/table')], ['verified', 'rows'])
 })
 
 test('each step of an installation and of its undoing stays done', { skip }, async (t) => {
   const disk = await strictDisk(t)
   const [staging, volume] = [disk.path('staging'), disk.path('volumes/db/_data')]
   const stateAfterLoss = (...folders: string[]) =>
-    disk.losePower(...folders).then(() => hostFiles.stateOf(staging))
+    disk.losePower(...folders).then(() => hostFiles.getState(staging))
   disk.write('staging/restored/table', 'rows')
   await disk.flush()
   await hostFiles.adopt(staging, () => Promise.resolve('restored'), false)

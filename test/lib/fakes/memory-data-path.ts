@@ -1,5 +1,5 @@
 import type { LocalEndpoint } from '../../../src/worker/dataplane/local-endpoint.js'
-import { gatewayOf, type Gateway, type GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
+import { parseGateway, type Gateway, type GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
 import type { DataPath } from '../../../src/worker/dataplane/interface.js'
 import type { DataPathNetwork } from '../../../src/model/networks/data-path.js'
 
@@ -18,7 +18,7 @@ export class MemoryDataPath implements DataPath {
     await this.openGateway(settings)
   }
   async openGateway(settings: GatewaySettings): Promise<Gateway> {
-    return (this.gateway = gatewayOf(settings))
+    return (this.gateway = parseGateway(settings))
   }
   async closeGateway(): Promise<GatewaySettings | undefined> {
     const { gateway } = this

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { namespaceOf } from '../../../src/worker/dataplane/interface.js'
+import { getNamespaceName } from '../../../src/worker/dataplane/interface.js'
 import type {
   DataPathEndpoint,
   DataPathNode,
@@ -115,7 +115,7 @@ export class DataPathLab {
     const name = `c${last}`
     const addresses = [`10.0.2.${last}`, `fd00:2::${last}`]
     const mac = `02:42:0a:00:02:${last.toString(16).padStart(2, '0')}`
-    const outside = namespaceOf(network.id)
+    const outside = getNamespaceName(network.id)
     this.run(host, `ip netns add ${name}`)
     this.run(
       host,

@@ -1,4 +1,4 @@
-import { gatewayOf, type GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
+import { parseGateway, type GatewaySettings } from '../../../src/worker/dataplane/gateway.js'
 
 /** Returns the settings of a `docker_gwbridge`. By default, it has the subnet that Docker usually chooses. */
 export const gatewaySettings = (
@@ -11,5 +11,5 @@ export const gatewaySettings = (
   Internal: false,
 })
 
-export const ipv4Gateway = gatewayOf(gatewaySettings())
-export const dualStackGateway = gatewayOf(gatewaySettings(['172.18.0.0/16', 'fd18::/64']))
+export const ipv4Gateway = parseGateway(gatewaySettings())
+export const dualStackGateway = parseGateway(gatewaySettings(['172.18.0.0/16', 'fd18::/64']))

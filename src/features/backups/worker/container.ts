@@ -10,7 +10,7 @@ import { stopFollowingLinks } from '../../../worker/transfer/archive/process.js'
 import { resolveHostPath } from '../../../worker/transfer/volumes/exposed-paths.js'
 import type { Repository } from '../calls.js'
 import { EngineApi } from '../../../worker/engine/api.js'
-import { execIn, type CommandOptions } from '../../../worker/engine/exec.js'
+import { execInContainer, type CommandOptions } from '../../../worker/engine/exec.js'
 import { tolerating } from '../../../client/client.js'
 import type { PartHost } from '../../../worker/agent/part.js'
 import { infoShape } from '../../../client/responses.js'
@@ -76,7 +76,7 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
    */
   async function remove(id: string, isBusy: boolean): Promise<void> {
     const interrupt = (signal: AbortSignal) =>
-      execIn(env, api, id, { Cmd: ['sh', '-c', interruptScript] }, { signal })
+      execInContainer(env, api, id, { Cmd: ['sh', '-c', interruptScript] }, { signal })
     if (isBusy) await Promise.allSettled([withDeadline(env, interruptTimeoutMs, interrupt)])
     await tolerating([404, 409], api.removeContainer(id))
   }
@@ -111,7 +111,7 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
     let running = 0
     const run: RunCommand = async (Cmd, options) => {
       running++
-      const exitCode = await execIn(env, api, id, { Cmd, Env }, options)
+      const exitCode = await execInContainer(env, api, id, { Cmd, Env }, options)
       running--
       return exitCode
     }

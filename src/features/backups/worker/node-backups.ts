@@ -12,7 +12,7 @@ import { EngineApi } from '../../../worker/engine/api.js'
 import type { EngineMount } from '../../../worker/engine/types.js'
 import type { NodeVolumes } from '../../../worker/transfer/volumes/node-volumes.js'
 import { backupCalls, type BackupArgs, type Repository } from '../calls.js'
-import { execIn } from '../../../worker/engine/exec.js'
+import { execInContainer } from '../../../worker/engine/exec.js'
 import { resticContainers, type ResticNeeds, type ResticSandbox } from './container.js'
 import type { Pauses } from './pauses.js'
 import { isMissingRepository, Restic } from './restic.js'
@@ -167,7 +167,7 @@ export class NodeBackups {
     let errors = ''
     const onError = (text: string) => (errors = (errors + text).slice(-loggedErrorChars))
     const [api, Cmd] = [new EngineApi(this.#host.engine), ['sh', '-c', command]]
-    const exitCode = await execIn(this.#env, api, containerId, { Cmd }, { signal, onError })
+    const exitCode = await execInContainer(this.#env, api, containerId, { Cmd }, { signal, onError })
     if (exitCode === 0) return null
     this.#env.log.warn({ containerId, stderr: errors.trim() }, 'skep.backup.before failed')
     throw wrongState(

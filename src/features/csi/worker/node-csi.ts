@@ -13,7 +13,7 @@ import { errorText, wrongState } from '../../../model/errors.js'
 import type { NodeDescription } from '../../../model/spec/index.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import type { ClusterVolumeMounts, WorkerContext } from '../../../worker/agent/part.js'
-import { attachedVolumesOf } from '../../../worker/agent/task-volumes.js'
+import { listAttachedVolumes } from '../../../worker/agent/task-volumes.js'
 import { TaskError } from '../../../worker/executor/interface.js'
 import { csiCalls } from '../calls.js'
 import type { CsiPlugin, ListCsiPlugins } from './plugin.js'
@@ -117,7 +117,7 @@ export class NodeCsi implements ClusterVolumeMounts {
   }
 
   note(tasks: readonly AssignedTask[]): void {
-    for (const volume of tasks.flatMap(attachedVolumesOf)) this.#volumes.set(volume.id, volume)
+    for (const volume of tasks.flatMap(listAttachedVolumes)) this.#volumes.set(volume.id, volume)
   }
 
   /** This step gets a fresh timeout, because stopping a slow container may already have used up the caller's. */

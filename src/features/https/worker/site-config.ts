@@ -13,7 +13,7 @@ import {
   type UrlPrefix,
   type Sites,
 } from '../../../model/services/sites.js'
-import { targetsOf, type Peers } from '../../../worker/dataplane/plan/balancing.js'
+import { selectTargets, type Peers } from '../../../worker/dataplane/plan/balancing.js'
 import { unevenWeights } from '../uneven-weights.js'
 import { holdServiceName, siteRouterName, taskServiceName } from './counters.js'
 import { loginLimit } from './login-limit.js'
@@ -99,7 +99,7 @@ export function prefixTargets(
 ): readonly Target[] {
   const open = routedTasks(site, prefix, endpoints).filter(({ task }) => !task.isAwaited)
   const byTask = new Map(open.map((target) => [target.task, target]))
-  return targetsOf([...byTask.keys()], peers).flatMap((task) => byTask.get(task) ?? [])
+  return selectTargets([...byTask.keys()], peers).flatMap((task) => byTask.get(task) ?? [])
 }
 
 function buildService(targets: readonly Target[]): object {

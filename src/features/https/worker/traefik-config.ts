@@ -7,7 +7,7 @@ import {
   type ServedSite,
   type Sites,
 } from '../../../model/services/sites.js'
-import { targetsOf } from '../../../worker/dataplane/plan/balancing.js'
+import { selectTargets } from '../../../worker/dataplane/plan/balancing.js'
 import {
   answeredBy,
   hashText,
@@ -109,7 +109,7 @@ export function traefikConfig(
     priority: firstPriority,
   })
   // The skepd of any proxy can answer, so challenges succeed while this node's is down.
-  const servers = targetsOf(
+  const servers = selectTargets(
     endpoints.filter(({ isProxy }) => isProxy),
     peers,
   ).map(({ addresses }) => ({ url: `http://${addresses[0]}:${challengePort}` }))

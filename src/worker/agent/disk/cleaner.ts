@@ -91,7 +91,8 @@ export class Cleaner {
       // Podman fails a pull if a layer that it has skipped goes away. Without room, the pull would fail too.
       if (engine.isPulling && !isUnderPressure()) return { done, warnings, isInterrupted: true }
       if ('image' in step && isAssigned(step.image, tasks())) continue
-      const what = 'image' in step ? `the image ${nameOf(step.image)}` : `the container ${step.container}`
+      const what =
+        'image' in step ? `the image ${getImageName(step.image)}` : `the container ${step.container}`
       try {
         await ('image' in step ? engine.removeImage(step.image) : engine.removeContainer(step.container))
         this.#env.log.info({}, `removed ${what} to make room`)
@@ -126,7 +127,7 @@ export class Cleaner {
       : before && after && (done.length === 0 ? 0 : Math.max(0, after.freeBytes - before.freeBytes))
     return {
       ...(disk && { usedPercent: Math.round(usedPercent(disk)) }),
-      images: images.map(nameOf),
+      images: images.map(getImageName),
       builds,
       storedBytes,
       containers: done.length - images.length,
@@ -157,8 +158,8 @@ export class Cleaner {
     const idle = (await engine.pulledImages()).filter(
       (image) => image.containers.every((id) => containers.includes(id)) && !isAssigned(image, tasks()),
     )
-    const unneeded = new Set(await this.#unneeded(idle.flatMap(keysOf)))
-    const removable = idle.filter((image) => keysOf(image).every((name) => unneeded.has(name)))
+    const unneeded = new Set(await this.#unneeded(idle.flatMap(listKeys)))
+    const removable = idle.filter((image) => listKeys(image).every((name) => unneeded.has(name)))
     return cleaningSteps(removable, containers)
   }
 
@@ -186,16 +187,16 @@ export class Cleaner {
   }
 }
 
-const nameOf = ({ id, names }: PulledImage): string => names[0] ?? id
+const getImageName = ({ id, names }: PulledImage): string => names[0] ?? id
 
 const hasEnded = ({ status }: LocalTask) => status.state > TaskState.Running
 
 /** Returns every name by which a spec can refer to the image, in the form of `imageKey`. */
-const keysOf = ({ id, names }: PulledImage): readonly string[] => [imageKey(id), ...names]
+const listKeys = ({ id, names }: PulledImage): readonly string[] => [imageKey(id), ...names]
 
 /** Whether a task that has not ended uses the image. It may have no container yet. */
 function isAssigned(image: PulledImage, tasks: readonly LocalTask[]): boolean {
-  const keys = keysOf(image)
+  const keys = listKeys(image)
   return tasks.some(
     (one) => !hasEnded(one) && keys.includes(imageKey(one.task.spec.ContainerSpec?.Image ?? '')),
   )

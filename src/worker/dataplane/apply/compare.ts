@@ -1,6 +1,6 @@
 import { isIpv6, isTunnelAddress } from '../addresses.js'
 import {
-  textOf,
+  describeEntry,
   type EntryOf,
   type NetworkEntry,
   type Link,
@@ -74,7 +74,7 @@ function switchesPath({ link }: EntryOf<'link'>, next: NetworkEntry | undefined)
 }
 
 /** Returns only the changes that add or replace something. Links are deleted only if they must be recreated. */
-export const additionsOf = (changes: Changes): Changes => ({
+export const pickAdditions = (changes: Changes): Changes => ({
   ...changes,
   deletedLinks: changes.newLinks
     .map(({ name }) => name)
@@ -87,7 +87,7 @@ export function differences(actual: Entries, desired: Entries): readonly string[
   return Object.entries(compare(actual, desired))
     .flatMap(([state, entries]) => entries.map((entry) => ({ state, entry })))
     .sort((a, b) => byKind(a.entry, b.entry))
-    .map(({ state, entry }) => `${state} ${textOf(entry)}`)
+    .map(({ state, entry }) => `${state} ${describeEntry(entry)}`)
 }
 
 /** Returns the network state without the given devices and their addresses, routes and other settings. */
@@ -96,7 +96,7 @@ export const withoutDevices = (entries: Entries, devices: ReadonlySet<string>): 
 
 /** Whether two entries are equal, or both absent. */
 export const isSame = (a: NetworkEntry | undefined, b: NetworkEntry | undefined): boolean =>
-  a === b || (a !== undefined && b !== undefined && textOf(a) === textOf(b))
+  a === b || (a !== undefined && b !== undefined && describeEntry(a) === describeEntry(b))
 
 function compare(actual: Entries, desired: Entries) {
   const missing: NetworkEntry[] = []

@@ -1,5 +1,5 @@
 import { formatIp, parseIp } from '../../../model/networks/ip.js'
-import { namespaceOf } from '../interface.js'
+import { getNamespaceName } from '../interface.js'
 import { gatewayNetworkId } from '../local-endpoint.js'
 import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { ConnectionTable, Kernel } from './kernel.js'
@@ -50,7 +50,7 @@ export async function forgetConnections(
 export async function resetConnections(kernel: Kernel, name: string | undefined, isGone: AddressTest) {
   const deleted = await forgetConnections(kernel, name, isGone)
   if (name === undefined) return
-  const mayLeadOutside = name === namespaceOf(gatewayNetworkId)
+  const mayLeadOutside = name === getNamespaceName(gatewayNetworkId)
   const tickles: Tickle[] = []
   for (const { state, hasZone, original, reply } of deleted) {
     // A connection with a zone has entered the routing mesh at another node, which resets it.

@@ -1,4 +1,4 @@
-import { namespaceOf } from '../interface.js'
+import { getNamespaceName } from '../interface.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 import { changeAll, KernelError, type Kernel } from './kernel.js'
 
@@ -23,7 +23,7 @@ export class ContainerMtus {
   async update(networkId: string, endpoints: readonly LocalEndpoint[], mtu: number): Promise<void> {
     const unchecked = endpoints.filter((endpoint) => this.#known.get(endpoint) !== mtu)
     if (unchecked.length === 0) return
-    const namespace = namespaceOf(networkId)
+    const namespace = getNamespaceName(networkId)
     const { links } = await this.#kernel.list(namespace)
     for (const endpoint of unchecked) {
       const outer = links.find(({ name }) => name === endpoint.device)

@@ -1,13 +1,13 @@
 import { SocketAddress } from 'node:net'
 import { hostPrefix, isIpv6 } from '../addresses.js'
-import { idOf, sysctlEntry, type NetworkEntry, type EntryOf } from '../netlink/entries.js'
+import { getEntryId, sysctlEntry, type NetworkEntry, type EntryOf } from '../netlink/entries.js'
 import { allEntries, type DesiredLink, type DesiredNamespace, type DesiredRoute } from '../plan/desired.js'
 
-/** The state of a network namespace, by `idOf`. The desired state and the kernel's state both have this form. */
+/** The state of a network namespace, by `getEntryId`. The desired state and the kernel's state both have this form. */
 export type Entries = ReadonlyMap<string, NetworkEntry>
 
-export const entriesOf = (list: readonly NetworkEntry[]): Entries =>
-  new Map(list.map((one) => [idOf(one), one]))
+export const indexEntries = (list: readonly NetworkEntry[]): Entries =>
+  new Map(list.map((one) => [getEntryId(one), one]))
 
 export const filterEntries = (
   entries: Entries,
@@ -15,12 +15,12 @@ export const filterEntries = (
 ): Entries => new Map([...entries].filter(([id, entry]) => keep(entry, id)))
 
 /** Returns the values of the sysctls, by key. */
-export const sysctlsOf = (entries: Entries): ReadonlyMap<string, string> =>
+export const indexSysctls = (entries: Entries): ReadonlyMap<string, string> =>
   new Map([...entries.values()].filter((one) => one.kind === 'sysctl').map(({ key, value }) => [key, value]))
 
 export function desiredEntries(plan: DesiredNamespace): Entries {
   const { sysctls, addresses, routes, neighbours, forwarding, rules } = allEntries(plan)
-  return entriesOf([
+  return indexEntries([
     ...plan.links.flatMap(linkEntries),
     ...Object.entries(sysctls).map(([key, value]) => sysctlEntry(key, value)),
     ...addresses.map(({ device, address }): NetworkEntry => ({

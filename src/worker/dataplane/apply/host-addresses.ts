@@ -41,7 +41,7 @@ export async function findUnderlay(
   return {
     address: owner === undefined ? (towardsPeer[0]?.prefsrc ?? address) : address,
     ...(owner !== undefined && owner.ifname !== 'lo' && { device: owner.ifname }),
-    mtu: mtuOf(owner ?? leaving),
+    mtu: getMtu(owner ?? leaving),
   }
 }
 
@@ -84,5 +84,5 @@ async function ask<T>(programs: Programs, ...args: readonly string[]): Promise<r
 }
 
 /** Returns a device's MTU, or `usualMtu` if the device is unknown or loopback. Loopback's MTU is too large for UDP. */
-const mtuOf = (device: Interface | undefined) =>
+const getMtu = (device: Interface | undefined) =>
   device === undefined || device.ifname === 'lo' ? usualMtu : device.mtu

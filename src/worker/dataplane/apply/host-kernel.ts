@@ -6,7 +6,12 @@ import { cFunctionInPool, libc, SystemCallError } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { isIpv6 } from '../addresses.js'
-import { connectionOf, deleteConnection, listConnections, type ConntrackEntry } from '../netlink/conntrack.js'
+import {
+  decodeConnection,
+  deleteConnection,
+  listConnections,
+  type ConntrackEntry,
+} from '../netlink/conntrack.js'
 import { AF_INET, AF_INET6, SOCK_RAW_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 import {
   operationText,
@@ -16,8 +21,8 @@ import {
   type KernelOperation,
 } from '../netlink/entries.js'
 import { socketAddress } from '../netlink/messages.js'
-import { addLink, deleteLink, getLink, listEntries, listLinks, requestOf } from '../netlink/requests.js'
-import { linkEventOf, routeEventOf } from '../netlink/route-events.js'
+import { addLink, deleteLink, getLink, listEntries, listLinks, encodeRequest } from '../netlink/requests.js'
+import { decodeLinkEvent, decodeRouteEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { KernelError, namespacePath, sysctlPath, type Kernel, type Listing } from './kernel.js'
 import { HostPrograms } from './programs.js'
@@ -44,25 +49,27 @@ type WithSocket = <T>(
 class HostKernel extends HostPrograms implements Kernel {
   readonly #routes = new SerialQueue()
   readonly #withSocket: WithSocket = (...args) =>
-    this.#routes.run(() => socketsOf({ protocol: 'route' })(...args))
+    this.#routes.run(() => createSocketRunner({ protocol: 'route' })(...args))
   /** A flood of connections makes a long dump, which must delay neither routes nor other namespaces. */
-  readonly #withConntrack = socketsOf({ protocol: 'netfilter', poolQueue: new SerialQueue() })
+  readonly #withConntrack = createSocketRunner({ protocol: 'netfilter', poolQueue: new SerialQueue() })
   readonly #deletions = [new SerialQueue(), new SerialQueue()] as const
   #deletionCount = 0
 
   list(namespace: string | undefined, sysctls: readonly string[] = []): Promise<Listing> {
     return this.#withSocket(namespace, 'read the network', async (socket) => {
-      const links = await socket.dumpInPool(listLinks, linkEventOf)
+      const links = await socket.dumpInPool(listLinks, decodeLinkEvent)
       const names = new Map(links.map(({ index, name }) => [index, name]))
       const dumps = []
       for (const request of listEntries(namespace === undefined ? ownProtocol : 0))
         dumps.push(
-          await socket.dumpInPool(request, (message) => routeEventOf(message, (index) => names.get(index))),
+          await socket.dumpInPool(request, (message) =>
+            decodeRouteEvent(message, (index) => names.get(index)),
+          ),
         )
       return {
         links,
         entries: dumps.flat().filter((event) => event.kind === 'entry'),
-        sysctls: libc.inNamespace(pathOf(namespace), () => sysctls.flatMap(readSysctl)),
+        sysctls: libc.inNamespace(getPath(namespace), () => sysctls.flatMap(readSysctl)),
       }
     })
   }
@@ -86,13 +93,13 @@ class HostKernel extends HostPrograms implements Kernel {
     // The request comes from the host's namespace, because a VXLAN device's UDP socket stays where it was requested.
     return this.#withSocket(undefined, `add link ${link.name}`, async (socket) => {
       const files: number[] = []
-      const fdOf = (name: string | undefined) => {
+      const getFd = (name: string | undefined) => {
         if (name === undefined) return undefined
         files.push(openSync(namespacePath(name), 'r'))
         return files.at(-1)
       }
       try {
-        const [result] = await socket.requestInPool([addLink(namespace, link, fdOf)])
+        const [result] = await socket.requestInPool([addLink(namespace, link, getFd)])
         if (result instanceof SystemCallError) throw result
       } finally {
         for (const fd of files) closeSync(fd)
@@ -115,12 +122,12 @@ class HostKernel extends HostPrograms implements Kernel {
   connections(namespace: string | undefined, matches: (one: ConntrackEntry) => boolean) {
     return this.#withConntrack(namespace, 'list connections', async (socket) => {
       // A dump searches the table of all namespaces, even if this one has no entry.
-      const [count] = libc.inNamespace(pathOf(namespace), () =>
+      const [count] = libc.inNamespace(getPath(namespace), () =>
         readSysctl('net.netfilter.nf_conntrack_count'),
       )
       if (count?.value === '0') return []
       return socket.dumpInPool(listConnections, (message) => {
-        const connection = connectionOf(message)
+        const connection = decodeConnection(message)
         return connection && matches(connection) ? connection : undefined
       })
     })
@@ -142,7 +149,7 @@ class HostKernel extends HostPrograms implements Kernel {
     for (const [family, some] of groupBy(tickles, ({ to }) => (isIpv6(to.address) ? AF_INET6 : AF_INET))) {
       let fd: number | undefined
       try {
-        fd = libc.inNamespace(pathOf(namespace), () =>
+        fd = libc.inNamespace(getPath(namespace), () =>
           libc.socket(family, SOCK_RAW_NONBLOCK_CLOEXEC, IPPROTO_RAW),
         )
         for (const tickle of some) {
@@ -159,11 +166,11 @@ class HostKernel extends HostPrograms implements Kernel {
 }
 
 /** Returns a function that runs work on a new socket. Its `action` follows "cannot" in the error. */
-function socketsOf(options: NetlinkOptions): WithSocket {
+function createSocketRunner(options: NetlinkOptions): WithSocket {
   return async (namespace, action, work) => {
     let socket: NetlinkSocket | undefined
     try {
-      socket = new NetlinkSocket({ ...options, namespace: pathOf(namespace) })
+      socket = new NetlinkSocket({ ...options, namespace: getPath(namespace) })
       return await work(socket)
     } catch (error) {
       throw new KernelError(action, error)
@@ -176,24 +183,24 @@ function socketsOf(options: NetlinkOptions): WithSocket {
 /** This host's kernel. The whole process shares it, to limit the use of threads. */
 export const hostKernel: Kernel = new HostKernel()
 
-const pathOf = (namespace: string | undefined) => namespace && namespacePath(namespace)
+const getPath = (namespace: string | undefined) => namespace && namespacePath(namespace)
 
 const open = (namespace: string | undefined, groups: readonly number[] = []) =>
-  new NetlinkSocket({ protocol: 'route', namespace: pathOf(namespace), groups })
+  new NetlinkSocket({ protocol: 'route', namespace: getPath(namespace), groups })
 
 async function sendAll(
   socket: NetlinkSocket,
   operations: readonly KernelOperation[],
   fail: (operation: KernelOperation, error: unknown) => void,
 ): Promise<void> {
-  const indexes = await indexesOf(socket, new Set(operations.flatMap(({ entry }) => entry?.device ?? [])))
+  const indexes = await lookUpIndexes(socket, new Set(operations.flatMap(({ entry }) => entry?.device ?? [])))
   for (const chunk of splitIntoChunks(operations, requestsAtOnce)) {
     const sent = chunk.flatMap((operation) => {
       try {
         const device = operation.entry?.device
         const index = device === undefined ? 0 : indexes.get(device)
         if (index === undefined) throw new Error('no such device')
-        return { operation, request: requestOf(operation, index) }
+        return { operation, request: encodeRequest(operation, index) }
       } catch (error) {
         fail(operation, error)
         return []
@@ -206,11 +213,11 @@ async function sendAll(
 }
 
 /** Looks up interface indexes by name. Avoids `SIOCGIFINDEX`, which runs `modprobe` for a missing device. */
-async function indexesOf(socket: NetlinkSocket, devices: ReadonlySet<string>) {
+async function lookUpIndexes(socket: NetlinkSocket, devices: ReadonlySet<string>) {
   const indexes = new Map<string, number>()
   for (const names of splitIntoChunks([...devices], requestsAtOnce)) {
     for (const result of await socket.requestInPool(names.map(getLink))) {
-      const link = result instanceof SystemCallError ? undefined : result && linkEventOf(result)
+      const link = result instanceof SystemCallError ? undefined : result && decodeLinkEvent(result)
       if (link !== undefined) indexes.set(link.name, link.index)
     }
   }
@@ -223,7 +230,7 @@ async function requestDeletion(namespace: string | undefined, name: string, onGo
   let socket: NetlinkSocket | undefined
   try {
     events.onReadable(() => {
-      const links = events.receive().messages.map(linkEventOf)
+      const links = events.receive().messages.map(decodeLinkEvent)
       if (links.some((link) => link?.name === name && link.isDeleted)) onGone()
     })
     socket = open(namespace)
@@ -242,7 +249,7 @@ function readSysctl(key: string) {
 }
 
 async function writeSysctl(namespace: string | undefined, key: string, value: string): Promise<void> {
-  const fd = libc.inNamespace(pathOf(namespace), () => openSync(sysctlPath(key), 'r+'))
+  const fd = libc.inNamespace(getPath(namespace), () => openSync(sysctlPath(key), 'r+'))
   try {
     if (lockFree.test(key)) writeSync(fd, value)
     else await promisify(write)(fd, value)

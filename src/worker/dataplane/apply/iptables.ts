@@ -28,10 +28,10 @@ export class Iptables {
         ...foreign.map((line) => line.replace('-A', '-D')),
         ...missing
           .filter(({ followsEngine }) => followsEngine)
-          .map((rule) => `-I ${rule.chain} ${engineRules(kept, rule.chain) + 1} ${textOf(rule)}`),
+          .map((rule) => `-I ${rule.chain} ${engineRules(kept, rule.chain) + 1} ${formatRule(rule)}`),
         ...missing
           .filter(({ followsEngine }) => !followsEngine)
-          .map((rule) => `-I ${rule.chain} ${textOf(rule)}`),
+          .map((rule) => `-I ${rule.chain} ${formatRule(rule)}`),
       ]
       if (lines.length === 0) continue
       const script = ['*filter', ...lines, 'COMMIT', '']
@@ -92,8 +92,8 @@ const lockSeconds = '10'
 /** Marks the rules that skepd writes. Users may have their own rules for the same interfaces. */
 const comment = '-m comment --comment skep'
 
-const textOf = ({ match, target }: DesiredIptablesRule) => `${match} ${comment} -j ${target}`
-const lineOf = (rule: DesiredIptablesRule) => `-A ${rule.chain} ${textOf(rule)}`
+const formatRule = ({ match, target }: DesiredIptablesRule) => `${match} ${comment} -j ${target}`
+const formatLine = (rule: DesiredIptablesRule) => `-A ${rule.chain} ${formatRule(rule)}`
 const isOwn = (line: string) => line.includes(` ${comment} -j `)
 
 /** The chain in which Docker's users restrict their containers' traffic. */
@@ -143,15 +143,15 @@ function compare(
     present
       .filter((line) => line.startsWith(`-A ${rule.chain} `))
       .slice(rule.followsEngine ? engineRules(present, rule.chain) : 0)
-      .includes(lineOf(rule))
-  const kept = new Set(desired.filter(isInPlace).map(lineOf))
+      .includes(formatLine(rule))
+  const kept = new Set(desired.filter(isInPlace).map(formatLine))
   return {
-    missing: desired.filter((rule) => !kept.has(lineOf(rule))),
+    missing: desired.filter((rule) => !kept.has(formatLine(rule))),
     foreign: present.filter((line) => isOwn(line) && !kept.has(line)),
   }
 }
 
 const describe = ({ program, missing, foreign }: Comparison): readonly string[] => [
-  ...missing.map((rule) => `missing ${program} rule ${rule.chain} ${textOf(rule)}`),
+  ...missing.map((rule) => `missing ${program} rule ${rule.chain} ${formatRule(rule)}`),
   ...foreign.map((line) => `foreign ${program} rule ${line}`),
 ]

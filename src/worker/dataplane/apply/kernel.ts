@@ -5,7 +5,7 @@ import type { ConntrackEntry } from '../netlink/conntrack.js'
 import type { NetworkEntry, Link, KernelOperation } from '../netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 import { hostMac } from '../plan/uplink.js'
-import { entriesOf, type Entries } from './entries.js'
+import { indexEntries, type Entries } from './entries.js'
 import type { Programs } from './programs.js'
 import type { Tickle } from './tickle.js'
 
@@ -105,7 +105,7 @@ export async function readKernel(
   const present = entries.filter((event) => !event.isDeleted && isOurs(event)).map(({ entry }) => entry)
   return {
     devices,
-    entries: entriesOf([...ourLinks.flatMap((link) => link.entries), ...sysctls, ...present]),
+    entries: indexEntries([...ourLinks.flatMap((link) => link.entries), ...sysctls, ...present]),
   }
 }
 

@@ -40,9 +40,12 @@ export class KnownEntries {
     const last = this.#plan
     // Compares every entry if the links have changed, because a recreated link loses its routes and addresses.
     const isPartial = last !== undefined && JSON.stringify(last.links) === JSON.stringify(desired.links)
-    const next = withoutDevices(desiredEntries(isPartial ? withoutGroupsOf(last, desired) : desired), absent)
+    const next = withoutDevices(
+      desiredEntries(isPartial ? withoutSharedGroups(last, desired) : desired),
+      absent,
+    )
     const before = isPartial
-      ? this.#replacedBy(next, desiredEntries(withoutGroupsOf(desired, last)))
+      ? this.#replacedBy(next, desiredEntries(withoutSharedGroups(desired, last)))
       : this.#entries
     const changes = changesBetween(before, next)
     for (const id of before.keys()) if (!next.has(id)) this.#entries.delete(id)
@@ -66,7 +69,7 @@ export class KnownEntries {
   }
 }
 
-function withoutGroupsOf(other: DesiredNamespace, plan: DesiredNamespace): DesiredNamespace {
+function withoutSharedGroups(other: DesiredNamespace, plan: DesiredNamespace): DesiredNamespace {
   const shared = new Set<Partial<DesiredEntries>>(other.groups)
   return { ...plan, groups: (plan.groups ?? []).filter((group) => !shared.has(group)) }
 }

@@ -3,8 +3,8 @@ import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
 import { sysctlEntry, type Link, type KernelOperation } from '../netlink/entries.js'
 import type { DesiredNamespace } from '../plan/desired.js'
-import { additionsOf, differences, withoutDevices, type Changes } from './compare.js'
-import { desiredEntries, sysctlsOf, type Entries } from './entries.js'
+import { pickAdditions, differences, withoutDevices, type Changes } from './compare.js'
+import { desiredEntries, indexSysctls, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
 import {
@@ -162,8 +162,8 @@ export class Namespace {
     const before = this.#known?.entries
     const file = (await this.#file?.ensure()) ?? 'found'
     const planned = desiredEntries(desired)
-    const managed = sysctlsOf(before ?? new Map())
-    const sysctls = new Set([...sysctlsOf(planned).keys(), ...managed.keys()])
+    const managed = indexSysctls(before ?? new Map())
+    const sysctls = new Set([...indexSysctls(planned).keys(), ...managed.keys()])
     const [{ entries: actual, devices }, ruleset] =
       file === 'created'
         ? [this.#startEmpty(), []]
@@ -175,7 +175,7 @@ export class Namespace {
     this.#absent = new Set(used.filter((device) => !devices.has(device) && !created.includes(device)))
     if (ruleset.length > 0) this.invalidateRules()
     if (desired.iptables !== undefined) {
-      const unmanaged = new Map([...sysctlsOf(actual)].filter(([key]) => !managed.has(key)))
+      const unmanaged = new Map([...indexSysctls(actual)].filter(([key]) => !managed.has(key)))
       await prepareForwarding(this.#kernel, this.#iptables, unmanaged)
     }
     // Repairs the rest even if iptables fails, as it does after `nft` has rewritten its tables.
@@ -211,7 +211,7 @@ export class Namespace {
     if (this.#file?.exists() === false) return [`missing namespace ${this.#name}`]
     const entries = desiredEntries(desired)
     const [{ entries: actual }, ruleset, iptables] = await Promise.all([
-      readKernel(this.#kernel, this.#name, [...sysctlsOf(entries).keys()]),
+      readKernel(this.#kernel, this.#name, [...indexSysctls(entries).keys()]),
       this.#ruleDifferences(),
       desired.iptables === undefined ? [] : this.#iptables.differences(desired.iptables),
     ])
@@ -267,7 +267,7 @@ export class Namespace {
     const optional = (part: string, work: Promise<void>) => refusals?.tolerate(part, work) ?? work
     if (desired.isIncomplete === true) {
       if (await this.#ruleset.exists()) rules.clear()
-      await this.#execute(additionsOf(changes), rules, refusals)
+      await this.#execute(pickAdditions(changes), rules, refusals)
       await optional('delete old connections', this.stale.forget(undefined))
       return
     }

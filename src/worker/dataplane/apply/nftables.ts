@@ -82,7 +82,7 @@ export function updatingScript(before: Objects, desired: Objects, table = mainTa
     return undefined
   }
   const address = (header: string) => header.replace(/\S+$/, `${table} $&`)
-  const edits = changed.map(([header, text]) => editOf(address(header), before.get(header) ?? '', text))
+  const edits = changed.map(([header, text]) => buildEdit(address(header), before.get(header) ?? '', text))
   const declared = [...added.map(([, text]) => text), ...edits.map(({ declared = '' }) => declared)].join('')
   return [
     ...gone.filter(isEmptied).map((header) => `flush ${address(header)}\n`),
@@ -105,14 +105,14 @@ interface Edit {
  * redeclaring a chain blocks `nft` for 10 ms or more while the kernel waits for in-flight packets.
  * @param address the object's full name, such as `set inet skep sk_self`.
  */
-function editOf(address: string, before: string, desired: string): Edit {
+function buildEdit(address: string, before: string, desired: string): Edit {
   if (address.startsWith('chain ')) {
     const kept = before.slice(0, -'}\n'.length)
     if (!desired.startsWith(kept)) return { first: `flush ${address}\n`, declared: desired }
     const rules = desired.slice(kept.length, -'}\n'.length)
     return { last: rules.replace(/^(?=.)/gm, `add ${address.replace('chain', 'rule')} `) }
   }
-  const [old, next] = [elementsOf(before), elementsOf(desired)]
+  const [old, next] = [parseElements(before), parseElements(desired)]
   const command = (verb: string, elements: readonly string[]) =>
     elements.length === 0 ? '' : `${verb} ${address.replace(/^\S+/, 'element')} { ${elements.join(', ')} }\n`
   const keys = [...old].filter((element) => !next.has(element)).map((element) => element.replace(/ : .*/, ''))
@@ -126,7 +126,7 @@ function editOf(address: string, before: string, desired: string): Edit {
 }
 
 const elementsPattern = /^elements = \{ ([^}]*) \}$/m
-const elementsOf = (text: string): ReadonlySet<string> =>
+const parseElements = (text: string): ReadonlySet<string> =>
   new Set(elementsPattern.exec(text)?.[1]?.split(/,\s/))
 
 /** Normalizes a listing by removing what varies between namespaces: the order of elements and the default timeouts. */
@@ -134,7 +134,7 @@ export function comparable(listed: Objects): Objects {
   return new Map(
     [...listed].map(([header, text]) => {
       if (header.startsWith('ct timeout ')) return [header, header]
-      return [header, text.replace(elementsPattern, () => [...elementsOf(text)].sort().join('\n'))]
+      return [header, text.replace(elementsPattern, () => [...parseElements(text)].sort().join('\n'))]
     }),
   )
 }

@@ -60,7 +60,7 @@ function execute(program: string, args: readonly string[], input: string): Promi
   return new Promise((resolve, reject) => {
     const child = execFile(program, args, options, (error, stdout, stderr) => {
       if (error === null) resolve(stdout)
-      else reject(failureOf([program, ...args].join(' '), error, stderr))
+      else reject(toFailure([program, ...args].join(' '), error, stderr))
     })
     child.on('exit', (_, signal) => {
       if (signal === null) return
@@ -73,7 +73,7 @@ function execute(program: string, args: readonly string[], input: string): Promi
   })
 }
 
-function failureOf(command: string, { code, signal, message }: ExecFileException, stderr: string) {
+function toFailure(command: string, { code, signal, message }: ExecFileException, stderr: string) {
   if (typeof code === 'number') return new ProgramError(command, `exit code ${code}`, code, stderr)
   if (code === 'ENOENT') return new ProgramError(command, 'not found', undefined, stderr, true)
   return new ProgramError(command, signal ? `killed by ${signal}` : message, undefined, stderr)

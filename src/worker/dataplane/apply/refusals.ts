@@ -1,5 +1,5 @@
 import { isIpv6 } from '../addresses.js'
-import { idOf, type NetworkEntry, type KernelOperation } from '../netlink/entries.js'
+import { getEntryId, type NetworkEntry, type KernelOperation } from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
 import { KernelError } from './kernel.js'
 import { firstError, ProgramError } from './programs.js'
@@ -35,10 +35,10 @@ export class Refusals {
   accept({ verb, entry }: KernelOperation, { message }: KernelError): boolean {
     if (entry === undefined) return false
     if (entry.kind === 'fdb entry' && verb === 'set')
-      this.#messages.set(idOf(entry), `no traffic goes to another node: ${message}`)
+      this.#messages.set(getEntryId(entry), `no traffic goes to another node: ${message}`)
     else if (!isOfIpv6(entry)) return false
     else if (!this.#messages.has('IPv6')) this.#messages.set('IPv6', `cannot set up IPv6: ${message}`)
-    this.#ids.add(idOf(entry))
+    this.#ids.add(getEntryId(entry))
     return true
   }
 

@@ -48,7 +48,7 @@ export class StaleConnections {
       this.#holders = use.holders
     }
     const dirty = [...this.#dirty]
-    const isUnheld = use === undefined || this.#isSwept ? undefined : unheldIn(use)
+    const isUnheld = use === undefined || this.#isSwept ? undefined : matchUnused(use)
     if (dirty.length === 0 && isUnheld === undefined) return
     const isDirty = isOneOf(dirty)
     await resetConnections(this.#kernel, this.#name, (one) => isDirty(one) || isUnheld?.(one) === true)
@@ -57,7 +57,7 @@ export class StaleConnections {
   }
 }
 
-function unheldIn({ subnets, holders }: AddressUse): AddressTest {
+function matchUnused({ subnets, holders }: AddressUse): AddressTest {
   const pools = subnets.flatMap((text) => parseIpSubnet(text) ?? [])
   const isHeld = isOneOf(holders.keys())
   return (text) => {

@@ -3,9 +3,9 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/networks/data-path.js'
 import { badRequest, SwarmError } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
-import { macOf } from '../addresses.js'
+import { deriveMac } from '../addresses.js'
 import { gatewayNetworkName, type Gateway } from '../gateway.js'
-import { namespaceOf, type DataPath } from '../interface.js'
+import { getNamespaceName, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import type { Kernel } from '../apply/kernel.js'
 import {
@@ -21,7 +21,7 @@ import {
   type DriverPortBinding,
 } from './driver-requests.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
-import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
+import { parsePurpose, type NetworkPurpose, type NetworkRecords } from './network-records.js'
 import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
 import { createVeth, vethNames } from './veth.js'
 
@@ -90,7 +90,7 @@ export class NetworkDriver {
       Promise.resolve({ Scope: 'local', ConnectivityScope: 'global', GwAllocChecker: true }),
     // Docker 28 and newer ask whether a network that names no gateway needs one.
     'NetworkDriver.GwAllocCheck': (request) => {
-      const purpose = purposeOf(asRecord(checkGwAlloc(request).Options?.[networkOptions]))
+      const purpose = parsePurpose(asRecord(checkGwAlloc(request).Options?.[networkOptions]))
       return Promise.resolve({ SkipIPv4: purpose?.kind === 'overlay' })
     },
     'NetworkDriver.CreateNetwork': (request) => this.#createNetwork(request),
@@ -108,7 +108,7 @@ export class NetworkDriver {
 
   async #createNetwork(request: unknown): Promise<object> {
     const { NetworkID, Options } = checkCreateNetwork(request)
-    const purpose = purposeOf(asRecord(Options?.[networkOptions]))
+    const purpose = parsePurpose(asRecord(Options?.[networkOptions]))
     if (purpose === undefined) {
       throw badRequest(
         'only skepd can create networks with the driver skep: create an overlay network instead',
@@ -147,7 +147,7 @@ export class NetworkDriver {
     const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface ?? {}
     const [own, own6] = Address === '' ? (textOption(Options, addressOption)?.split(',') ?? []) : []
     const addresses = [own ?? Address, own6 ?? AddressIPv6].flatMap((cidr) => withoutPrefix(cidr) || [])
-    const mac = MacAddress || (textOption(Options, macOption) ?? macOf(addresses[0] ?? ''))
+    const mac = MacAddress || (textOption(Options, macOption) ?? deriveMac(addresses[0] ?? ''))
     if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) throw badRequest(`invalid MAC address ${mac}`)
     const taskId = textOption(Options, taskOption)
     const dnsServers = textOption(Options, dnsServersOption)
@@ -233,7 +233,7 @@ export class NetworkDriver {
     }
     const mtu = purpose.kind === 'gateway' ? this.#gateway.mtu : this.#dataPath.mtu(purpose.network)
     const veth = { kind: 'veth', name: pair.outer, mtu, peer: { name: pair.inner } } as const
-    await createVeth(this.#kernel, namespaceOf(endpoint.networkId), veth)
+    await createVeth(this.#kernel, getNamespaceName(endpoint.networkId), veth)
     await this.#dataPath.attach(endpoint)
   }
 
@@ -257,7 +257,9 @@ export class NetworkDriver {
     const endpoint = this.#endpoint(endpointId)
     if (endpoint === undefined) return
     const { networkId, device } = endpoint
-    await this.#dataPath.detach(endpointId, () => this.#kernel.deleteLink(namespaceOf(networkId), device))
+    await this.#dataPath.detach(endpointId, () =>
+      this.#kernel.deleteLink(getNamespaceName(networkId), device),
+    )
   }
 
   /**

@@ -3,7 +3,7 @@ import { SwarmError } from '../../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
 import { hostListeners } from '../ports/host-listeners.js'
-import { collide, protocolOf } from '../plan/published.js'
+import { collide, parseProtocol } from '../plan/published.js'
 
 /** A container port to publish on one host port in the range `from` to `to`. If both are 0, any free port will do. */
 export interface DesiredHostPort extends Omit<PortMapping, 'hostPort'> {
@@ -30,7 +30,7 @@ export async function chooseHostPorts(
 ): Promise<readonly PortMapping[]> {
   if (desired.length === 0) return []
   const listeners = (await hostListeners(programs)).map(({ protocol, port, address }) => ({
-    protocol: protocolOf(protocol),
+    protocol: parseProtocol(protocol),
     hostPort: port,
     hostAddr: address,
   }))

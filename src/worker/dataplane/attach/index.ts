@@ -10,6 +10,6 @@ export {
 } from './driver.js'
 export type { DesiredHostPort } from './host-ports.js'
 export { NamedNamespaces, namespacePath } from './named-namespaces.js'
-export { driverOptions, purposeOf } from './network-records.js'
+export { driverOptions, parsePurpose } from './network-records.js'
 export { driverName, NetworkPlugin, pluginSocketPath } from './plugin.js'
 export { setAddress } from './veth.js'

@@ -3,13 +3,13 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/networks/data-path.js'
 import { wrongState } from '../../../model/errors.js'
 import { withoutPrefix } from '../../../model/networks/ip.js'
-import { isIpv6, macOf } from '../addresses.js'
-import { addressIn, withPrefixOf, type Gateway, type GatewaySettings } from '../gateway.js'
+import { isIpv6, deriveMac } from '../addresses.js'
+import { offsetAddress, withPrefixLength, type Gateway, type GatewaySettings } from '../gateway.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
 import { ProgramError } from '../apply/programs.js'
 import { ourNamespaces } from '../apply/vxlan-owner.js'
 import type { KernelOperation } from '../netlink/entries.js'
-import { namespaceOf, type DataPath } from '../interface.js'
+import { getNamespaceName, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { gatewayRoutes, overlayRoutes, type ContainerRoute } from './routes.js'
@@ -28,8 +28,8 @@ export interface NamespaceSpec {
 }
 
 const prefix = 'sk-t-'
-const nameOf = (taskId: string): string => `${prefix}${taskId}`
-export const namespacePath = (taskId: string): string => `/run/netns/${nameOf(taskId)}`
+const getTaskNamespaceName = (taskId: string): string => `${prefix}${taskId}`
+export const namespacePath = (taskId: string): string => `/run/netns/${getTaskNamespaceName(taskId)}`
 
 /** An interface of a namespace that is being built. */
 interface Interface {
@@ -63,7 +63,7 @@ export class NamedNamespaces {
     return this.#changes.run(async () => {
       const names = this.taskIds()
       const count = spec.networks.length + (hasGateway(spec) ? 1 : 0)
-      const exists = names.includes(spec.taskId) && this.#endpointsOf(spec.taskId).length >= count
+      const exists = names.includes(spec.taskId) && this.#listEndpoints(spec.taskId).length >= count
       if (!exists) await this.#remove(spec.taskId)
       try {
         if (!exists) await this.#build(spec)
@@ -89,13 +89,13 @@ export class NamedNamespaces {
 
   async #build(spec: NamespaceSpec): Promise<void> {
     const { taskId, networks, dnsServers } = spec
-    await this.#kernel.run('ip', ['netns', 'add', nameOf(taskId)])
+    await this.#kernel.run('ip', ['netns', 'add', getTaskNamespaceName(taskId)])
     const interfaces: Interface[] = []
     for (const [index, { network, addresses }] of networks.entries()) {
       await this.#dataPath.openNetwork(network)
       interfaces.push({
         name: `eth${index}`,
-        endpoint: endpointOf(taskId, network.id, addresses),
+        endpoint: buildEndpoint(taskId, network.id, addresses),
         addresses,
         routes: overlayRoutes(network),
         mtu: this.#dataPath.mtu(network),
@@ -103,19 +103,22 @@ export class NamedNamespaces {
     }
     if (hasGateway(spec)) interfaces.push(await this.#gatewayEndpoint(spec))
     for (const { name, endpoint, mtu } of interfaces) {
-      const peer = { name, mac: endpoint.mac, namespace: nameOf(taskId) }
+      const peer = { name, mac: endpoint.mac, namespace: getTaskNamespaceName(taskId) }
       const veth = { kind: 'veth', name: endpoint.device, mtu, peer } as const
-      await createVeth(this.#kernel, namespaceOf(endpoint.networkId), veth)
+      await createVeth(this.#kernel, getNamespaceName(endpoint.networkId), veth)
     }
     const loopback = { verb: 'bring up', device: 'lo' } as const
-    await changeAll(this.#kernel, nameOf(taskId), [loopback, ...interfaces.flatMap(configuration)])
+    await changeAll(this.#kernel, getTaskNamespaceName(taskId), [
+      loopback,
+      ...interfaces.flatMap(configuration),
+    ])
     for (const { endpoint } of interfaces) {
       await this.#dataPath.attach({ ...endpoint, ...(dnsServers !== undefined && { dnsServers }) })
     }
   }
 
   async #publish({ taskId, hostPorts: desired, gateway }: NamespaceSpec): Promise<void> {
-    const endpoint = this.#endpointsOf(taskId).find(({ networkId }) => networkId === gatewayNetworkId)
+    const endpoint = this.#listEndpoints(taskId).find(({ networkId }) => networkId === gatewayNetworkId)
     if (desired.length === 0 || endpoint === undefined || endpoint.hostPorts !== undefined) return
     const { bindAddress } = await this.#dataPath.openGateway(gateway)
     const taken = this.#dataPath.endpoints().flatMap((other) => other.hostPorts ?? [])
@@ -134,7 +137,7 @@ export class NamedNamespaces {
     const { nextHops, routes } = gatewayRoutes(gateway)
     return {
       name: `eth${networks.length}`,
-      endpoint: endpointOf(taskId, gatewayNetworkId, addresses),
+      endpoint: buildEndpoint(taskId, gatewayNetworkId, addresses),
       addresses,
       routes: [
         ...routes,
@@ -145,14 +148,14 @@ export class NamedNamespaces {
   }
 
   async #remove(taskId: string): Promise<void> {
-    const endpoints = this.#endpointsOf(taskId)
+    const endpoints = this.#listEndpoints(taskId)
     for (const endpoint of endpoints) {
       await this.#dataPath.detach(endpoint.id, () =>
-        this.#kernel.deleteLink(namespaceOf(endpoint.networkId), endpoint.device),
+        this.#kernel.deleteLink(getNamespaceName(endpoint.networkId), endpoint.device),
       )
     }
     try {
-      await this.#kernel.run('ip', ['netns', 'delete', nameOf(taskId)])
+      await this.#kernel.run('ip', ['netns', 'delete', getTaskNamespaceName(taskId)])
     } catch (error) {
       if (!(error instanceof ProgramError && error.stderr.includes('No such file or directory'))) throw error
     }
@@ -162,7 +165,7 @@ export class NamedNamespaces {
     }
   }
 
-  #endpointsOf(taskId: string): readonly LocalEndpoint[] {
+  #listEndpoints(taskId: string): readonly LocalEndpoint[] {
     return this.#dataPath.endpoints().filter(({ sandbox }) => sandbox === namespacePath(taskId))
   }
 }
@@ -174,7 +177,7 @@ export class NamedNamespaces {
 const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
   isPublished || networks.length === 0 || networks.some(({ network }) => !network.internal)
 
-function endpointOf(taskId: string, networkId: string, cidrs: readonly string[]): LocalEndpoint {
+function buildEndpoint(taskId: string, networkId: string, cidrs: readonly string[]): LocalEndpoint {
   const id = `${taskId}.${networkId}`
   const addresses = cidrs.map(withoutPrefix)
   return {
@@ -183,7 +186,7 @@ function endpointOf(taskId: string, networkId: string, cidrs: readonly string[])
     taskId,
     sandbox: namespacePath(taskId),
     device: vethNames(id, networkId === gatewayNetworkId).outer,
-    mac: macOf(addresses.find((address) => !isIpv6(address)) ?? ''),
+    mac: deriveMac(addresses.find((address) => !isIpv6(address)) ?? ''),
     addresses,
   }
 }
@@ -219,8 +222,8 @@ export function chooseGatewayAddresses(
   const start = env.randomInt(count)
   for (let tried = 0; tried < count; tried++) {
     const offset = 1 + ((start + tried) % count)
-    if (subnets.every(({ subnet }) => !used.has(addressIn(subnet, offset))))
-      return subnets.map(({ subnet }) => withPrefixOf(subnet, addressIn(subnet, offset)))
+    if (subnets.every(({ subnet }) => !used.has(offsetAddress(subnet, offset))))
+      return subnets.map(({ subnet }) => withPrefixLength(subnet, offsetAddress(subnet, offset)))
   }
   throw wrongState(`this node has no address left in ${subnet4} for a container`)
 }

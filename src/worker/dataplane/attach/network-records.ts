@@ -51,7 +51,7 @@ export const driverOptions = (purpose: NetworkPurpose): Readonly<Record<string, 
 })
 
 /** Parses the result of `driverOptions`. Returns undefined for a network that skepd did not create. */
-export function purposeOf(options: Readonly<Record<string, unknown>>): NetworkPurpose | undefined {
+export function parsePurpose(options: Readonly<Record<string, unknown>>): NetworkPurpose | undefined {
   const text = options[purposeOption]
   return typeof text === 'string' ? purposeShape.parse(text) : undefined
 }

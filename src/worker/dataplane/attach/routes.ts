@@ -1,5 +1,5 @@
 import type { DataPathNetwork } from '../../../model/networks/data-path.js'
-import { halvesOf } from '../addresses.js'
+import { splitSubnet } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 
 /** A route inside a container. Without `via` the destination is reached directly. */
@@ -15,7 +15,7 @@ export interface ContainerRoute {
 export function overlayRoutes({ subnets }: Pick<DataPathNetwork, 'subnets'>): readonly ContainerRoute[] {
   return subnets.flatMap(({ subnet, gateway }) => [
     { destination: `${gateway}/${gateway.includes(':') ? 128 : 32}` },
-    ...halvesOf(subnet).map((destination) => ({ destination, via: gateway })),
+    ...splitSubnet(subnet).map((destination) => ({ destination, via: gateway })),
   ])
 }
 

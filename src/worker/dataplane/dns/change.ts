@@ -22,7 +22,7 @@ interface ZoneChange extends Pick<Zone, 'networkId' | 'name'> {
   readonly services: RowChanges<DataPathService>
 }
 
-const idOf = ({ id }: { readonly id: string }) => id
+const getId = ({ id }: { readonly id: string }) => id
 
 /**
  * Computes the difference between two DNS configurations. A zone, endpoint, service or sandbox that is the same object
@@ -34,8 +34,8 @@ export function diffDns(before: DnsConfig, after: DnsConfig): DnsChange {
     const old = known.get(zone.networkId)
     known.delete(zone.networkId)
     if (old === zone) return []
-    const endpoints = diffRows(old?.endpoints ?? [], zone.endpoints, idOf)
-    const services = diffRows(old?.services ?? [], zone.services, idOf)
+    const endpoints = diffRows(old?.endpoints ?? [], zone.endpoints, getId)
+    const services = diffRows(old?.services ?? [], zone.services, getId)
     const isSame = old?.name === zone.name && isEmpty(endpoints) && isEmpty(services)
     return isSame ? [] : { ...zone, endpoints, services }
   })
@@ -94,6 +94,6 @@ function changedRows<T extends { readonly id: string }>(
   rows: readonly T[],
   { put, removed }: RowChanges<T>,
 ): readonly T[] {
-  const outdated = new Set([...removed, ...put.map(idOf)])
+  const outdated = new Set([...removed, ...put.map(getId)])
   return [...rows.filter(({ id }) => !outdated.has(id)), ...put]
 }

@@ -79,10 +79,10 @@ export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
  * previous zone is kept.
  */
 export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
-  const networkOf = ({ networkId }: LocalEndpoint) => input.networks.get(networkId) ?? []
+  const getNetwork = ({ networkId }: LocalEndpoint) => input.networks.get(networkId) ?? []
   const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox).values()]
     .flatMap(([first, ...more]) =>
-      first ? sandboxOf(first, ...more, ...[first, ...more].flatMap(networkOf)) : [],
+      first ? sandboxOf(first, ...more, ...[first, ...more].flatMap(getNetwork)) : [],
     )
     .filter(({ networkIds, hasEngineResolver }) => networkIds.length > 0 || !hasEngineResolver)
   const started = new Set(
@@ -90,7 +90,7 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   )
   const zones = [...new Set(sandboxes.flatMap(({ networkIds }) => networkIds))].flatMap((id) => {
     const table = input.tables?.networks.get(id)
-    return table ? zoneOf(table, started) : previous.zones.filter(({ networkId }) => networkId === id)
+    return table ? buildZone(table, started) : previous.zones.filter(({ networkId }) => networkId === id)
   })
   return { zones, sandboxes }
 }
@@ -135,7 +135,7 @@ const managersZone = memoize(({ network, endpoints: byId, services }: NetworkTab
  * Returns a network's DNS zone.
  * @param started IDs of tasks that have started, although the managers may not know it yet.
  */
-export function zoneOf(table: NetworkTable, started?: ReadonlySet<string>): Zone {
+export function buildZone(table: NetworkTable, started?: ReadonlySet<string>): Zone {
   const { zone, starting } = managersZone(table)
   const ahead = new Set(starting.filter((id) => started?.has(id)))
   if (ahead.size === 0) return zone

@@ -8,12 +8,12 @@ import type { DesiredNamespace } from '../plan/desired.js'
 import { hasEncryptedPeers, isConnected, listPeers, type DeviceState } from './peers.js'
 import { withTunnel } from './tunnel-plan.js'
 import {
-  keyPairOf,
+  deriveKeyPair,
   newKeyPair,
   parseDump,
   peerChanges,
   peerConfig,
-  refusedOf,
+  applyAndCollectErrors,
   type KeyPair,
 } from './wireguard.js'
 
@@ -62,7 +62,9 @@ export class Tunnel {
     this.#kind = kind
     this.#hasDevice = device !== undefined
     this.#key =
-      device === undefined || device.privateKey === '(none)' ? newKeyPair(env) : keyPairOf(device.privateKey)
+      device === undefined || device.privateKey === '(none)'
+        ? newKeyPair(env)
+        : deriveKeyPair(device.privateKey)
   }
 
   static async open(options: TunnelOptions): Promise<Tunnel> {
@@ -188,7 +190,7 @@ export class Tunnel {
     if (remove.length > 0)
       await this.#kernel.run('wg', ['set', tunnelDevice, ...remove.flatMap((key) => ['peer', key, 'remove'])])
     const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', tunnelDevice)
-    const reasons = await refusedOf(set, add)
+    const reasons = await applyAndCollectErrors(set, add)
     // Find out whether the device is at fault rather than the peers: if so, even adding an empty peer list throws.
     if (reasons.size > 0) await add([])
     const refused = [...reasons].map(

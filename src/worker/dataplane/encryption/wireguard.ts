@@ -86,7 +86,7 @@ export function peerConfig(peers: readonly TunnelPeer[]): string {
  * @returns the entries that the program rejected, each with a one-line reason.
  * @throws {ProgramError} if the program is missing or was killed.
  */
-export async function refusedOf<T>(
+export async function applyAndCollectErrors<T>(
   entries: readonly T[],
   run: (entries: readonly T[]) => Promise<void>,
 ): Promise<ReadonlyMap<T, string>> {
@@ -98,8 +98,8 @@ export async function refusedOf<T>(
     if (!(error instanceof ProgramError) || error.exitCode === undefined) throw error
     if (entries.length === 1) return new Map(entries.map((entry) => [entry, firstError(error)]))
     const half = entries.length >> 1
-    const first = await refusedOf(entries.slice(0, half), run)
-    return new Map([...first, ...(await refusedOf(entries.slice(half), run))])
+    const first = await applyAndCollectErrors(entries.slice(0, half), run)
+    return new Map([...first, ...(await applyAndCollectErrors(entries.slice(half), run))])
   }
 }
 
@@ -108,10 +108,10 @@ export function newKeyPair(env: Pick<Env, 'randomBytes'>): KeyPair {
   // Clamps the key as WireGuard does (RFC 7748, section 5), so that the device reports back the same key.
   key.writeUInt8(key.readUInt8(0) & 0xf8, 0)
   key.writeUInt8((key.readUInt8(31) & 0x7f) | 0x40, 31)
-  return keyPairOf(key.toString('base64'))
+  return deriveKeyPair(key.toString('base64'))
 }
 
-export function keyPairOf(privateKey: string): KeyPair {
+export function deriveKeyPair(privateKey: string): KeyPair {
   const der = Buffer.concat([pkcs8Header, Buffer.from(privateKey, 'base64')])
   const publicDer = createPublicKey(createPrivateKey({ key: der, format: 'der', type: 'pkcs8' })).export({
     format: 'der',

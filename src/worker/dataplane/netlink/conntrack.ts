@@ -54,24 +54,24 @@ export function deleteConnection({ payload }: ConntrackEntry): NetlinkRequest {
 }
 
 /** Decodes a listed entry. Returns undefined for other protocols, such as ICMP. */
-export function connectionOf({ payload }: NetlinkMessage): ConntrackEntry | undefined {
+export function decodeConnection({ payload }: NetlinkMessage): ConntrackEntry | undefined {
   const attributes = payload.subarray(nfgenmsgBytes)
   const read = (...path: number[]) => attributeAt(attributes, path)
   const protocol = protocols[read(CTA.TUPLE_ORIG, CTA_TUPLE.PROTO, CTA_PROTO.NUM)?.[0] ?? 0]
   if (protocol === undefined) return undefined
-  const endOf = (tuple: number, ipv4: number, ipv6: number, port: number) => ({
+  const decodeEndpoint = (tuple: number, ipv4: number, ipv6: number, port: number) => ({
     address: attributeIp(read(tuple, CTA_TUPLE.IP, ipv4) ?? read(tuple, CTA_TUPLE.IP, ipv6)),
     port: read(tuple, CTA_TUPLE.PROTO, port)?.readUInt16BE() ?? 0,
   })
-  const tupleOf = (tuple: number) => ({
-    from: endOf(tuple, CTA_IP.V4_SRC, CTA_IP.V6_SRC, CTA_PROTO.SRC_PORT),
-    to: endOf(tuple, CTA_IP.V4_DST, CTA_IP.V6_DST, CTA_PROTO.DST_PORT),
+  const decodeTuple = (tuple: number) => ({
+    from: decodeEndpoint(tuple, CTA_IP.V4_SRC, CTA_IP.V6_SRC, CTA_PROTO.SRC_PORT),
+    to: decodeEndpoint(tuple, CTA_IP.V4_DST, CTA_IP.V6_DST, CTA_PROTO.DST_PORT),
   })
   return {
     protocol,
     state: tcpStates[read(CTA.PROTOINFO, CTA_PROTOINFO.TCP, CTA_PROTOINFO.TCP_STATE)?.[0] ?? 0],
-    original: tupleOf(CTA.TUPLE_ORIG),
-    reply: tupleOf(CTA.TUPLE_REPLY),
+    original: decodeTuple(CTA.TUPLE_ORIG),
+    reply: decodeTuple(CTA.TUPLE_REPLY),
     mark: read(CTA.MARK)?.readUInt32BE() ?? 0,
     hasZone: read(CTA.TUPLE_ORIG, CTA_TUPLE.ZONE) !== undefined,
     payload,

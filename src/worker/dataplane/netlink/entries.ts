@@ -65,15 +65,15 @@ export function sysctlEntry(key: string, value: string): EntryOf<'sysctl'> {
 }
 
 /** Returns what identifies an entry in its namespace, such as `route 10.0.2.12/32 table main`. */
-export const idOf = (entry: NetworkEntry): string => wordsOf(entry)[0]
+export const getEntryId = (entry: NetworkEntry): string => formatEntry(entry)[0]
 
 /** Describes an entry for people, in the words of `ip`. Equal entries have the same text. */
-export const textOf = (entry: NetworkEntry): string => wordsOf(entry).join(' ')
+export const describeEntry = (entry: NetworkEntry): string => formatEntry(entry).join(' ')
 
 export const operationText = (operation: KernelOperation): string =>
-  `${operation.verb} ${operation.entry === undefined ? operation.device : textOf(operation.entry)}`
+  `${operation.verb} ${operation.entry === undefined ? operation.device : describeEntry(operation.entry)}`
 
-function wordsOf(entry: NetworkEntry): readonly [id: string, attributes?: string] {
+function formatEntry(entry: NetworkEntry): readonly [id: string, attributes?: string] {
   switch (entry.kind) {
     case 'link':
       return [`link ${entry.device}`, linkWords(entry.link)]

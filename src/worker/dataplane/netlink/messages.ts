@@ -48,7 +48,7 @@ export function decodeMessages(datagram: Buffer): NetlinkMessage[] {
 
 /** @param value a string is zero-terminated, a number is encoded in 32 bits, and a list holds nested attributes. */
 export function encodeAttribute(type: number, value: Buffer | string | number | readonly Buffer[]): Buffer {
-  const data = bytesOf(value)
+  const data = toBytes(value)
   const attribute = Buffer.alloc(attributeHeaderBytes + aligned(data.length))
   attribute.writeUInt16LE(attributeHeaderBytes + data.length, 0)
   attribute.writeUInt16LE(type, 2)
@@ -56,7 +56,7 @@ export function encodeAttribute(type: number, value: Buffer | string | number | 
   return attribute
 }
 
-function bytesOf(value: Buffer | string | number | readonly Buffer[]): Buffer {
+function toBytes(value: Buffer | string | number | readonly Buffer[]): Buffer {
   if (typeof value === 'string') return Buffer.from(`${value}\0`)
   if (typeof value === 'number') return Buffer.from(Uint32Array.of(value).buffer)
   return Buffer.isBuffer(value) ? value : Buffer.concat(value)

@@ -20,19 +20,19 @@ interface Endpoint {
  * Returns the `PeerUid` for the connections of a listening TCP server.
  * @returns undefined if this system cannot tell. It needs Linux with `tcp_diag`.
  */
-export function peerUidsOf(server: Server): PeerUid | undefined {
+export function createPeerUidLookup(server: Server): PeerUid | undefined {
   const bound = server.address()
   if (process.platform !== 'linux' || bound === null || typeof bound === 'string') return undefined
   // A kernel that does not find the listening socket would find no other.
-  if (ownerOf(bound, { ...bound, port: 0 }) === undefined) return undefined
+  if (findSocketOwner(bound, { ...bound, port: 0 }) === undefined) return undefined
   return ({ localAddress = '', localPort = 0, remoteAddress = '', remotePort = 0 }) =>
-    ownerOf({ address: remoteAddress, port: remotePort }, { address: localAddress, port: localPort })
+    findSocketOwner({ address: remoteAddress, port: remotePort }, { address: localAddress, port: localPort })
 }
 
 const IPPROTO_TCP = 6
 
 /** Asks the kernel for the owner of the TCP socket from `own` to `peer`: see `man 7 sock_diag`. */
-function ownerOf(own: Endpoint, peer: Endpoint): number | undefined {
+function findSocketOwner(own: Endpoint, peer: Endpoint): number | undefined {
   if (parseIp(own.address) === undefined || parseIp(peer.address) === undefined) return undefined
   const source = ipBytes(own.address)
   // The request is a `struct inet_diag_req_v2`, with all states and no cookie.

@@ -34,7 +34,7 @@ const NTF_SELF = 2
  * Encodes any operation except one on a sysctl.
  * @param index the interface index of the entry's device.
  */
-export function requestOf(operation: KernelOperation, index: number): NetlinkRequest {
+export function encodeRequest(operation: KernelOperation, index: number): NetlinkRequest {
   const { verb, entry } = operation
   const change = (type: number, parts: readonly Buffer[], flags = NLM_F_CREATE_REPLACE) => {
     const payload = Buffer.concat(parts)
@@ -106,7 +106,7 @@ function linkData(added: Link, fdOf: FdOf): readonly Buffer[] | undefined {
   const local = ipBytes(added.local)
   return [
     attribute(IFLA_VXLAN.ID, added.vxlanId),
-    attribute(familyOf(local) === AF_INET ? IFLA_VXLAN.LOCAL : IFLA_VXLAN.LOCAL6, local),
+    attribute(getFamily(local) === AF_INET ? IFLA_VXLAN.LOCAL : IFLA_VXLAN.LOCAL6, local),
     attribute(IFLA_VXLAN.LEARNING, Buffer.of(0)),
     attribute(IFLA_VXLAN.PORT, Buffer.of(added.port >> 8, added.port & 0xff)),
   ]
@@ -141,7 +141,7 @@ function link({ name, isUp, mtu, mac, namespaceFd }: LinkFields): Buffer {
 }
 
 function address(entry: EntryOf<'address'>, index: number): readonly Buffer[] {
-  const { bytes, family, length } = prefixOf(entry.address)
+  const { bytes, family, length } = parsePrefix(entry.address)
   return [
     Buffer.of(family, length, family === AF_INET ? 0 : IFA.F_NODAD, RT_SCOPE.UNIVERSE),
     uint32(index),
@@ -151,7 +151,7 @@ function address(entry: EntryOf<'address'>, index: number): readonly Buffer[] {
 }
 
 function route({ destination, table, via }: EntryOf<'route'>, index: number, isDeleted: boolean) {
-  const { bytes, family, length } = prefixOf(destination)
+  const { bytes, family, length } = parsePrefix(destination)
   // A deletion matches the route whatever its scope and protocol, because it may belong to another program.
   const scope4 = isDeleted ? RT_SCOPE.NOWHERE : via === undefined ? RT_SCOPE.LINK : RT_SCOPE.UNIVERSE
   const scope = family === AF_INET ? scope4 : RT_SCOPE.UNIVERSE
@@ -169,7 +169,7 @@ function neighbour(entry: EntryOf<'neighbour' | 'fdb entry'>, index: number): re
   const isFdb = entry.kind === 'fdb entry'
   const bytes = ipBytes(isFdb ? entry.destination : entry.address)
   return [
-    uint32(isFdb ? AF_BRIDGE : familyOf(bytes)),
+    uint32(isFdb ? AF_BRIDGE : getFamily(bytes)),
     uint32(index),
     isFdb ? Buffer.of(NUD.NOARP | NUD.PERMANENT, 0, NTF_SELF, 0) : uint32(NUD.PERMANENT),
     attribute(NDA.DST, bytes),
@@ -192,14 +192,14 @@ function rule({ family, priority, mark, mask, not, action }: EntryOf<'rule'>): r
   ]
 }
 
-function prefixOf(cidr: string) {
+function parsePrefix(cidr: string) {
   const [ip = cidr, length] = cidr.split('/')
   const bytes = ipBytes(ip)
-  return { bytes, family: familyOf(bytes), length: Number(length) }
+  return { bytes, family: getFamily(bytes), length: Number(length) }
 }
 
 const optional = (type: number, value: Parameters<typeof attribute>[1] | undefined) =>
   value === undefined ? [] : [attribute(type, value)]
-const familyOf = (ip: Buffer) => (ip.length === 4 ? AF_INET : AF_INET6)
+const getFamily = (ip: Buffer) => (ip.length === 4 ? AF_INET : AF_INET6)
 const macBytes = (text: string) => Buffer.from(text.replaceAll(':', ''), 'hex')
 const uint32 = (value: number) => Buffer.from(Uint32Array.of(value).buffer)

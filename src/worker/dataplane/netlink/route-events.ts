@@ -64,19 +64,19 @@ type Decoder = (payload: Buffer, isDeleted: boolean, nameOf: NameOf) => RouteEve
 
 /** Decoders by `RTM_NEW…` message type. Each also handles the matching `RTM_DEL…`. */
 const decoders: Readonly<Record<number, Decoder>> = {
-  [RTM.LINK]: linkOf,
-  [RTM.ADDR]: addressOf,
-  [RTM.ROUTE]: routeOf,
-  [RTM.NEIGH]: neighbourOf,
-  [RTM.RULE]: ruleOf,
-  [RTM.NETCONF]: settingOf,
+  [RTM.LINK]: decodeLink,
+  [RTM.ADDR]: decodeAddress,
+  [RTM.ROUTE]: decodeRoute,
+  [RTM.NEIGH]: decodeNeighbour,
+  [RTM.RULE]: decodeRule,
+  [RTM.NETCONF]: decodeSetting,
 }
 
 /**
  * Decodes an rtnetlink message. Returns undefined if it is irrelevant to the state that Skep manages.
  * @param nameOf returns the name of the device with an interface index, if it is known.
  */
-export function routeEventOf(
+export function decodeRouteEvent(
   { type, payload }: NetlinkMessage,
   nameOf: (index: number) => string | undefined,
 ): RouteEvent | undefined {
@@ -84,32 +84,32 @@ export function routeEventOf(
 }
 
 /** Decodes a message about a link. Returns undefined for all others. */
-export const linkEventOf = ({ type, payload }: NetlinkMessage): LinkEvent | undefined =>
-  (type & ~1) === RTM.LINK ? linkOf(payload, type % 2 === 1) : undefined
+export const decodeLinkEvent = ({ type, payload }: NetlinkMessage): LinkEvent | undefined =>
+  (type & ~1) === RTM.LINK ? decodeLink(payload, type % 2 === 1) : undefined
 
 const u32 = (value: Buffer | undefined) => value?.readUInt32LE(0) ?? 0
-const macOf = (value: Buffer | undefined) => value?.toString('hex').replace(/..(?!$)/g, '$&:') ?? ''
+const formatMac = (value: Buffer | undefined) => value?.toString('hex').replace(/..(?!$)/g, '$&:') ?? ''
 const nested = (value: Buffer | undefined) => decodeAttributes(value ?? Buffer.alloc(0))
 
-function familyOf(payload: Buffer): 4 | 6 | undefined {
+function decodeFamily(payload: Buffer): 4 | 6 | undefined {
   if (payload[0] === AF_INET) return 4
   return payload[0] === AF_INET6 ? 6 : undefined
 }
 
 const IFF_RUNNING = 0x40
 
-function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
+function decodeLink(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
   // Ignores the events for bridge ports, which use the same message types as links.
   if (payload[0] === AF_BRIDGE) return undefined
   const attributes = decodeAttributes(payload, ifinfomsgBytes)
   const name = attributeText(attributes.get(IFLA.IFNAME))
   const mtu = u32(attributes.get(IFLA.MTU))
-  const link = settingsOf(name, attributes)
+  const link = decodeLinkSettings(name, attributes)
   return {
     kind: 'link',
     index: payload.readInt32LE(4),
     name,
-    mac: macOf(attributes.get(IFLA.ADDRESS)),
+    mac: formatMac(attributes.get(IFLA.ADDRESS)),
     isDeleted,
     isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
     isRunning: (payload.readUInt32LE(8) & IFF_RUNNING) !== 0,
@@ -123,10 +123,10 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
   }
 }
 
-function settingsOf(name: string, attributes: ReadonlyMap<number, Buffer>): Link | undefined {
+function decodeLinkSettings(name: string, attributes: ReadonlyMap<number, Buffer>): Link | undefined {
   const info = nested(attributes.get(IFLA.LINKINFO))
   const kind = attributeText(info.get(IFLA.INFO_KIND))
-  const mac = macOf(attributes.get(IFLA.ADDRESS))
+  const mac = formatMac(attributes.get(IFLA.ADDRESS))
   if (kind === 'bridge') return { kind, name }
   if (mac === uplinkMac) return { kind: 'veth', name, mac }
   if (kind !== 'vxlan') return undefined
@@ -143,8 +143,8 @@ function settingsOf(name: string, attributes: ReadonlyMap<number, Buffer>): Link
 }
 
 /** Decodes an address event. Its header `ifaddrmsg` holds family, prefix length, flags, scope and index. */
-function addressOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
-  if (familyOf(payload) === undefined || payload[3] === RT_SCOPE.LINK) return undefined
+function decodeAddress(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
+  if (decodeFamily(payload) === undefined || payload[3] === RT_SCOPE.LINK) return undefined
   const attributes = decodeAttributes(payload, 8)
   const device = nameOf(payload.readUInt32LE(4))
   const address = `${attributeIp(attributes.get(IFA.LOCAL) ?? attributes.get(IFA.ADDRESS))}/${payload[1]}`
@@ -161,12 +161,12 @@ const automaticProtocols = [2, 9]
  * Decodes a route event. Its header `rtmsg` holds family, prefix length, source length, TOS, table, protocol, scope,
  * type and flags.
  */
-function routeOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
-  const family = familyOf(payload)
+function decodeRoute(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
+  const family = decodeFamily(payload)
   const attributes = decodeAttributes(payload, 12)
   const table = u32(attributes.get(RTA.TABLE))
   const destination = attributeIp(attributes.get(RTA.DST))
-  const origin = originOf(payload.readUInt8(5))
+  const origin = decodeOrigin(payload.readUInt8(5))
   // Ignores the local and link-local routes that the kernel adds for every new device and address.
   const isByProduct = origin === 'automatic' && (table === RT_TABLE_LOCAL || destination === 'fe80::')
   if (family === undefined || isByProduct || payload.readUInt32LE(8) & RTM_F_CLONED) return undefined
@@ -181,18 +181,18 @@ function routeOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEven
   return { kind: 'entry', entry, isDeleted, origin, isSpecial }
 }
 
-function originOf(number: number): NonNullable<EntryEvent['origin']> {
+function decodeOrigin(number: number): NonNullable<EntryEvent['origin']> {
   if (number === ownProtocol) return 'own'
   return automaticProtocols.includes(number) ? 'automatic' : 'foreign'
 }
 
 /** Decodes a neighbour or fdb event. Its header `ndmsg` holds family, padding, index, state, flags and type. */
-function neighbourOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
+function decodeNeighbour(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
   const attributes = decodeAttributes(payload, 12)
   const destination = attributeIp(attributes.get(NDA.DST))
   if (destination === '') return undefined
   const device = nameOf(payload.readUInt32LE(4))
-  const mac = macOf(attributes.get(NDA.LLADDR))
+  const mac = formatMac(attributes.get(NDA.LLADDR))
   if (payload[0] === AF_BRIDGE)
     return { kind: 'entry', entry: { kind: 'fdb entry', device, mac, destination }, isDeleted }
   // A neighbour that the kernel has learned is not Skep's, so Skep's counts as deleted.
@@ -202,8 +202,8 @@ function neighbourOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): Entry
 }
 
 /** Decodes a routing rule event. Its header `fib_rule_hdr` holds family, six unused bytes, action and flags. */
-function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
-  const family = familyOf(payload)
+function decodeRule(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
+  const family = decodeFamily(payload)
   if (family === undefined) return undefined
   const attributes = decodeAttributes(payload, 12)
   const number = (type: number) => u32(attributes.get(type))
@@ -217,13 +217,13 @@ function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
     ...((payload.readUInt32LE(8) & FIB_RULE_INVERT) !== 0 && { not: true }),
     action: actions[payload.readUInt8(7)] ?? 'nop',
   }
-  return { kind: 'entry', entry, isDeleted, origin: originOf(attributes.get(FRA.PROTOCOL)?.[0] ?? 0) }
+  return { kind: 'entry', entry, isDeleted, origin: decodeOrigin(attributes.get(FRA.PROTOCOL)?.[0] ?? 0) }
 }
 
 const NETCONFA_IFINDEX = 1
 const pseudoDevices: Readonly<Record<number, string>> = { [-1]: 'all', [-2]: 'default' }
 
-function settingOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): SettingEvent | undefined {
+function decodeSetting(payload: Buffer, isDeleted: boolean, nameOf: NameOf): SettingEvent | undefined {
   const index = decodeAttributes(payload, 4).get(NETCONFA_IFINDEX)?.readInt32LE(0)
   if (isDeleted || index === undefined) return undefined
   return { kind: 'setting', device: pseudoDevices[index] ?? nameOf(index) }

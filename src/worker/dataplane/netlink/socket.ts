@@ -109,7 +109,7 @@ export class NetlinkSocket {
     this.send(encodeMessage({ type, flags: flags | NLM_F_REQUEST_ACK, payload }, sequence))
     const responses = this.receive().messages.filter((message) => message.sequence === sequence)
     for (const response of responses) {
-      const error = refusalOf(response)
+      const error = decodeError(response)
       if (error !== undefined) throw error
     }
     return responses.filter((response) => !isEnd(response))
@@ -128,7 +128,7 @@ export class NetlinkSocket {
     await this.#inPool(() => promisify(write)(this.#fd, Buffer.concat(encoded)))
     const { messages, isOverrun } = this.receive()
     if (isOverrun) throw new SystemCallError('recv', ENOBUFS)
-    const results = new Map(messages.map((message) => [message.sequence, refusalOf(message) ?? message]))
+    const results = new Map(messages.map((message) => [message.sequence, decodeError(message) ?? message]))
     return requests.map((_, at) => results.get(at))
   }
 
@@ -152,7 +152,7 @@ export class NetlinkSocket {
         promisify(read)(this.#fd, buffer, 0, buffer.length, null),
       )
       for (const message of decodeMessages(Buffer.from(buffer.subarray(0, bytesRead)))) {
-        const error = refusalOf(message)
+        const error = decodeError(message)
         if (error !== undefined) throw error
         if (isEnd(message)) return responses
         const decoded = decode(message)
@@ -205,7 +205,7 @@ export class NetlinkSocket {
 const isEnd = ({ type }: NetlinkMessage) => type === NLMSG_ERROR || type === NLMSG_DONE
 
 /** The error that a response reports, if any. */
-function refusalOf(response: NetlinkMessage): SystemCallError | undefined {
+function decodeError(response: NetlinkMessage): SystemCallError | undefined {
   const errno = isEnd(response) && response.payload.length >= 4 ? -response.payload.readInt32LE(0) : 0
   if (errno <= 0) return undefined
   const details = decodeAttributes(response.payload, response.type === NLMSG_ERROR ? errorBytes : 4)

@@ -35,7 +35,7 @@ const retryMs = 30_000
  * Returns a 64-bit probe payload that is not a valid VXLAN header. It identifies the node, because another host may
  * take over its address.
  */
-function payloadOf({ nodeId, passesFirewall }: Omit<ProbedNode, 'port'>): Buffer {
+function buildPayload({ nodeId, passesFirewall }: Omit<ProbedNode, 'port'>): Buffer {
   // Zeros stand where VXLAN has its ID, because Skep's own rules drop a program's datagram with the ID of a network.
   if (passesFirewall === true) return Buffer.concat([Buffer.from('open')], 8)
   return Buffer.concat([Buffer.from('skep'), createHash('sha256').update(nodeId).digest()], 8)
@@ -50,13 +50,13 @@ export function probeHost(node: ProbedNode, addr: string, signal: AbortSignal): 
     socket.on('error', ({ code, syscall }: NodeJS.ErrnoException) =>
       resolve(syscall === 'recvmsg' && code === expected),
     )
-    socket.once('connect', () => socket.send(payloadOf(node)))
+    socket.once('connect', () => socket.send(buildPayload(node)))
     socket.connect(node.port, addr)
   }).finally(() => socket.close())
 }
 
 function answerRules(node: ProbedNode): readonly string[] {
-  const match = `udp dport ${node.port} @th,64,64 0x${payloadOf(node).toString('hex')}`
+  const match = `udp dport ${node.port} @th,64,64 0x${buildPayload(node).toString('hex')}`
   return [
     `${match} reject with icmp type prot-unreachable`,
     `${match} reject with icmpv6 type admin-prohibited`,

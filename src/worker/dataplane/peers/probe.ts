@@ -1,7 +1,7 @@
 import { closeSync } from 'node:fs'
 import { nodeAddress, probePort } from '../addresses.js'
 import { namespacePath } from '../apply/kernel.js'
-import { namespaceOf } from '../interface.js'
+import { getNamespaceName } from '../interface.js'
 import { gatewayNetworkId } from '../local-endpoint.js'
 import { AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC } from '../netlink/constants.js'
 import { libc } from '../../../env/libc.js'
@@ -14,7 +14,7 @@ import type { Probe, ProbeState } from './peer-probes.js'
  * rate-limited.
  */
 export const probePeer: Probe = (index) => {
-  const path = namespacePath(namespaceOf(gatewayNetworkId))
+  const path = namespacePath(getNamespaceName(gatewayNetworkId))
   const address = socketAddress(nodeAddress(index), probePort)
   let fd: number | undefined
   /** Starts a non-blocking `connect` on the first call. Later calls poll for its result. */

@@ -17,7 +17,7 @@ export interface Peers {
  * on simulated nodes are left out. Those on unresponsive nodes are returned only if there are no others, because the
  * network fault may then be on our side.
  */
-export function targetsOf(
+export function selectTargets(
   endpoints: readonly DataPathEndpoint[],
   { nodes, silent }: Peers,
 ): readonly DataPathEndpoint[] {

@@ -25,7 +25,7 @@ export const families = [
 ] as const
 export type Family = (typeof families)[number]
 
-export const familyOf = (address: string): Family => families[isIpv6(address) ? 1 : 0]
+export const getFamily = (address: string): Family => families[isIpv6(address) ? 1 : 0]
 
 /** Splits the elements of an nftables set or map by IP family. The keys are the values of `Family.ip`. */
 export const byFamily = (elements: readonly string[]): Readonly<Record<Family['ip'], readonly string[]>> => ({

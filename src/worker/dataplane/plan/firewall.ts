@@ -1,6 +1,6 @@
 import { loopbackSubnet, probePort, tunnelSubnet } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
-import { byFamily, families, familyOf } from './families.js'
+import { byFamily, families, getFamily } from './families.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { nftChain, nftSet } from './nft.js'
 import { memoize } from '../../../env/memoize.js'
@@ -84,7 +84,7 @@ export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] =>
     // The host may route a part of the subnet elsewhere, such as to a VPN. Packets from there are not forged.
     ...subnets.map(
       ({ subnet }) =>
-        `${familyOf(subnet).ip} saddr ${subnet} iifname != { "${device}", "lo" } ${dropForgedSource}`,
+        `${getFamily(subnet).ip} saddr ${subnet} iifname != { "${device}", "lo" } ${dropForgedSource}`,
     ),
     `ip saddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,
     `ip daddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,

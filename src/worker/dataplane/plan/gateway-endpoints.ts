@@ -24,7 +24,7 @@ export interface GatewayEndpoint {
  * @param endpoints all container interfaces on this node. The overlay ones show which networks each container is in.
  * @param networks the networks that are in use on this node.
  */
-export function gatewayEndpointsOf(
+export function listGatewayEndpoints(
   endpoints: readonly LocalEndpoint[],
   networks: ReadonlyMap<string, DataPathNetwork>,
   { settings, subnets }: Gateway,

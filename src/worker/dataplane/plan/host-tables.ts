@@ -10,7 +10,7 @@ export function concernsHost(before: NetworkTables | undefined, after: NetworkTa
   return [...after.networks].some(([id, table]) => {
     const old = before.networks.get(id)
     if (old === table) return false
-    return old?.network !== table.network || table.network.ingress || nodesOf(old) !== nodesOf(table)
+    return old?.network !== table.network || table.network.ingress || joinNodeIds(old) !== joinNodeIds(table)
   })
 }
 
@@ -22,7 +22,7 @@ export const haveSameNodes = (before: NetworkTables | undefined, after: NetworkT
   before.nodeId === after.nodeId
 
 /** Returns the sorted IDs of the nodes that have containers in these networks, joined into one string for comparison. */
-export function nodesOf(...tables: readonly NetworkTable[]): string {
+export function joinNodeIds(...tables: readonly NetworkTable[]): string {
   const ids = new Set<string>()
   for (const { endpoints } of tables) for (const { nodeId } of endpoints.values()) ids.add(nodeId)
   return [...ids].sort().join(' ')

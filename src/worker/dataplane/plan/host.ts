@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
-import { halvesOf, isIpv6 } from '../addresses.js'
-import { withPrefixOf, type Gateway, type GatewaySubnet } from '../gateway.js'
+import { splitSubnet, isIpv6 } from '../addresses.js'
+import { withPrefixLength, type Gateway, type GatewaySubnet } from '../gateway.js'
 import { emptyNamespace, heldBy, type DesiredIptablesRule, type DesiredNamespace } from './desired.js'
-import { familyOf } from './families.js'
+import { getFamily } from './families.js'
 import { hostFirewall, tunnelFirewall } from './firewall.js'
 import { loopbackRules } from './loopback.js'
 import { routeTo } from './mesh-nodes.js'
-import { routersFor, type MeshInput } from './mesh.js'
+import { listRouters, type MeshInput } from './mesh.js'
 import { nftChain } from './nft.js'
 import { publishedRules, publishedUdp } from './published-rules.js'
 import { claimKey, type HeldPorts, type PublishedPort } from './published.js'
@@ -54,9 +54,9 @@ export function planHost({
       ...(subnets.length > 1 && { 'net.ipv6.conf.all.forwarding': '1' }),
     },
     // Servers such as PostgreSQL (`samenet`) derive their allow lists from the prefix length.
-    addresses: subnets.map(({ subnet, gateway }) => ({ device, address: withPrefixOf(subnet, gateway) })),
+    addresses: subnets.map(({ subnet, gateway }) => ({ device, address: withPrefixLength(subnet, gateway) })),
     routes: subnets.flatMap(({ subnet, router }) =>
-      halvesOf(subnet).map((destination) => routeTo(destination, device, router)),
+      splitSubnet(subnet).map((destination) => routeTo(destination, device, router)),
     ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
     addressUse: { subnets: subnets.map(({ subnet }) => subnet), holders },
@@ -90,7 +90,7 @@ const portRules = memoize(publishedRules)
 const towardsRouter = memoize(
   ({ ownPorts: _ofTasks, ...port }: PublishedPort, gateway: Gateway): PublishedPort => ({
     ...port,
-    targets: routersFor(gateway, port.targets),
+    targets: listRouters(gateway, port.targets),
     targetPort: port.port,
   }),
 )
@@ -125,7 +125,7 @@ const translationRules = memoize((gateway: Gateway): string =>
 )
 
 function sourceRules(device: string, { subnet, gateway, source }: GatewaySubnet): readonly string[] {
-  const { ip, nfproto } = familyOf(subnet)
+  const { ip, nfproto } = getFamily(subnet)
   const leaving = `${ip} saddr ${subnet} oifname != "${device}"`
   return [
     // Replies to a container or to the host itself would otherwise bypass the host's translation.

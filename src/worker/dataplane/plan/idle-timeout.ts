@@ -27,7 +27,7 @@ export function idleTimeout(
   const states = silentStates.get(protocol)
   if (idleMs === undefined || states === undefined) return undefined
   const seconds = Math.max(1, Math.ceil(idleMs / 1000))
-  return timeoutOf(`sk_idle-${seconds}-${protocol}-${family}`, protocol, family, states, seconds)
+  return buildIdleTimeout(`sk_idle-${seconds}-${protocol}-${family}`, protocol, family, states, seconds)
 }
 
 /**
@@ -39,10 +39,10 @@ export const halfClosedSeconds = 3600
 /** For the host's namespace, whose own settings Skep leaves alone. */
 export const halfClosedTimeout = (protocol: string, family: 'ip' | 'ip6'): IdleTimeout | undefined =>
   protocol === 'tcp'
-    ? timeoutOf(`sk_half-closed-${family}`, protocol, family, ['close_wait'], halfClosedSeconds)
+    ? buildIdleTimeout(`sk_half-closed-${family}`, protocol, family, ['close_wait'], halfClosedSeconds)
     : undefined
 
-function timeoutOf(
+function buildIdleTimeout(
   name: NftName,
   protocol: string,
   family: string,

@@ -1,7 +1,7 @@
 import { isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
 import { balance } from './balancing.js'
-import { byFamily, families, familyOf } from './families.js'
+import { byFamily, families, getFamily } from './families.js'
 import { idleRules, idleTimeout } from './idle-timeout.js'
 import { entryMark, isEntryMark } from './mesh-replies.js'
 import { isLocalTask, type Mesh, type MeshPeer, type MeshTask } from './mesh-nodes.js'
@@ -65,7 +65,7 @@ export function meshRules(gateway: Gateway, mesh: Mesh | undefined, ports: reado
       'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
       ...gateway.subnets.map(
         ({ router }) =>
-          `iifname "${uplinkDevice}" ${familyOf(router).ip} daddr ${router} meta l4proto . th dport vmap @sk_published`,
+          `iifname "${uplinkDevice}" ${getFamily(router).ip} daddr ${router} meta l4proto . th dport vmap @sk_published`,
       ),
     ]),
     ...(mesh === undefined ? [] : betweenNodes(mesh, gateway)),
@@ -91,7 +91,7 @@ function secondaryRules(tasks: readonly MeshTask[], { subnets }: Gateway): reado
   return tasks.flatMap(({ gatewayEndpoint }) =>
     gatewayEndpoint?.isSecondary === true
       ? subnets.map(
-          ({ router }) => `oifname "${gatewayEndpoint.device}" snat ${familyOf(router).ip} to ${router}`,
+          ({ router }) => `oifname "${gatewayEndpoint.device}" snat ${getFamily(router).ip} to ${router}`,
         )
       : [],
   )

@@ -14,11 +14,11 @@ import type {
   NetworkTable,
   NetworkTables,
 } from '../../../model/networks/data-path.js'
-import { nodesOf } from './host-tables.js'
+import { joinNodeIds } from './host-tables.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { meshAddresses } from './published.js'
 import { memoize } from '../../../env/memoize.js'
-import { chooseDestination, chooseSource, mtuOf, usesTunnel, type Underlay } from './underlay.js'
+import { chooseDestination, chooseSource, computeMtu, usesTunnel, type Underlay } from './underlay.js'
 import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
 
 /** The VXLAN device between the hosts, which carries connections to published ports. */
@@ -54,7 +54,7 @@ export interface MeshTask {
 export const isLocalTask = (task: MeshTask): boolean => task.gatewayEndpoint !== undefined
 
 /** Returns this node's view of the routing mesh. Undefined if the ingress network or this node is not known yet. */
-export function meshOf(
+export function buildMesh(
   tables: NetworkTables,
   ingress: NetworkTable | undefined,
   gatewayEndpoints: readonly GatewayEndpoint[],
@@ -65,7 +65,7 @@ export function meshOf(
   if (self === undefined || ingress === undefined) return undefined
   const { network } = ingress
   const local = chooseSource(network, self, underlay)
-  const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
+  const tasks = listMeshTasks(tables, ingress, gatewayEndpoints, ipv6)
   // If a task on this node publishes a port, every node must be a peer, because clients can connect through any node.
   // That includes a task without a container, because the nodes already probe each other then.
   const serves = [...ingress.endpoints.values()].some(({ nodeId }) => nodeId === self.id)
@@ -79,14 +79,14 @@ export function meshOf(
       port: tables.port,
       local,
       mac: nodeMac(self.index),
-      mtu: mtuOf(network, underlay),
+      mtu: computeMtu(network, underlay),
     },
     peers: peersOf(
       tables.nodes,
       self,
       usesTunnel(network, underlay),
       isIpv6(local),
-      serves ? undefined : nodesOf(...tables.networks.values()),
+      serves ? undefined : joinNodeIds(...tables.networks.values()),
     ),
     tasks,
   }
@@ -119,7 +119,7 @@ const peersOf = memoize(
  * Returns the tasks that publish ports through the routing mesh, except those on simulated nodes. A task on this node
  * is included only once its container has an interface to the host (its gateway endpoint).
  */
-function tasksOf(
+function listMeshTasks(
   { nodes, nodeId }: NetworkTables,
   { network, endpoints, services }: NetworkTable,
   gatewayEndpoints: readonly GatewayEndpoint[],
@@ -161,7 +161,7 @@ const taskOf = memoize(
 export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<DesiredEntries>[] {
   return [
     {
-      addresses: addressesOf(self.index, ipv6).map((address) => ({
+      addresses: listAddresses(self.index, ipv6).map((address) => ({
         device: meshDevice,
         address: hostPrefix(address),
       })),
@@ -172,14 +172,14 @@ export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readon
   ]
 }
 
-const addressesOf = (index: number, ipv6: boolean) => [
+const listAddresses = (index: number, ipv6: boolean) => [
   nodeAddress(index),
   ...(ipv6 ? [nodeAddress6(index)] : []),
 ]
 
 const peerEntries = memoize((peers: readonly MeshPeer[], ipv6: boolean) => ({
   neighbours: peers.flatMap(({ index }) =>
-    addressesOf(index, ipv6).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
+    listAddresses(index, ipv6).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
   ),
   forwarding: peers.map(({ index, destination }) => ({
     device: meshDevice,

@@ -1,6 +1,6 @@
 import { hostPrefix, isIpv6, minIpv6Mtu, taskSubnet, taskSubnet6 } from '../addresses.js'
 import type { Gateway } from '../gateway.js'
-import { namespaceOf } from '../interface.js'
+import { getNamespaceName } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import type {
   DataPathNetwork,
@@ -13,12 +13,12 @@ import { isGone } from './balancing.js'
 import { gatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'
 import { meshRules } from './mesh-filter.js'
-import { gatewayEndpointsOf, type GatewayEndpoint } from './gateway-endpoints.js'
-import { isLocalTask, meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
+import { listGatewayEndpoints, type GatewayEndpoint } from './gateway-endpoints.js'
+import { isLocalTask, meshDevice, meshEntries, buildMesh, routeTo } from './mesh-nodes.js'
 import { routing4, routing6 } from './overlay.js'
-import { hostModePorts, ingressPorts, isPort, protocolOf, type PublishedPort } from './published.js'
+import { hostModePorts, ingressPorts, isPort, parseProtocol, type PublishedPort } from './published.js'
 import { memoize } from '../../../env/memoize.js'
-import { mtuOf, type Underlay } from './underlay.js'
+import { computeMtu, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { vxlanReceiverRules } from './vxlan-senders.js'
 import { heldBy, type DesiredEntries, type DesiredNamespace } from './desired.js'
@@ -44,15 +44,17 @@ export interface MeshInput {
 export function hasIpv6Mesh(input: Pick<MeshInput, 'tables' | 'underlay' | 'gateway'>): boolean {
   const ingress = ingressTable(input.tables)?.network
   return (
-    input.gateway.subnets.length > 1 && ingress !== undefined && mtuOf(ingress, input.underlay) >= minIpv6Mtu
+    input.gateway.subnets.length > 1 &&
+    ingress !== undefined &&
+    computeMtu(ingress, input.underlay) >= minIpv6Mtu
   )
 }
 
-/** Computes and caches the intermediate results that `portsOf` and `planMesh` share. */
+/** Computes and caches the intermediate results that `listPortsToReserve` and `planMesh` share. */
 const basisOf = memoize((input: MeshInput) => {
   const { tables, silent, gateway } = input
-  const gatewayEndpoints = gatewayEndpointsOf(input.endpoints, input.networks, gateway)
-  const ingress = ingressOf(input)
+  const gatewayEndpoints = listGatewayEndpoints(input.endpoints, input.networks, gateway)
+  const ingress = findIngress(input)
   const ipv6 = hasIpv6Mesh(input)
   const ports = ingressPorts({
     nodeId: tables?.nodeId,
@@ -67,7 +69,7 @@ const basisOf = memoize((input: MeshInput) => {
 })
 
 /** Returns the ports that this node should reserve on the host: those in host mode, then those of the routing mesh. */
-export function portsOf(input: MeshInput): readonly PublishedPort[] {
+export function listPortsToReserve(input: MeshInput): readonly PublishedPort[] {
   const { gatewayEndpoints, ports } = basisOf(input)
   return [...gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint)), ...ports]
 }
@@ -92,7 +94,7 @@ const publishedOf = memoize(
     const ports = [
       ...gatewayEndpoint.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
       ...(ofMesh ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
-        protocol: protocolOf(Protocol),
+        protocol: parseProtocol(Protocol),
         port,
       })),
     ].filter(({ port }) => isPort(port))
@@ -107,14 +109,14 @@ export function planMesh(input: MeshInput): DesiredNamespace {
   const { gatewayEndpoints, ingress, ipv6, ports } = basisOf(input)
   const published = publishedContainers(ingress, gatewayEndpoints)
   const mesh =
-    tables === undefined ? undefined : meshOf(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
+    tables === undefined ? undefined : buildMesh(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
   const serves = mesh?.tasks.some(isLocalTask) === true
   const remote = (mesh?.tasks ?? []).filter((task) => {
     const endpoint = ingress?.endpoints.get(task.id)
     return !isLocalTask(task) && endpoint !== undefined && !isGone(endpoint, input.silent)
   })
   return {
-    name: namespaceOf(gatewayNetworkId),
+    name: getNamespaceName(gatewayNetworkId),
     links: [
       { kind: 'veth', name: uplinkDevice, mac: uplinkMac, mtu, peer: { name: device, mac: hostMac } },
       ...(mesh === undefined ? [] : [mesh.link]),
@@ -156,7 +158,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     udpDestinations: ports
       .filter(({ protocol }) => protocol === 'udp')
       .flatMap(({ port, targets }) =>
-        routersFor(gateway, targets).map((address) => ({
+        listRouters(gateway, targets).map((address) => ({
           family: isIpv6(address) ? 'ipv6' : 'ipv4',
           address,
           port,
@@ -166,7 +168,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
 }
 
 /** Returns the gateway namespace's address in each IP family in which a port has targets. */
-export const routersFor = ({ subnets }: Gateway, targets: readonly string[]): readonly string[] =>
+export const listRouters = ({ subnets }: Gateway, targets: readonly string[]): readonly string[] =>
   subnets
     .map(({ router }) => router)
     .filter((router) => targets.some((target) => isIpv6(target) === isIpv6(router)))
@@ -186,7 +188,7 @@ export const ingressTable = (tables: NetworkTables | undefined): NetworkTable | 
   [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
 
 /** Returns the ingress network's state. Removes the services' idle timeouts if the kernel does not support them. */
-function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
+function findIngress({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
   const table = ingressTable(tables)
   if (table === undefined || idleTimeouts) return table
   return { ...table, services: withoutIdleTimeouts(table.services) }

@@ -1,5 +1,5 @@
 import type { DataPathService } from '../../../model/networks/data-path.js'
-import { balance, byId, targetsOf } from './balancing.js'
+import { balance, byId, selectTargets } from './balancing.js'
 import { families } from './families.js'
 import { groupBy } from '../../../env/group-by.js'
 import { idleRules } from './idle-timeout.js'
@@ -32,7 +32,7 @@ export function overlayRules(
   const targets = new Map(
     services.map(({ id }) => [
       id,
-      targetsOf(byService.get(id) ?? [], input)
+      selectTargets(byService.get(id) ?? [], input)
         .flatMap(({ addresses }) => addresses)
         .filter(usable),
     ]),
@@ -55,7 +55,7 @@ export function overlayRules(
         `${type} : verdict`,
         virtualIps
           .filter(({ address }) => is(address))
-          .map(({ id, address }) => `${address} : goto ${chainOf(id)}`),
+          .map(({ id, address }) => `${address} : goto ${getChainName(id)}`),
       ),
     ),
     ...families.map(({ name, type, is }) =>
@@ -68,7 +68,7 @@ export function overlayRules(
     ...services.map(({ id, options: { balancing } }) => {
       const addresses = targets.get(id) ?? []
       return nftChain(
-        chainOf(id),
+        getChainName(id),
         families.flatMap(({ is }) => balance(balancing, addresses.filter(is))),
       )
     }),
@@ -92,7 +92,7 @@ export function overlayRules(
   return { nftables, udpDestinations }
 }
 
-const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`
+const getChainName = (serviceId: string): NftName => `sk_svc-${serviceId}`
 
 function idleTimeouts(services: readonly DataPathService[]): readonly string[] {
   const timeouts = services.flatMap(({ virtualIps, options }) => idleRules(options.idleMs, virtualIps))

@@ -1,5 +1,5 @@
 import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
-import { namespaceOf } from '../interface.js'
+import { getNamespaceName } from '../interface.js'
 import type { DataPathEndpoint, DataPathNode } from '../../../model/networks/data-path.js'
 import { isSwitching } from '../../../model/networks/encryption.js'
 import { proxyNetwork } from '../../../model/services/sites.js'
@@ -12,7 +12,7 @@ import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
 import { proxyNetworkRules } from './proxy-network.js'
-import { chooseDestination, chooseSource, hasIpv6, mtuOf, usesTunnel } from './underlay.js'
+import { chooseDestination, chooseSource, hasIpv6, computeMtu, usesTunnel } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
 import { heldBy, type DesiredNamespace } from './desired.js'
 
@@ -41,7 +41,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   ]
   const hasListeners = input.local.length > 1 && !isForProxies
   return {
-    name: namespaceOf(network.id),
+    name: getNamespaceName(network.id),
     links: [{ kind: 'bridge', name: gatewayDevice }, ...between.links],
     sysctls: { ...routing4, ...(ipv6 && routing6) },
     addresses: [
@@ -163,7 +163,7 @@ function betweenNodes(
         port,
         local,
         mac: nodeMac(self.index),
-        mtu: mtuOf(network, underlay),
+        mtu: computeMtu(network, underlay),
       },
     ],
     routes: remote.flatMap(({ endpoint, node: { index } }) =>

@@ -1,7 +1,7 @@
 import { groupBy } from '../../../env/group-by.js'
 import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import { challengePort } from '../../../model/services/sites.js'
-import { targetsOf, type Peers } from './balancing.js'
+import { selectTargets, type Peers } from './balancing.js'
 import { nftChain, nftSet } from './nft.js'
 import { streamMarkRules } from './stream-marks.js'
 import { overlayDevice } from './vxlan-senders.js'
@@ -17,7 +17,7 @@ export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[], peers:
     addresses.flatMap((address) => routes.map(({ port }) => `${address} . ${port}`)),
   )
   const lost = [...groupBy(endpoints, ({ serviceId }) => serviceId).values()].flatMap((tasks) => {
-    const used = new Set(targetsOf(tasks, peers))
+    const used = new Set(selectTargets(tasks, peers))
     return tasks.flatMap((task) => (peers.silent.has(task.nodeId) && !used.has(task) ? task.addresses : []))
   })
   // A proxy without skepd keeps its old routes. It can know a newer task's address only as that of another task.

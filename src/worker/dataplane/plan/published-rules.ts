@@ -46,11 +46,11 @@ const rulesOf = memoize(
     name: `${port.protocol}-${port.port}`,
     translate: translations(port, held, gateway, hasTimeouts),
     refuse: refusals(port, held),
-    timeouts: families.flatMap(({ ip }) => timeoutOf(port, ip, hasTimeouts)?.object ?? []),
+    timeouts: families.flatMap(({ ip }) => chooseTimeout(port, ip, hasTimeouts)?.object ?? []),
   }),
 )
 
-const timeoutOf = ({ idleMs, protocol }: PublishedPort, ip: Family['ip'], hasTimeouts: boolean) =>
+const chooseTimeout = ({ idleMs, protocol }: PublishedPort, ip: Family['ip'], hasTimeouts: boolean) =>
   idleTimeout(idleMs, protocol, ip) ?? (hasTimeouts ? halfClosedTimeout(protocol, ip) : undefined)
 
 type PortRules = ReturnType<typeof rulesOf>
@@ -60,13 +60,13 @@ type PortRules = ReturnType<typeof rulesOf>
  * because different containers can publish the same port on different host addresses.
  */
 const chainsOf = memoize((first: PortRules, ...others: readonly PortRules[]) => {
-  const chainOf = (prefix: string, kind: 'translate' | 'refuse') => {
+  const buildChain = (prefix: string, kind: 'translate' | 'refuse') => {
     const name = `sk_${prefix}-${first.name}` as const
     const lines = [first, ...others].flatMap((rules) => rules[kind])
     const verdict = `${first.name.replace('-', ' . ')} : goto ${name}`
     return lines.length === 0 ? [] : [{ verdict, text: nftChain(name, lines) }]
   }
-  return { translate: chainOf('to', 'translate'), refuse: chainOf('no', 'refuse') }
+  return { translate: buildChain('to', 'translate'), refuse: buildChain('no', 'refuse') }
 })
 
 /**
@@ -91,7 +91,7 @@ function translations(
     const condition = reaches(family, held)
     if (condition === undefined) return []
     const address = targets.find(family.is)
-    const timeout = timeoutOf(port, family.ip, hasTimeouts)
+    const timeout = chooseTimeout(port, family.ip, hasTimeouts)
     // Without an IPv6 target, the packet stays on the host, where the IPv6 proxy gets it.
     const translation =
       address === undefined

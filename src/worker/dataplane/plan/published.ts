@@ -11,7 +11,7 @@ import type {
 import { portText } from '../../../model/networks/host-ports.js'
 import { parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
-import { byId, targetsOf, type Peers } from './balancing.js'
+import { byId, selectTargets, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { memoize } from '../../../env/memoize.js'
@@ -89,7 +89,7 @@ export interface PublishedInput extends Peers {
   readonly ipv6: boolean
 }
 
-export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): ClaimedPort => ({
+export const toClaim = ({ protocol, hostPort, hostAddr }: PortMapping): ClaimedPort => ({
   protocol,
   port: hostPort,
   at: hostAddr === undefined ? [] : [hostAddr],
@@ -109,7 +109,7 @@ export function collide(a: HostSocket, b: HostSocket): boolean {
 
 export const hostModePorts = memoize(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
   hostPorts.map((hostPort) => ({
-    ...claimOf(hostPort),
+    ...toClaim(hostPort),
     isHostMode: true,
     to: { host: addresses[0] ?? '', port: hostPort.containerPort },
     targetPort: hostPort.containerPort,
@@ -127,18 +127,18 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const localByTask = new Map(input.gatewayEndpoints.map((endpoint) => [endpoint.taskId, endpoint]))
   return [...ingress.services.values()].sort(byId).flatMap((service) => {
     const endpoints = byService.get(service.id) ?? []
-    const addressesOf = (some: readonly DataPathEndpoint[]) =>
+    const listAddresses = (some: readonly DataPathEndpoint[]) =>
       serviceTargets(input, localByTask, ingress.network, service, some)
-    const ports = servicePorts(service, addressesOf(endpoints).join(' '), input.router)
+    const ports = servicePorts(service, listAddresses(endpoints).join(' '), input.router)
     if (endpoints.every((one) => one.ports === undefined && one.publishOptions === undefined)) return ports
     return ports.map((port) => {
       const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
       const ownPorts = takers.flatMap((endpoint) =>
-        addressesOf([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
+        listAddresses([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
       )
       return {
         ...narrowPort(port, service, takers),
-        targets: addressesOf(takers),
+        targets: listAddresses(takers),
         ownPorts: new Map(ownPorts),
       }
     })
@@ -179,7 +179,7 @@ const findAddresses = memoize(publishAddrsOfPorts)
 function ownPort({ ports }: DataPathEndpoint, { protocol, port, targetPort }: PublishedPort): number {
   if (ports === undefined) return targetPort
   const candidates = indexOf(ports).get(port) ?? []
-  return candidates.find(({ Protocol }) => protocolOf(Protocol) === protocol)?.TargetPort ?? 0
+  return candidates.find(({ Protocol }) => parseProtocol(Protocol) === protocol)?.TargetPort ?? 0
 }
 
 /** Indexes a service's ports by number, because there may be thousands. */
@@ -197,9 +197,9 @@ const servicePorts = memoize(
       service.ports
         .filter(({ PublishMode }) => PublishMode !== 'host')
         .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
-          protocol: protocolOf(Protocol),
+          protocol: parseProtocol(Protocol),
           port: PublishedPort,
-          ...publishedAt(service, publishAddrsFor(PublishedPort, TargetPort, protocolOf(Protocol))),
+          ...publishedAt(service, publishAddrsFor(PublishedPort, TargetPort, parseProtocol(Protocol))),
           isHostMode: false,
           ...(service.forcedUpdates !== undefined && { forcedUpdates: service.forcedUpdates }),
           to: { host: router, port: PublishedPort },
@@ -243,7 +243,7 @@ function serviceTargets(
       ? localByTask.has(endpoint.id)
       : options.ingress !== 'local' && endpoint.publishOptions?.ingress !== 'local',
   )
-  const targets = targetsOf(reachable, input)
+  const targets = selectTargets(reachable, input)
   // A proxy balances by itself. A detour through another node's proxy would only add a host that can fail.
   const ownProxies = targets.filter((endpoint) => endpoint.isProxy === true && endpoint.nodeId === nodeId)
   return (ownProxies.length > 0 ? ownProxies : targets).flatMap((endpoint) =>
@@ -288,6 +288,6 @@ const maxOffset = 2 ** 24
 
 export const isPort = (number: number) => Number.isInteger(number) && number >= 1 && number <= 65535
 
-export function protocolOf(text: string | undefined): PortMapping['protocol'] {
+export function parseProtocol(text: string | undefined): PortMapping['protocol'] {
   return text === 'udp' || text === 'sctp' ? text : 'tcp'
 }

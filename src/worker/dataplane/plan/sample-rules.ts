@@ -1,10 +1,10 @@
 import type { DataPathNetwork, DataPathService, NetworkTable } from '../../../model/networks/data-path.js'
 import { firstVxlanId } from '../../../model/networks/reserved-ranges.js'
 import { nodeMac } from '../addresses.js'
-import { gatewayOf } from '../gateway.js'
+import { parseGateway } from '../gateway.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { planHost } from './host.js'
-import { planMesh, portsOf, type MeshInput } from './mesh.js'
+import { planMesh, listPortsToReserve, type MeshInput } from './mesh.js'
 import type { OverlayInput } from './overlay-input.js'
 import { planOverlay } from './overlay.js'
 import { claimKey } from './published.js'
@@ -30,7 +30,7 @@ export function sampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTimeouts'
   const mesh: MeshInput = {
     ...host,
     tables: { ...swarm, networks: new Map([[network.id, table]]) },
-    gateway: gatewayOf({
+    gateway: parseGateway({
       Config: subnets.map((Subnet) => ({ Subnet })),
       Options: {},
       Labels: {},
@@ -39,7 +39,7 @@ export function sampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTimeouts'
     networks: byId([network]),
     endpoints: [localEndpoint(gatewayNetworkId, ['172.18.0.3', 'fd18::3'])],
   }
-  const ports = portsOf(mesh)
+  const ports = listPortsToReserve(mesh)
   return [
     planHost({ ...mesh, ports, held: new Map(ports.map((port) => [claimKey(port), ['0.0.0.0', '::']])) }),
     planMesh(mesh),

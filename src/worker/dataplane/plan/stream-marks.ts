@@ -19,7 +19,7 @@ const startsWith = (text: string) => `@th,${8 * headerBytes},${8 * text.length} 
  * Returns matches that find `text` at any offset, although nftables compares only fixed ones. If the text has N
  * substrings of `wordBytes`, it is enough to look for all of them at every Nth offset.
  */
-function searchFor(text: string): readonly string[] {
+function matchAnyOffset(text: string): readonly string[] {
   const words = Array.from({ length: text.length - wordBytes + 1 }, (_, at) =>
     hex(text.slice(at, at + wordBytes)),
   )
@@ -33,7 +33,7 @@ function searchFor(text: string): readonly string[] {
 export const streamMarkRules: readonly string[] = [
   nftChain(
     'sk_mark-events',
-    searchFor('text/event-stream').map((match) => `${match} ct mark set ${marks.events}`),
+    matchAnyOffset('text/event-stream').map((match) => `${match} ct mark set ${marks.events}`),
   ),
   nftChain('sk_mark-streams', [
     'type filter hook forward priority 3; policy accept;',

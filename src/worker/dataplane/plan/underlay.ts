@@ -42,7 +42,7 @@ export const hasIpv6 = ({ subnets }: DataPathNetwork): boolean => subnets.some((
  * MTU of a network's VXLAN device and of its containers' interfaces. A network with IPv6 gets at least IPv6's minimum,
  * even if the kernel must then fragment its VXLAN packets.
  */
-export function mtuOf(network: DataPathNetwork, underlay: Underlay): number {
+export function computeMtu(network: DataPathNetwork, underlay: Underlay): number {
   // Containers get the smaller MTU before the swarm sends through the tunnel, and keep it until that has ended.
   const fitting =
     network.encrypted || hasTunnels(underlay.encryption)

@@ -31,7 +31,8 @@ export const overlayDevice = 'vx0'
  */
 const foreignTtl = 32
 
-const tagOf = (index: number, isInTunnel: boolean) => `${isInTunnel ? '5b02' : '5b01'}:${index.toString(16)}`
+const formatTag = (index: number, isInTunnel: boolean) =>
+  `${isInTunnel ? '5b02' : '5b01'}:${index.toString(16)}`
 const unknownSenderTag = '5b00:1'
 
 const ourDevices = `{ "${overlayDevice}", "${meshDevice}" }`
@@ -109,8 +110,10 @@ const tagMaps = memoize((nodes: NetworkTables['nodes'], nodeId: string, hasTunne
   const inTunnel = hasTunnel ? peers : []
   // The `Map` removes duplicate addresses, because `nft` rejects a map with two values for one key.
   const tags = new Map([
-    ...peers.filter(({ addr }) => addr !== '').map(({ addr, index }) => [addr, tagOf(index, false)] as const),
-    ...inTunnel.map(({ index }) => [tunnelAddress(index), tagOf(index, true)] as const),
+    ...peers
+      .filter(({ addr }) => addr !== '')
+      .map(({ addr, index }) => [addr, formatTag(index, false)] as const),
+    ...inTunnel.map(({ index }) => [tunnelAddress(index), formatTag(index, true)] as const),
   ])
   const elements = [...tags].map(([address, tag]) => `${address} : ${tag}`)
   return families.map(({ name, type, is }) =>
@@ -142,8 +145,8 @@ export function vxlanReceiverRules(
 
 const peersSet = memoize(
   (peers: readonly Pick<DataPathNode, 'index'>[], acceptsPlain: boolean, acceptsTunnel: boolean) => {
-    const plain = acceptsPlain ? ['none', ...peers.map(({ index }) => tagOf(index, false))] : []
-    const inTunnel = acceptsTunnel ? peers.map(({ index }) => tagOf(index, true)) : []
+    const plain = acceptsPlain ? ['none', ...peers.map(({ index }) => formatTag(index, false))] : []
+    const inTunnel = acceptsTunnel ? peers.map(({ index }) => formatTag(index, true)) : []
     return nftSet('sk_peers', 'classid', [...plain, ...inTunnel])
   },
 )

@@ -205,7 +205,7 @@ export class PortHolder {
     if (claim.at.length === 0 && sockets.size === 0 && (await this.#open(reservation, any4)) === undefined)
       return
     // Bind each address separately: another program, such as a DNS server, may have the port on just one of them.
-    const addresses = addressesOf(claim, interfaces).filter((address) => !isIpv6(address))
+    const addresses = listAddresses(claim, interfaces).filter((address) => !isIpv6(address))
     // Node.js does not list an interface without a carrier, such as a `docker0` that has no containers.
     for (const address of addressLists(claim).flat().filter(isSingleIpv4)) {
       if (addresses.includes(address) || !isClaimed(claim, address, interfaces)) continue
@@ -233,7 +233,7 @@ export class PortHolder {
       const everywhere = protocol === 'udp' ? all : [any6]
       const byDefault = isIpv4Only ? all.filter((address) => address === '::1') : everywhere
       const addresses =
-        at.length === 0 ? byDefault : addressesOf(reservation.claim, interfaces).filter(isIpv6)
+        at.length === 0 ? byDefault : listAddresses(reservation.claim, interfaces).filter(isIpv6)
       for (const address of addresses)
         if (this.#kept?.has(reservation.claim, address)) reservation.problems.set(address, takenProblem)
       return addresses
@@ -274,7 +274,7 @@ const any4 = '0.0.0.0'
  * addresses are used as given. Checking them against `interfaces` would drop valid ones, such as 127.0.0.2 or the
  * address of an idle `docker0`.
  */
-function addressesOf(claim: HostPortClaim, interfaces: () => Interfaces): readonly string[] {
+function listAddresses(claim: HostPortClaim, interfaces: () => Interfaces): readonly string[] {
   if (claim.isHostMode && claim.at.length > 0) return claim.at
   const listed = localAddresses(interfaces(), addressLists(claim).flat())
   return listed.filter((address) => isClaimed(claim, address, interfaces))
@@ -293,7 +293,7 @@ function isClaimed(claim: HostPortClaim, address: string, interfaces: () => Inte
 function sctpAddresses(reservation: PortReservation, interfaces: () => Interfaces): HeldAddresses {
   const { at, isIpv4Only } = reservation.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {
-    if (at.length > 0) return addressesOf(reservation.claim, interfaces)
+    if (at.length > 0) return listAddresses(reservation.claim, interfaces)
     return isIpv4Only ? [any4] : [any4, any6]
   }
   reservation.problems.set('', 'the kernel cannot translate SCTP connections')

@@ -13,7 +13,7 @@ const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
 const controlSocket = 'ipv6-proxy.sock'
 const timeoutMs = 2000
 
-const lineOf = ({ protocol, address, port, to }: Forwarding) =>
+const formatForwarding = ({ protocol, address, port, to }: Forwarding) =>
   `${protocol}/${address}/${port}/${to.host}/${to.port}\n`
 
 /** Starts and controls the IPv6 proxy process, which runs only while a port is published. Calls must not overlap. */
@@ -34,7 +34,7 @@ export class Ipv6Proxy {
    * @returns for each socket, the reason why the proxy cannot listen there, or an empty string.
    */
   async update(sockets: readonly Forwarding[]): Promise<readonly string[]> {
-    const request = sockets.map(lineOf).join('')
+    const request = sockets.map(formatForwarding).join('')
     if (request === this.#served) return sockets.map(() => '')
     this.#served = undefined
     try {

@@ -55,7 +55,7 @@ export class KeptPorts {
 
   /** Whether Skep must not bind the port at this address. */
   has(claim: HostPortClaim, address: string): boolean {
-    return this.#recordOf(claim)?.addresses.some((one) => addressesOverlap(one, address)) === true
+    return this.#findRecord(claim)?.addresses.some((one) => addressesOverlap(one, address)) === true
   }
 
   /**
@@ -67,7 +67,7 @@ export class KeptPorts {
     const ports = new Set(refused.map(portText))
     for (const port of this.#kept.keys()) if (!ports.has(port)) this.#kept.delete(port)
     const nowMs = env.monotonicMs()
-    if (refused.some((claim) => nowMs >= this.#nextLookMs || this.#recordOf(claim) === undefined)) {
+    if (refused.some((claim) => nowMs >= this.#nextLookMs || this.#findRecord(claim) === undefined)) {
       const programs = (await listeners()).filter(({ isContainer }) => !isContainer)
       this.#nextLookMs = nowMs + lookEveryMs
       for (const claim of refused) this.#note(claim, programs, nowMs)
@@ -81,7 +81,7 @@ export class KeptPorts {
   #note(claim: HostPortClaim, programs: readonly TakenPort[], nowMs: number): void {
     const port = portText(claim)
     const addresses = programs.filter((one) => portText(one) === port).map(({ address }) => address)
-    const known = this.#recordOf(claim)
+    const known = this.#findRecord(claim)
     if (known !== undefined && addresses.length === 0) {
       const sinceMs = this.#freeSinceMs.get(known) ?? nowMs
       this.#freeSinceMs.set(known, sinceMs)
@@ -90,7 +90,7 @@ export class KeptPorts {
     this.#kept.set(port, { addresses, forcedUpdates: claim.forcedUpdates ?? 0 })
   }
 
-  #recordOf(claim: HostPortClaim): Kept | undefined {
+  #findRecord(claim: HostPortClaim): Kept | undefined {
     const kept = this.#kept.get(portText(claim))
     return !claim.isHostMode && kept?.forcedUpdates === (claim.forcedUpdates ?? 0) ? kept : undefined
   }

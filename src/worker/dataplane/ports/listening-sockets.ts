@@ -46,11 +46,11 @@ const [infoAttribute, lastReceivedAt] = [2, 52]
  * @throws {SystemCallError} if the kernel lacks `tcp_diag` or `udp_diag`.
  */
 export function listeningSockets(namespace: string, withUdp = true): readonly ListeningSocket[] {
-  return askIn(namespace, (socket) =>
+  return queryNamespace(namespace, (socket) =>
     (withUdp ? [tcp, udp] : [tcp]).flatMap((protocol) =>
       dump(socket, protocol).map((message) => ({
         port: `${protocol.name}/${message.readUInt16BE(ownPortAt)}`,
-        address: addressIn(message, ownAddressAt),
+        address: decodeAddress(message, ownAddressAt),
         isIpv6Only: decodeAttributes(message, messageBytes).get(ipv6OnlyAttribute)?.[0] === 1,
       })),
     ),
@@ -62,10 +62,10 @@ export function listeningSockets(namespace: string, withUdp = true): readonly Li
  * @throws {SystemCallError} if the kernel lacks `tcp_diag`.
  */
 export function connections(namespace: string): readonly TcpConnection[] {
-  return askIn(namespace, (socket) =>
+  return queryNamespace(namespace, (socket) =>
     dump(socket, { ...tcp, state: TCP_ESTABLISHED }, 1 << (infoAttribute - 1)).map((message) => ({
       port: message.readUInt16BE(ownPortAt),
-      peerAddress: addressIn(message, peerAddressAt),
+      peerAddress: decodeAddress(message, peerAddressAt),
       peerPort: message.readUInt16BE(peerPortAt),
       peerSilentMs:
         decodeAttributes(message, messageBytes).get(infoAttribute)?.readUInt32LE(lastReceivedAt) ?? 0,
@@ -79,9 +79,9 @@ export function connections(namespace: string): readonly TcpConnection[] {
  * @throws {SystemCallError} if the kernel lacks `CONFIG_INET_DIAG_DESTROY`.
  */
 export function destroySockets(namespace: string, open: Iterable<TcpConnection>): void {
-  askIn(namespace, (socket) =>
+  queryNamespace(namespace, (socket) =>
     [...open].flatMap(({ message }) => {
-      const payload = requestFor(message.readUInt8(0), tcp)
+      const payload = buildRequest(message.readUInt8(0), tcp)
       message.copy(payload, 8, ownPortAt)
       return tryOr([], () => socket.request({ type: SOCK_DESTROY, flags: 0, payload }), 'ENOENT', 'ESTALE')
     }),
@@ -89,7 +89,7 @@ export function destroySockets(namespace: string, open: Iterable<TcpConnection>)
 }
 
 /** Returns nothing if the namespace does not exist. */
-function askIn<T>(namespace: string, ask: (socket: NetlinkSocket) => readonly T[]): readonly T[] {
+function queryNamespace<T>(namespace: string, ask: (socket: NetlinkSocket) => readonly T[]): readonly T[] {
   const open = () => new NetlinkSocket({ protocol: 'sockets', namespace })
   // ENOENT means that the engine has not created the namespace yet, or has just removed it. EINVAL means that it has
   // created only the namespace's file.
@@ -103,7 +103,7 @@ function askIn<T>(namespace: string, ask: (socket: NetlinkSocket) => readonly T[
 }
 
 /** Returns a `struct inet_diag_req_v2`. @param extensions a bit for each optional attribute to return. */
-function requestFor(family: number, { number, state }: typeof tcp, extensions = 0): Buffer {
+function buildRequest(family: number, { number, state }: typeof tcp, extensions = 0): Buffer {
   const request = Buffer.alloc(56)
   request.set([family, number, extensions])
   request.writeUInt32LE(1 << state, 4)
@@ -113,12 +113,12 @@ function requestFor(family: number, { number, state }: typeof tcp, extensions = 
 /** Returns a `struct inet_diag_msg` with its attributes for each socket. */
 function dump(socket: NetlinkSocket, protocol: typeof tcp, extensions?: number): readonly Buffer[] {
   return [AF_INET, AF_INET6]
-    .map((family) => requestFor(family, protocol, extensions))
+    .map((family) => buildRequest(family, protocol, extensions))
     .flatMap((payload) => socket.request({ type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, payload }))
     .map(({ payload }) => payload)
 }
 
-const addressIn = (message: Buffer, at: number) =>
+const decodeAddress = (message: Buffer, at: number) =>
   attributeIp(message[0] === AF_INET ? message.subarray(at, at + 4) : unmapped(message.subarray(at, at + 16)))
 
 const mappedPrefix = Buffer.from('00000000000000000000ffff', 'hex')

@@ -17,7 +17,7 @@ export type Interfaces = ReturnType<typeof networkInterfaces>
  * @param publishAddrs limits the result to these addresses, subnets and interface names. Empty means no limit.
  */
 export function localAddresses(interfaces: Interfaces, publishAddrs: readonly string[]): readonly string[] {
-  const subnets = publishAddrs.flatMap((entry) => subnetIn(entry) ?? [])
+  const subnets = publishAddrs.flatMap((entry) => parseAddressOrSubnet(entry) ?? [])
   const isSelected = (device: string, text: string) => {
     const address = parseIpSubnet(hostPrefix(text))
     if (address === undefined || text.startsWith('fe80:') || findReservedSubnet(address) !== undefined)
@@ -41,7 +41,7 @@ export function includesAddress(
 ): boolean {
   const address = parseIpSubnet(hostPrefix(text))
   return publishAddrs.some((entry) => {
-    const subnet = subnetIn(entry)
+    const subnet = parseAddressOrSubnet(entry)
     if (subnet === undefined) return localAddresses(interfaces, [entry]).includes(text)
     return address !== undefined && isSubnetWithin(subnet, address)
   })
@@ -49,7 +49,7 @@ export function includesAddress(
 
 /** Whether an entry of `publishAddrs` is one IPv4 address, and none of Skep's own. */
 export function isSingleIpv4(entry: string): boolean {
-  const subnet = isIPv4(entry) && entry !== '0.0.0.0' ? subnetIn(entry) : undefined
+  const subnet = isIPv4(entry) && entry !== '0.0.0.0' ? parseAddressOrSubnet(entry) : undefined
   return subnet !== undefined && findReservedSubnet(subnet) === undefined
 }
 
@@ -63,7 +63,7 @@ export function sourceAddresses(): readonly string[] {
 }
 
 /** Parses an address or a subnet. Returns undefined for an interface name. */
-function subnetIn(entry: string): IpSubnet | undefined {
+function parseAddressOrSubnet(entry: string): IpSubnet | undefined {
   // As in Docker, `0.0.0.0` and `::` stand for all addresses of their family.
   if (parseIp(entry)?.value === 0n) return parseIpSubnet(`${entry}/0`)
   return parseIpOrSubnet(entry)

@@ -1,6 +1,6 @@
 import { isSame } from '../apply/compare.js'
 import type { Entries } from '../apply/entries.js'
-import { idOf, type NetworkEntry } from '../netlink/entries.js'
+import { getEntryId, type NetworkEntry } from '../netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 
 /**
@@ -69,7 +69,7 @@ export class EntryChanges {
   }
 
   #set(entry: NetworkEntry, isDeleted: boolean): void {
-    this.#changes.set(idOf(entry), { entry, isDeleted })
+    this.#changes.set(getEntryId(entry), { entry, isDeleted })
   }
 
   #flush(device: string): void {

@@ -1,5 +1,5 @@
 import { isOurHostDevice } from '../apply/kernel.js'
-import { idOf } from '../netlink/entries.js'
+import { getEntryId } from '../netlink/entries.js'
 import { hostMac } from '../plan/uplink.js'
 import type { NftEvent } from './nft-events.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
@@ -26,7 +26,7 @@ export class HostRouting {
   isChangedBy({ entry, isDeleted, origin }: EntryEvent): boolean {
     if (origin === 'own') return false
     if (entry.kind !== 'address') return origin !== undefined
-    const key = idOf(entry)
+    const key = getEntryId(entry)
     if (isDeleted) {
       this.#addresses.delete(key)
       return true

@@ -1,16 +1,16 @@
 import { statSync } from 'node:fs'
 import { libc } from '../../../env/libc.js'
 import { systemFiles } from '../../../env/system-files.js'
-import { sysctlsOf } from '../apply/entries.js'
+import { indexSysctls } from '../apply/entries.js'
 import { isOurHostDevice, sysctlPath } from '../apply/kernel.js'
 import type { Applied } from '../apply/namespace.js'
 import type { NetlinkMessage } from '../netlink/messages.js'
 import { listLinks } from '../netlink/requests.js'
-import { linkEventOf, routeEventOf, routeGroups, type LinkEvent } from '../netlink/route-events.js'
+import { decodeLinkEvent, decodeRouteEvent, routeGroups, type LinkEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { EntryChanges } from './entry-changes.js'
 import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
-import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
+import { decodeNftEvent, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
 /** What a kernel notification concerns: state that Skep manages (`own`), the host's iptables, or its other settings. */
 export type ChangeTopic = 'own' | 'iptables' | 'host'
@@ -43,7 +43,7 @@ export class NamespaceWatch {
    */
   constructor(path: string | undefined, ownTransactions: number, onChange: (topic: ChangeTopic) => void) {
     this.#path = path
-    this.#inode = inodeOf(path)
+    this.#inode = readInode(path)
     this.#hostDevices = path === undefined ? new Set() : undefined
     this.#onChange = onChange
     this.#ownTransactions = ownTransactions
@@ -60,7 +60,7 @@ export class NamespaceWatch {
 
   /** False if the namespace's file was deleted, or now refers to another namespace. */
   get isCurrent(): boolean {
-    return inodeOf(this.#path) === this.#inode
+    return readInode(this.#path) === this.#inode
   }
 
   /** Whether another program has changed Skep's nftables tables since the last call. */
@@ -111,7 +111,7 @@ export class NamespaceWatch {
     { entries }: Pick<Applied, 'entries'>,
     isChecked = (_key: string) => true,
   ): ReadonlyMap<string, string> {
-    const checked = [...sysctlsOf(entries ?? new Map())].filter(([key]) => isChecked(key))
+    const checked = [...indexSysctls(entries ?? new Map())].filter(([key]) => isChecked(key))
     const read = (key: string) => systemFiles.read(sysctlPath(key))?.trim()
     return new Map(libc.inNamespace(this.#path, () => checked.filter(([key, value]) => read(key) !== value)))
   }
@@ -141,7 +141,7 @@ export class NamespaceWatch {
   #listLinks(): void {
     const socket = new NetlinkSocket({ protocol: 'route', namespace: this.#path })
     try {
-      const links = socket.request(listLinks).flatMap((message) => linkEventOf(message) ?? [])
+      const links = socket.request(listLinks).flatMap((message) => decodeLinkEvent(message) ?? [])
       this.#links.clear()
       for (const link of links) this.#addLink(link)
     } finally {
@@ -165,7 +165,7 @@ export class NamespaceWatch {
   }
 
   #addRouteEvent(message: NetlinkMessage): void {
-    const event = routeEventOf(message, (index) => this.#links.get(index)?.name)
+    const event = decodeRouteEvent(message, (index) => this.#links.get(index)?.name)
     if (event === undefined) return
     if (event.kind === 'setting') {
       this.#settings.add(event.device)
@@ -184,7 +184,7 @@ export class NamespaceWatch {
   }
 
   #addNftEvent(message: NetlinkMessage): void {
-    const event = nftEventOf(message)
+    const event = decodeNftEvent(message)
     this.#transactions.add(event)
     if (!this.#isHost) return
     if (changesIptables(event)) this.#onChange('iptables')
@@ -192,7 +192,7 @@ export class NamespaceWatch {
   }
 }
 
-const inodeOf = (path: string | undefined) =>
+const readInode = (path: string | undefined) =>
   path === undefined ? 0 : statSync(path, { throwIfNoEntry: false })?.ino
 
 /** Whether the kernel sends a notification when this sysctl changes. */

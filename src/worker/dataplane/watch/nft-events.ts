@@ -37,7 +37,7 @@ const nfgenmsgBytes = 4
 const tableAttribute = 1
 const chainAttributes = { table: 0, chain: 3, rule: 2, other: 0 }
 
-export function nftEventOf({ type, payload }: NetlinkMessage): NftEvent {
+export function decodeNftEvent({ type, payload }: NetlinkMessage): NftEvent {
   if ((type & 0xff) === NFT_MSG_NEWGEN) return { kind: 'commit' }
   const kind = kinds[type & 0xff] ?? 'other'
   const attributes = decodeAttributes(payload, nfgenmsgBytes)

@@ -1,5 +1,5 @@
 import { NetlinkSocket } from '../netlink/socket.js'
-import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
+import { decodeNftEvent, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 
 /** Watches one of the host's nftables tables for changes made by other programs. */
 export class TableWatch {
@@ -41,7 +41,7 @@ export class TableWatch {
 
   #read(): void {
     const { messages, isOverrun } = this.#socket.receive()
-    for (const message of messages) this.#transactions.add(nftEventOf(message))
+    for (const message of messages) this.#transactions.add(decodeNftEvent(message))
     this.#isOverrun ||= isOverrun
   }
 }

@@ -12,11 +12,11 @@ import { replyTimeoutMs, type EngineState } from '../facts.js'
  * @param url the engine's URL, or an empty string if the engine is simulated.
  */
 export async function engineState(env: Env, engine: HostEngine, url: string): Promise<EngineState> {
-  const response = await withDeadline(env, replyTimeoutMs, (signal) => infoOf(engine, signal))
+  const response = await withDeadline(env, replyTimeoutMs, (signal) => fetchInfo(engine, signal))
   return { kind: engine.kind, description: engine.description, url, response }
 }
 
-async function infoOf(engine: HostEngine, signal: AbortSignal): Promise<EngineState['response']> {
+async function fetchInfo(engine: HostEngine, signal: AbortSignal): Promise<EngineState['response']> {
   try {
     return await new EngineApi(engine).read(infoShape, 'GET', '/info', { signal })
   } catch (error) {

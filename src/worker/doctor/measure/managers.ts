@@ -20,8 +20,8 @@ const timeoutMs = 2000
 export async function managerLink(env: Env, addr: string, address: Address): Promise<ManagerLink> {
   const nowhere = { addr, largestPacket: 0, mtu: 0, device: '' }
   try {
-    const device = deviceOf(await localAddress(env, address))
-    const mtu = await mtuOf(device)
+    const device = findDevice(await localAddress(env, address))
+    const mtu = await readMtu(device)
     const link = { addr, device, mtu }
     if (await arrives(env, address, mtu)) {
       return { ...link, largestPacket: mtu, aheadMs: await askTime(env, address) }
@@ -30,7 +30,7 @@ export async function managerLink(env: Env, addr: string, address: Address): Pro
     const arrived = await Promise.all(sizes.map((size) => arrives(env, address, size)))
     return { ...link, largestPacket: Math.max(0, ...sizes.filter((_, at) => arrived[at])) }
   } catch (error) {
-    return { ...nowhere, error: codeOf(error) }
+    return { ...nowhere, error: getErrorCode(error) }
   }
 }
 
@@ -72,7 +72,7 @@ function askTime(env: Env, { host, port }: Address): Promise<number> {
 }
 
 const timedOut = () => Object.assign(new Error('no answer'), { code: 'ETIMEDOUT' })
-const codeOf = (error: unknown) =>
+const getErrorCode = (error: unknown) =>
   error instanceof Error && 'code' in error ? String(error.code) : String(error)
 
 /** Packet sizes to try if full-size packets are lost. 1280 is the minimum that IPv6 guarantees. */
@@ -101,7 +101,7 @@ function arrives(env: Env, { host, port }: Address, size: number): Promise<boole
   })
 }
 
-function deviceOf(address: string): string {
+function findDevice(address: string): string {
   const found = Object.entries(networkInterfaces()).find(([, addresses = []]) =>
     addresses.some((one) => one.address === address),
   )
@@ -111,7 +111,7 @@ function deviceOf(address: string): string {
 /** The MTU to assume for the loopback device. Its real MTU is larger than any IP packet can be. */
 const usualMtu = 1500
 
-async function mtuOf(device: string): Promise<number> {
+async function readMtu(device: string): Promise<number> {
   if (device === 'lo') return usualMtu
   return Number(await readFile(`/sys/class/net/${device}/mtu`, 'utf8'))
 }

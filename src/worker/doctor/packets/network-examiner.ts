@@ -4,14 +4,14 @@ import { faultSearchMs, type DataPathFault } from '../../../model/networks/data-
 import { errorText } from '../../../model/errors.js'
 import { isIpv6 } from '../../dataplane/addresses.js'
 import { HostPrograms } from '../../dataplane/apply/programs.js'
-import { namespaceOf } from '../../dataplane/interface.js'
+import { getNamespaceName } from '../../dataplane/interface.js'
 import { gatewayNetworkId } from '../../dataplane/local-endpoint.js'
 import type { NodeNetwork } from '../../dataplane/node-network.js'
 import { nodeProbes, portProbes, virtualIpProbes, type ProbeTopology } from './plan.js'
 import type { PathProbe, PathProbeResult, ProbeGoal } from './probe.js'
 import { Prober } from './prober.js'
 import { probeNextPath, SwitchCheck } from './switch-check.js'
-import { verdictOf } from './verdicts.js'
+import { toVerdict } from './verdicts.js'
 
 /** How many other nodes each node tries regularly. */
 const watchedNodes = 10
@@ -81,7 +81,7 @@ export class NetworkExaminer {
     )
     if (this.#failedGoals === failed) this.#failedGoals = failedGoals(results)
     return results.flatMap((one) => {
-      const { result, measured } = verdictOf(one)
+      const { result, measured } = toVerdict(one)
       const { nodeId } = one.probe
       return result === 'fail' ? { text: measured, ...(nodeId !== undefined && { peerId: nodeId }) } : []
     })
@@ -95,14 +95,14 @@ export class NetworkExaminer {
   #topology(): ProbeTopology | undefined {
     const { tables, dataPath } = this.#network
     if (tables === undefined || dataPath === undefined) return undefined
-    const path = `/run/netns/${namespaceOf(gatewayNetworkId)}`
+    const path = `/run/netns/${getNamespaceName(gatewayNetworkId)}`
     return { tables, endpoints: dataPath.endpoints(), gatewayNamespace: existsSync(path) ? path : undefined }
   }
 }
 
 /** Returns no goal while another node is unreachable: that explains why its services fail, and is not this node's fault. */
 function failedGoals(results: readonly PathProbeResult[]): readonly ProbeGoal[] {
-  const goals = results.filter((one) => verdictOf(one).result === 'fail').map(({ probe }) => probe.goal)
+  const goals = results.filter((one) => toVerdict(one).result === 'fail').map(({ probe }) => probe.goal)
   return goals.includes('node') ? [] : goals
 }
 

@@ -57,7 +57,7 @@ const families: Readonly<Record<number, string>> = { 1: 'inet', 2: 'ip', 5: 'net
  * Returns the paths of the packets that a rule of `table` has traced, in the order in which they began.
  * @param mark the source port of the probe.
  */
-export function packetPathsOf(
+export function decodePacketPaths(
   messages: readonly NetlinkMessage[],
   table: string,
   mark: number,
@@ -77,7 +77,7 @@ export function packetPathsOf(
     const hook = hooks.find(
       (name) => location.table === table && [name, lastChain(name)].includes(location.chain),
     )
-    const header = headerOf(attributes, mark)
+    const header = decodeHeader(attributes, mark)
     if (hook !== undefined && header !== undefined) {
       const now = { hook, header, input: number(NFTA_TRACE.IIF) ?? 0, output: number(NFTA_TRACE.OIF) ?? 0 }
       if (handle !== undefined) {
@@ -102,7 +102,7 @@ export function packetPathsOf(
 }
 
 /** Parses the packet's headers in a trace message. Only the first message of each base chain has them. */
-function headerOf(attributes: ReadonlyMap<number, Buffer>, mark: number): Header | undefined {
+function decodeHeader(attributes: ReadonlyMap<number, Buffer>, mark: number): Header | undefined {
   const ip = attributes.get(NFTA_TRACE.NETWORK_HEADER)
   const transport = attributes.get(NFTA_TRACE.TRANSPORT_HEADER)
   if (ip === undefined || transport === undefined) return undefined

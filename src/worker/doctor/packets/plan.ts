@@ -69,7 +69,7 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
   })
 }
 
-/** Lists the nodes with which this one exchanges traffic of the routing mesh. See `meshOf`. */
+/** Lists the nodes with which this one exchanges traffic of the routing mesh. See `buildMesh`. */
 function listMeshPeerIds(tables: NetworkTables): ReadonlySet<string> {
   const ids = new Set<string>()
   for (const { network, endpoints } of tables.networks.values()) {

@@ -14,10 +14,10 @@ interface PacketMatch {
 }
 
 /** Returns a sentence with the commands that let the packets through, in the words of the firewall that owns the rule. */
-export function remedyOf(end: PacketEnd, rule: DroppingRule): string {
+export function suggestRemedy(end: PacketEnd, rule: DroppingRule): string {
   if (rule.table === 'inet skep')
     return 'This rule is Skep’s own. See why the node has it: `skep status; skep doctor --network`'
-  const packetMatches = packetMatchesOf(end)
+  const packetMatches = buildPacketMatches(end)
   const managed = ufwCommand(end, rule, packetMatches[0]) ?? firewalldCommand(end, rule)
   if (managed !== undefined) return `If they should pass: \`${managed}\``
   const commands = packetMatches.map((one) =>
@@ -26,7 +26,7 @@ export function remedyOf(end: PacketEnd, rule: DroppingRule): string {
   return `If they should pass: \`${commands.join(' && ')}\`. Add this to the firewall’s own configuration too`
 }
 
-function packetMatchesOf(end: PacketEnd): readonly [PacketMatch, ...PacketMatch[]] {
+function buildPacketMatches(end: PacketEnd): readonly [PacketMatch, ...PacketMatch[]] {
   const { hook, input, output, source, protocol, port, isReply } = end
   // iptables cannot match the input interface after routing.
   const interfaces = { input: hook === 'postrouting' ? '' : input, output }

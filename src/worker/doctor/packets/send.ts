@@ -45,7 +45,7 @@ const ipv6: typeof ipv4 = {
   options: { level: 41, hops: 16, discoverMtu: 23, mtu: 24 },
   icmp: { protocol: 58, echo: 128, echoReply: 129, timeExceeded: 3 },
 }
-const familyOf = ({ address }: Packet) => (isIpv6(address) ? ipv6 : ipv4)
+const getFamily = ({ address }: Packet) => (isIpv6(address) ? ipv6 : ipv4)
 /** The size of what `socketAddress` returns. */
 const addressBytes = 28
 const pollMs = 25
@@ -63,7 +63,7 @@ export async function sendPacket(
   mark: number,
   waitMs: number,
 ): Promise<PacketAnswer> {
-  const { domain, icmp } = familyOf(packet)
+  const { domain, icmp } = getFamily(packet)
   const type = socketTypes[packet.protocol] | NONBLOCK_CLOEXEC
   const fd = libc.inNamespace(packet.namespace, () =>
     libc.socket(domain, type, packet.protocol === 'icmp' ? icmp.protocol : 0),
@@ -74,7 +74,7 @@ export async function sendPacket(
     for (let poll = 0; poll <= waitMs / pollMs; poll++) {
       if (poll > 0) await sleep(env, pollMs)
       // The size falls when a router reports a smaller MTU.
-      const size = packet.bytes === 'full' ? mtuOf(fd, packet) : (packet.bytes ?? smallBytes)
+      const size = packet.bytes === 'full' ? readMtu(fd, packet) : (packet.bytes ?? smallBytes)
       const isDue = poll % resendPolls === 0 || size !== bytes
       bytes = size
       if (isDue && packet.protocol !== 'tcp') transmit(fd, packet, ping(packet, mark, bytes))
@@ -92,7 +92,7 @@ export async function sendPacket(
 function prepare(fd: number, packet: Packet, mark: number): void {
   const set = (level: number, option: number, value: number) =>
     libc.setsockopt(fd, level, option, Int32Array.of(value), 4)
-  const { any, options } = familyOf(packet)
+  const { any, options } = getFamily(packet)
   set(options.level, options.discoverMtu, IP_PMTUDISC_DO)
   set(SOL_SOCKET, SO_REUSEADDR, 1)
   if (packet.protocol !== 'icmp') libc.bind(fd, socketAddress(any, mark), addressBytes)
@@ -102,8 +102,8 @@ function prepare(fd: number, packet: Packet, mark: number): void {
     libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes)
 }
 
-function mtuOf(fd: number, packet: Packet): number {
-  const { level, mtu } = familyOf(packet).options
+function readMtu(fd: number, packet: Packet): number {
+  const { level, mtu } = getFamily(packet).options
   const value = new Int32Array(1)
   libc.getsockopt(fd, level, mtu, value, Int32Array.of(4))
   return value[0] ?? 0
@@ -125,7 +125,7 @@ function isAnswered(fd: number, packet: Packet, mark: number, bytes: number): bo
 
 /** Whether a packet from a raw socket is the reply to a ping, or says that the ping has expired. */
 function answers(received: Buffer, packet: Packet, mark: number, bytes: number): boolean {
-  const { headerBytes, icmp } = familyOf(packet)
+  const { headerBytes, icmp } = getFamily(packet)
   // Only IPv4 sockets receive the IP header.
   const message = isIpv6(packet.address) ? received : received.subarray(headerBytes)
   const quoted = message.subarray(8 + headerBytes)
@@ -138,7 +138,7 @@ function answers(received: Buffer, packet: Packet, mark: number, bytes: number):
 
 /** Returns an echo request that makes an IP packet of `bytes`, which is also its sequence number. */
 function ping(packet: Packet, mark: number, bytes: number): Buffer {
-  const { headerBytes, icmp } = familyOf(packet)
+  const { headerBytes, icmp } = getFamily(packet)
   const message = Buffer.alloc(bytes - headerBytes)
   message[0] = icmp.echo
   message.writeUInt16BE(mark, 4)

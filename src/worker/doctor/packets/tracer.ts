@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Programs } from '../../dataplane/apply/programs.js'
 import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
-import { hooks, packetPathsOf, lastChain, type Header, type Hook } from './packet-paths.js'
+import { hooks, decodePacketPaths, lastChain, type Header, type Hook } from './packet-paths.js'
 import { legacyRule, nftablesRule, type DroppingRule } from './rules.js'
 
 /** The last place on this host at which a probe or its answer was seen. */
@@ -58,7 +58,7 @@ export async function withTrace<T>(
     const before = await saveLegacy()
     socket.receive()
     await send()
-    const all = packetPathsOf(socket.receive().messages, table, mark).filter(
+    const all = decodePacketPaths(socket.receive().messages, table, mark).filter(
       ({ header, hasPassed }) => !tunnelPorts.includes(header.port) || (isEncrypted && !hasPassed),
     )
     const packetPath =

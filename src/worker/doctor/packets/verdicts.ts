@@ -1,6 +1,6 @@
 // Judges the results of probes. Pure.
 import { fail, ok, skip, warn, type Verdict } from '../finding.js'
-import { remedyOf } from './remedies.js'
+import { suggestRemedy } from './remedies.js'
 import type { ProbeGoal, PathProbeResult } from './probe.js'
 import { smallBytes } from './send.js'
 import type { PacketEnd } from './tracer.js'
@@ -36,7 +36,7 @@ const goals: Readonly<Record<ProbeGoal, GoalTexts>> = {
 export const goalChecks = Object.entries(goals).map(([goal, { check, untried }]) => ({
   name: check,
   judge: (results: readonly PathProbeResult[]): Verdict | readonly Verdict[] => {
-    const verdicts = results.filter(({ probe }) => probe.goal === goal).map(verdictOf)
+    const verdicts = results.filter(({ probe }) => probe.goal === goal).map(toVerdict)
     if (verdicts.length === 0) return skip(`not tried: ${untried}`)
     const others = verdicts.filter(({ result }) => result !== 'ok')
     const shown = verdicts.slice(0, 3).map(({ measured }) => measured)
@@ -45,7 +45,7 @@ export const goalChecks = Object.entries(goals).map(([goal, { check, untried }])
   },
 }))
 
-export function verdictOf(result: PathProbeResult): Verdict {
+export function toVerdict(result: PathProbeResult): Verdict {
   const { probe, outcome, bytes, largestBytes = 0, end } = result
   const { goal, target, packets } = probe
   const isFull = packets[0].bytes === 'full'
@@ -54,7 +54,7 @@ export function verdictOf(result: PathProbeResult): Verdict {
   const sender = packets[0].namespace === undefined ? 'this host' : 'containers'
   const subject = `packets ${largestBytes > 0 ? `of ${bytes} bytes ` : ''}from ${sender} to ${target}`
   if (end?.rule !== undefined)
-    return goals[goal].ifDropped(`${subject} get no answer: ${dropText(end)}`, remedyOf(end, end.rule))
+    return goals[goal].ifDropped(`${subject} get no answer: ${dropText(end)}`, suggestRemedy(end, end.rule))
   if (outcome === 'refused') {
     return goal === 'published port'
       ? warn(`${target} refuses connections`, 'See whether its containers listen on the target port')

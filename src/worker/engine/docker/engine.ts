@@ -17,7 +17,7 @@ import { clampApiVersion } from '../../../model/api-version.js'
 import { engineConnection, readWhole, type DaemonConnection } from '../../../client/connection.js'
 import {
   askVersions,
-  containerRootOf,
+  getContainerRoot,
   refuseSwarm,
   isSwarmModeError,
   SwarmModeError,
@@ -175,7 +175,7 @@ export class DockerEngine implements HostEngine {
     if (this.#isStale) await abortable(until, this.#refresh())
     const send = () =>
       this.#connection.stream(
-        { ...request, path: this.#pathFor(request.path, request.apiVersion ?? this.#facts.ownApi) },
+        { ...request, path: this.#buildPath(request.path, request.apiVersion ?? this.#facts.ownApi) },
         until,
       )
     try {
@@ -195,8 +195,13 @@ export class DockerEngine implements HostEngine {
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, apiVersion: string): void {
     const pass = () =>
-      passThrough(this.#env, this.socketPath, request, response, this.#pathFor(path, apiVersion), (headers) =>
-        this.#onResponse(headers),
+      passThrough(
+        this.#env,
+        this.socketPath,
+        request,
+        response,
+        this.#buildPath(path, apiVersion),
+        (headers) => this.#onResponse(headers),
       )
     if (this.#isStale) void this.#refresh().then(pass, pass)
     else pass()
@@ -204,12 +209,12 @@ export class DockerEngine implements HostEngine {
 
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, path: string, apiVersion: string): void {
     const pass = () =>
-      upgrade(this.#env, this.socketPath, request, socket, head, this.#pathFor(path, apiVersion))
+      upgrade(this.#env, this.socketPath, request, socket, head, this.#buildPath(path, apiVersion))
     if (this.#isStale) void this.#refresh().then(pass, pass)
     else pass()
   }
 
-  #pathFor(path: string, apiVersion: string): string {
+  #buildPath(path: string, apiVersion: string): string {
     return `/v${clampApiVersion(apiVersion, this.minApiVersion, this.apiVersion)}${path}`
   }
 
@@ -283,7 +288,7 @@ export class DockerEngine implements HostEngine {
       const { body } = await this.ask('/info')
       const info = readResponse(infoShape, 'GET /info', body)
       refuseSwarm(info, this.description)
-      this.#facts = { ...this.#facts, containerRoot: containerRootOf(info) }
+      this.#facts = { ...this.#facts, containerRoot: getContainerRoot(info) }
       this.#isExpected = false
       this.#onIdentified()
     } catch (error) {

@@ -65,20 +65,20 @@ export async function askVersions(
 ): Promise<Omit<EngineFacts, 'containerRoot'>> {
   const get = (path: string) => engineConnection(socketPath).call({ method: 'GET', path }, signal)
   const version = readVersion(socketPath, (await get('/version')).body)
-  return factsOf(version, socketPath, (await get('/_ping')).headers)
+  return buildFacts(version, socketPath, (await get('/_ping')).headers)
 }
 
 /**
  * Returns the host UID and GID of root in a container. With `--userns-remap`, Docker reveals them only in the name of
  * its data directory, such as `/var/lib/docker/165536.165536`.
  */
-export function containerRootOf(info: EngineInfo): HostIds {
+export function getContainerRoot(info: EngineInfo): HostIds {
   const isMapped = info.SecurityOptions?.includes('name=userns') === true
   const [, uid = 0, gid = 0] = (isMapped && /\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '')) || []
   return { uid: Number(uid), gid: Number(gid) }
 }
 
-function factsOf(
+function buildFacts(
   { ApiVersion: apiVersion, ...version }: EngineVersion,
   socketPath: string,
   headers: EngineResponse['headers'],
@@ -103,7 +103,7 @@ function factsOf(
         `skepd up to version ${newestKnownApi}: upgrade skepd, or start it with another --engine`,
     )
   }
-  const headerVersion = textOf(headers['api-version'])
+  const headerVersion = getHeaderText(headers['api-version'])
   return {
     kind: isPodman ? 'podman' : 'docker',
     description,
@@ -111,11 +111,11 @@ function factsOf(
     minApiVersion,
     ownApi: compareVersions(apiVersion, newestKnownApi) > 0 ? newestKnownApi : apiVersion,
     ...(headerVersion !== undefined && { headerVersion }),
-    builderVersion: textOf(headers['builder-version']) || '1',
+    builderVersion: getHeaderText(headers['builder-version']) || '1',
   }
 }
 
-const textOf = (header: string | string[] | undefined): string | undefined =>
+const getHeaderText = (header: string | string[] | undefined): string | undefined =>
   typeof header === 'string' ? header : undefined
 
 /** The engine is in Docker's own swarm mode, which Skep replaces. */

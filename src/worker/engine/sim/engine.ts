@@ -54,7 +54,7 @@ export class SimulatedEngine implements HostEngine {
   async stream({ method, path, body }: EngineRequest, signal = this.#closed.signal): Promise<EngineStream> {
     const until = anySignal([signal, this.#closed.signal])
     const result = await handleRequest(this.world, { method, path, body, signal: until.signal })
-    return { status: result.status, headers: headersOf(result), body: chunksOf(result, until.release) }
+    return { status: result.status, headers: buildHeaders(result), body: streamChunks(result, until.release) }
   }
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, _apiVersion: string): void {
@@ -73,7 +73,7 @@ export class SimulatedEngine implements HostEngine {
       (body) => handleRequest(this.world, { method, path, body, signal }),
       failure,
     )
-    response.writeHead(result.status, headersOf(result))
+    response.writeHead(result.status, buildHeaders(result))
     if (method === 'HEAD' || result.stream === undefined) {
       response.end(result.body)
       return
@@ -103,7 +103,7 @@ export class SimulatedEngine implements HostEngine {
   }
 }
 
-function headersOf({ contentType, body }: SimResponse): Record<string, string> {
+function buildHeaders({ contentType, body }: SimResponse): Record<string, string> {
   return {
     'Api-Version': simApiVersion,
     'Docker-Experimental': 'false',
@@ -122,7 +122,7 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   return body.length > 0 && isJson ? parseJsonInput(body.toString()) : undefined
 }
 
-async function* chunksOf({ body, stream }: SimResponse, onEnd: () => void): AsyncGenerator<Buffer> {
+async function* streamChunks({ body, stream }: SimResponse, onEnd: () => void): AsyncGenerator<Buffer> {
   try {
     if (body !== undefined) yield body
     yield* stream ?? []

@@ -82,7 +82,7 @@ export class SimJournal {
   }
 
   #onEvent({ Type, Action, Actor }: EngineEvent): void {
-    const line = this.#lineFor(Type, Action, Actor.ID)
+    const line = this.#buildLine(Type, Action, Actor.ID)
     if (line === undefined) return
     this.#unwritten.push(`${JSON.stringify(line)}\n`)
     if (this.#unwritten.length > 1) return
@@ -95,7 +95,7 @@ export class SimJournal {
       })
   }
 
-  #lineFor(type: string, action: string, id: string): Line | undefined {
+  #buildLine(type: string, action: string, id: string): Line | undefined {
     const world = this.#world
     switch (type) {
       case 'container': {

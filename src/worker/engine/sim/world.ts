@@ -108,7 +108,7 @@ export class SimWorld {
       )
     }
     const volumes = this.#createVolumes(config)
-    const spec = this.#specOf(config, { id, name: finalName, imageId: image.id, volumes, body })
+    const spec = this.#buildSpec(config, { id, name: finalName, imageId: image.id, volumes, body })
     const container = this.#add(new SimContainer(this.#host, spec))
     container.announce()
     return container
@@ -122,12 +122,12 @@ export class SimWorld {
     const image = this.images.find(config.Image)
     if (image === undefined) throw new SwarmError('NotFound', `No such image: ${config.Image}`)
     const { id, name, volumes } = saved
-    const spec = this.#specOf(config, { id, name, imageId: image.id, volumes, body: () => config })
+    const spec = this.#buildSpec(config, { id, name, imageId: image.id, volumes, body: () => config })
     this.#pid = Math.max(this.#pid, saved.pid)
     return this.#add(new SimContainer(this.#host, spec, saved))
   }
 
-  #specOf(
+  #buildSpec(
     config: ContainerCreateBody,
     given: Pick<SimContainerSpec, 'id' | 'name' | 'imageId' | 'volumes' | 'body'>,
   ): SimContainerSpec {
@@ -143,7 +143,7 @@ export class SimWorld {
       stopTimeout: config.StopTimeout,
       autoRemove: config.HostConfig?.AutoRemove ?? false,
       ports: requestedPorts(config),
-      networks: networksIn(config),
+      networks: listNetworks(config),
       ...given,
     }
   }
@@ -238,7 +238,7 @@ export function signalName(text: string): string {
 /** The network that a container joins if it specifies none, or specifies `default`. */
 const defaultNetwork = 'bridge'
 
-function networksIn({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {
+function listNetworks({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {
   const endpoints = Object.keys(networking?.EndpointsConfig ?? {})
   const requested = endpoints.length > 0 ? endpoints : [host?.NetworkMode ?? '']
   const names = requested

@@ -44,7 +44,7 @@ export function engineCommand(binary: string, settings: SpawnSettings): EngineCo
     args: [
       `--host=unix://${socketPath}`,
       `--data-root=${settings.engineRoot}`,
-      `--exec-root=${execRootOf(settings)}`,
+      `--exec-root=${getExecRoot(settings)}`,
       `--config-file=${configPath}`,
       '--pidfile=',
       ...settings.args,
@@ -56,11 +56,11 @@ export function engineCommand(binary: string, settings: SpawnSettings): EngineCo
 }
 
 /** Returns the folder for the runtime state of dockerd, and of the containerd that it starts. */
-export function execRootOf(settings: SpawnSettings): string {
+export function getExecRoot(settings: SpawnSettings): string {
   return settings.execRoot ?? join(settings.runtimeFolder, 'exec')
 }
 
 /** Returns a runtime folder that is unique to `dataRoot`, below `base` (`/run` or a user's runtime folder). */
-export function runtimeFolderOf(dataRoot: string, base: string): string {
+export function getRuntimeDirectory(dataRoot: string, base: string): string {
   return join(base, 'skep', createHash('sha256').update(dataRoot).digest('hex').slice(0, 12))
 }

@@ -8,7 +8,7 @@ import { tryOr } from '../../../env/expected-errors.js'
 import { systemFiles } from '../../../env/system-files.js'
 import { tryParseJson } from '../../../model/text/json.js'
 import { engineConnection, type DaemonConnection } from '../../../client/connection.js'
-import { execRootOf, type EngineCommand, type SpawnSettings } from './command.js'
+import { getExecRoot, type EngineCommand, type SpawnSettings } from './command.js'
 import { EngineLog } from './engine-log.js'
 import type { EngineHost } from './supervisor.js'
 
@@ -52,7 +52,7 @@ export class SystemEngineHost implements EngineHost {
     this.#socketPath = socketPath
     this.#freePort = freePort
     this.#recordPath = join(settings.folder, 'engine.json')
-    this.#containerdPidPath = join(execRootOf(settings), 'containerd/containerd.pid')
+    this.#containerdPidPath = join(getExecRoot(settings), 'containerd/containerd.pid')
     this.#connection = engineConnection(socketPath)
     this.#log = new EngineLog(env.log, join(settings.folder, 'engine.log'))
   }

@@ -15,8 +15,8 @@ import type { PortConfig } from '../../../model/spec/index.js'
 import { hasDialledPorts, isDesired, stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
 import {
   containerConfig,
-  containerSpecOf,
-  engineImageOf,
+  requireContainerSpec,
+  getEngineImage,
   portsOfBindings,
   taskIdLabel,
 } from '../container-config.js'
@@ -43,7 +43,7 @@ import {
 } from '../task-errors.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
 import type { EngineApi } from '../../engine/api.js'
-import { execIn } from '../../engine/exec.js'
+import { execInContainer } from '../../engine/exec.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { Attacher } from './attacher.js'
 import type { ContainerEvents } from './container-events.js'
@@ -66,7 +66,7 @@ import { proxyConnections, stopAfterRequests } from './open-requests.js'
 import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
-import { awaitedPorts, dialledPorts, isTcp, numberOf } from './port-check.js'
+import { awaitedPorts, dialledPorts, isTcp, parsePortNumber } from './port-check.js'
 import { untilSiteAnswers } from './site-probe.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
@@ -123,7 +123,7 @@ export class DockerController implements Controller {
     this.#dependencies = dependencies
     this.proxy = dependencies.linkProxy?.({
       api: host.api,
-      taskFolder: () => host.files.folderOf(task.id),
+      taskFolder: () => host.files.createDirectory(task.id),
       endpoints: () => host.networks.endpoints(task.id),
     })
   }
@@ -136,8 +136,8 @@ export class DockerController implements Controller {
   async prepare(signal: AbortSignal, onProgress?: (message: string) => void): Promise<void> {
     signal.throwIfAborted()
     const task = this.#task
-    const { Mounts = [] } = containerSpecOf(task)
-    const image = engineImageOf(task)
+    const { Mounts = [] } = requireContainerSpec(task)
+    const image = getEngineImage(task)
     // Validate first, so that an invalid task leaves nothing behind.
     checkMountOptions(Mounts, this.#host.api.engine.apiVersion)
     const files = planFiles(task, this.#dependencies)
@@ -191,10 +191,11 @@ export class DockerController implements Controller {
     if (socketMounts === undefined)
       throw new TaskError(`${apiLabel}=discover needs a skepd that runs on Linux`)
     const mounts = containerConfig(this.#task, this.#dependencies).HostConfig?.Mounts ?? []
-    const sourcesOf = (type: string) => mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
+    const listSources = (type: string) =>
+      mounts.flatMap(({ Type, Source }) => (Type === type && Source) || [])
     const volumes: string[] = []
     // Ask the engine for each volume's `device` option, because an existing volume ignores the options in the spec.
-    for (const name of sourcesOf('volume')) {
+    for (const name of listSources('volume')) {
       try {
         const { Driver, Options } = await api.inspectVolume(name, signal)
         if (Driver === 'local') volumes.push(...listDevicePath(Options))
@@ -207,7 +208,7 @@ export class DockerController implements Controller {
     const mounted = (this.#task.assignment?.volumes ?? []).map(({ id }) =>
       this.#dependencies.volumePath?.(id),
     )
-    const binds = sourcesOf('bind').filter((path) => !mounted.includes(path))
+    const binds = listSources('bind').filter((path) => !mounted.includes(path))
     return socketMounts.restrict(this.#task.id, config, { binds, volumes })
   }
 
@@ -289,7 +290,7 @@ export class DockerController implements Controller {
     this.#unstartedId = undefined
     if (isCreated(container)) {
       await this.#startCreated(container, signal)
-      if (hasHealthCheck(container)) onStarted?.(this.#statusOf(container))
+      if (hasHealthCheck(container)) onStarted?.(this.#toStatus(container))
     }
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
     const started = await this.#untilStarted(container.Id, signal, onProgress)
@@ -303,7 +304,7 @@ export class DockerController implements Controller {
         this.#host.env.log.warn({ task: this.#task.id, err }, 'cannot connect a container to the proxies')
       })
       this.#awaitsRecovery = true
-      throw notHealthyYet(lastCheckOf(started))
+      throw notHealthyYet(describeLastCheck(started))
     }
     this.#outcome = started
     if (this.proxy !== undefined && started.State.Running)
@@ -357,11 +358,11 @@ export class DockerController implements Controller {
     if (isServer && container.HostConfig?.NetworkMode === 'host') return false
     const check: EarlyCheck = {
       container,
-      startInterval: containerSpecOf(this.#task).Healthcheck?.StartInterval,
+      startInterval: requireContainerSpec(this.#task).Healthcheck?.StartInterval,
       // While a database runs its init scripts, it listens only locally. That is enough for a check such as `pg_isready`.
-      mayBeReady: () => !isServer || hasServerSocket(this.#sandboxOf(container)),
+      mayBeReady: () => !isServer || hasServerSocket(this.#getSandboxPath(container)),
       exec: (Cmd, onOutput) =>
-        execIn(env, api, container.Id, { Cmd }, { signal, onOutput, onError: onOutput }),
+        execInContainer(env, api, container.Id, { Cmd }, { signal, onOutput, onError: onOutput }),
       onFailure: (output) => {
         if (this.#task.origin?.fromCompose) onProgress?.(failingCheckText(output))
       },
@@ -404,7 +405,7 @@ export class DockerController implements Controller {
     try {
       isConfirmed = await this.#checkPorts(container, signal, onFault)
       if (isConfirmed && isFirstStart && !hasHealthCheck(container)) {
-        const site = { task: this.#task, sandbox: this.#sandboxOf(container) }
+        const site = { task: this.#task, sandbox: this.#getSandboxPath(container) }
         isConfirmed = await untilSiteAnswers(this.#host.env, site, signal, onFault)
       }
     } finally {
@@ -425,7 +426,7 @@ export class DockerController implements Controller {
   ): Promise<boolean> {
     const { env, networks } = this.#host
     const endpoints = networks.endpoints(this.#task.id)
-    const sandbox = this.#sandboxOf(container)
+    const sandbox = this.#getSandboxPath(container)
     const isHealthy = hasHealthCheck(container)
     const dialled = dialledPorts(this.#task, endpoints)
     const old = this.#task.rollout?.predecessor
@@ -435,7 +436,9 @@ export class DockerController implements Controller {
       needsCheck ? untilListening(env, { sandbox, ports, isHealthy }, signal, onFault) : new Set<string>(),
       networks.afterStart?.(this.#task),
     ])
-    this.#mainPort = dialled.filter(isTcp).flatMap(({ port }) => (open?.has(port) ? numberOf(port) : []))[0]
+    this.#mainPort = dialled
+      .filter(isTcp)
+      .flatMap(({ port }) => (open?.has(port) ? parsePortNumber(port) : []))[0]
     return open !== undefined
   }
 
@@ -444,11 +447,11 @@ export class DockerController implements Controller {
   }
 
   async listensNow(signal: AbortSignal): Promise<boolean> {
-    return hasServerSocket(this.#sandboxOf(await this.#mustInspect(signal)))
+    return hasServerSocket(this.#getSandboxPath(await this.#mustInspect(signal)))
   }
 
   /** Returns the path of the network namespace. Podman reports no `SandboxKey` if we created it. */
-  #sandboxOf({ NetworkSettings }: ContainerInspect): string {
+  #getSandboxPath({ NetworkSettings }: ContainerInspect): string {
     return this.#host.networks.endpoints(this.#task.id)[0]?.sandbox ?? NetworkSettings.SandboxKey ?? ''
   }
 
@@ -510,7 +513,7 @@ export class DockerController implements Controller {
     }
     this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
-    if (unhealthy) throw unhealthyError(ExitCode, lastCheckOf(container))
+    if (unhealthy) throw unhealthyError(ExitCode, describeLastCheck(container))
     const failure = ranBeforeBoot(this.#host.life, ended) ? 'lost' : undefined
     const error = (await wasOomKilled(this.#host.env, ended))
       ? outOfMemoryError(ExitCode, this.#task.spec.Resources?.Limits?.MemoryBytes)
@@ -568,7 +571,7 @@ export class DockerController implements Controller {
   }
 
   async #stop(id: string, signal: AbortSignal): Promise<void> {
-    this.#host.cache.noteUse(engineImageOf(this.#task))
+    this.#host.cache.noteUse(getEngineImage(this.#task))
     try {
       await this.#host.api.stopContainer(id, stopTimeoutSeconds(this.#task), signal)
     } catch (error) {
@@ -608,10 +611,10 @@ export class DockerController implements Controller {
   async containerStatus(): Promise<ContainerStatus | undefined> {
     if (this.#unstartedId !== undefined) return { containerId: this.#unstartedId, pid: 0, exitCode: 0 }
     const container = this.#outcome ?? (await this.#inspect())
-    return container && this.#statusOf(container)
+    return container && this.#toStatus(container)
   }
 
-  #statusOf(container: ContainerInspect): ContainerStatus {
+  #toStatus(container: ContainerInspect): ContainerStatus {
     const { Pid, ExitCode } = container.State
     const proxyVersion = this.#proxyVersion
     // A container that has exited at once is first reported as running, but has no age.
@@ -724,4 +727,4 @@ const exposesPorts = ({ Config }: ContainerInspect | ImageInspect) =>
 
 const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000
 
-const lastCheckOf = ({ State }: ContainerInspect) => lastCheckText(State.Health?.Log?.at(-1)?.Output)
+const describeLastCheck = ({ State }: ContainerInspect) => lastCheckText(State.Health?.Log?.at(-1)?.Output)

@@ -39,7 +39,7 @@ export interface EarlyCheck {
  */
 export async function passesEarly(env: Env, check: EarlyCheck, signal: AbortSignal): Promise<boolean> {
   const { container } = check
-  const [plan, command] = [planCheck(container, undefined), commandOf(container)]
+  const [plan, command] = [planCheck(container, undefined), getProbeCommand(container)]
   if (plan === undefined || killsContainer.test(command.join(' ')) || isRoutedByEngine(container))
     return false
   const ownPauseMs = (check.startInterval || container.Config.Healthcheck?.StartInterval || 0) / nanosPerMs
@@ -76,7 +76,7 @@ export function untilFirstCheckMs(container: ContainerInspect, nowMs: number): n
 }
 
 /** Behaviour: moby daemon/health.go, cmdProbe. Podman also stores commands without a kind. */
-function commandOf({ Config: { Healthcheck, Shell } }: ContainerInspect): readonly string[] {
+function getProbeCommand({ Config: { Healthcheck, Shell } }: ContainerInspect): readonly string[] {
   const [kind = '', ...rest] = Healthcheck?.Test ?? []
   if (kind === 'CMD-SHELL') return [...(Shell?.length ? Shell : ['/bin/sh', '-c']), rest.join(' ')]
   return kind === 'CMD' ? rest : [kind, ...rest]

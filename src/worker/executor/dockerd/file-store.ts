@@ -45,7 +45,7 @@ export class FileStore {
         const entries = file.isArchive
           ? withMountPoints(await unpackFiles(file.data), file.target, mountPoints.folders, mountPoints.files)
           : [{ ...file, path: '.', kind: 'file' } as const]
-        folder ??= await this.folderOf(taskId)
+        folder ??= await this.createDirectory(taskId)
         const source = join(folder, String(index))
         // Write and then rename, so that a container created at the same moment never sees a partial file.
         const temporary = `${source}.${this.#env.randomBytes(6).toString('hex')}`
@@ -65,7 +65,7 @@ export class FileStore {
   }
 
   /** Creates the task's folder, which only skepd's user can enter. @returns its path. */
-  async folderOf(taskId: string): Promise<string> {
+  async createDirectory(taskId: string): Promise<string> {
     await this.#tmpfs.mount()
     const folder = join(this.#tmpfs.path, taskId)
     await mkdir(folder, { recursive: true, mode: 0o700 })

@@ -1,7 +1,12 @@
 import { readFile, realpath } from 'node:fs/promises'
 import { isIpv6 } from '../../dataplane/addresses.js'
 import { driverName, driverOptions } from '../../dataplane/attach/index.js'
-import { addressIn, gatewayNetworkName, gatewayOf, type GatewaySettings } from '../../dataplane/gateway.js'
+import {
+  offsetAddress,
+  gatewayNetworkName,
+  parseGateway,
+  type GatewaySettings,
+} from '../../dataplane/gateway.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { NetworkCreateBody } from '../../engine/types.js'
 import type { NetworkSummary } from '../../../client/responses.js'
@@ -84,7 +89,7 @@ export class GatewayNetwork {
       return 'the container engine is in another network namespace: run skepd and the engine on the same host, without a container around either'
     }
     const saved = this.#dataPath.gateway?.settings
-    const known = made === undefined || (made.Driver === driverName && saved) ? saved : settingsOf(made)
+    const known = made === undefined || (made.Driver === driverName && saved) ? saved : getSettings(made)
     if (made !== undefined) {
       try {
         await this.#api.removeNetwork(made.Id)
@@ -95,7 +100,7 @@ export class GatewayNetwork {
           // Replacing it later is risky: if a container started between the removal and the creation, the engine would
           // create its own bridge with this name.
           this.#isOurs = isKnown
-          await this.#dataPath.setGateway(known ?? settingsOf(made))
+          await this.#dataPath.setGateway(known ?? getSettings(made))
           return undefined
         }
         return `containers still use ${gatewayNetworkName} of Docker's swarm mode (${errorText(error)}): remove them, and skepd replaces the network`
@@ -136,11 +141,11 @@ export class GatewayNetwork {
    * addresses.
    */
   async #settingsFromPools(): Promise<GatewaySettings> {
-    await this.#api.createNetwork(networkOf(defaults, driverName, driverOptions({ kind: 'gateway' })))
+    await this.#api.createNetwork(buildNetwork(defaults, driverName, driverOptions({ kind: 'gateway' })))
     const made = (await this.#api.listNetworks()).find(({ Name }) => Name === gatewayNetworkName)
     if (made === undefined) throw new Error(`another program has removed ${gatewayNetworkName}`)
     await this.#api.removeNetwork(made.Id)
-    return settingsOf(made)
+    return getSettings(made)
   }
 
   /**
@@ -152,10 +157,10 @@ export class GatewayNetwork {
     this.#isOurs = false
     this.#refusal = undefined
     const made = networks.find(({ Name, Driver }) => Name === gatewayNetworkName && Driver === driverName)
-    const settings = (await this.#dataPath.closeGateway()) ?? (made && settingsOf(made))
+    const settings = (await this.#dataPath.closeGateway()) ?? (made && getSettings(made))
     if (settings === undefined || defaultLabel in settings.Labels) return
     try {
-      await this.#api.createNetwork(networkOf(settings, 'bridge'))
+      await this.#api.createNetwork(buildNetwork(settings, 'bridge'))
     } catch (error) {
       if (isUnavailable(error)) throw error
       this.#env.log.warn({ settings, err: error }, `could not restore your ${gatewayNetworkName}`)
@@ -179,13 +184,13 @@ function overlapProblem({ Config }: GatewaySettings, networks: readonly NetworkS
 }
 
 /** Returns the settings of a network, without those that `withSkepDriver` adds. */
-function settingsOf({ IPAM, Options, Labels, Internal = false }: NetworkSummary): GatewaySettings {
+function getSettings({ IPAM, Options, Labels, Internal = false }: NetworkSummary): GatewaySettings {
   const without = (record: NetworkSummary['Options'], keys: readonly string[]) =>
     Object.fromEntries(Object.entries(record ?? {}).filter(([key]) => !keys.includes(key)))
   const Config = (IPAM?.Config ?? []).map(
     ({ Subnet = '', Gateway = '', IPRange = '', AuxiliaryAddresses }) => ({
       Subnet,
-      Gateway: withoutPrefix(Gateway) || addressIn(Subnet, 1),
+      Gateway: withoutPrefix(Gateway) || offsetAddress(Subnet, 1),
       IPRange,
       AuxiliaryAddresses: without(AuxiliaryAddresses, [routerName]),
     }),
@@ -195,7 +200,7 @@ function settingsOf({ IPAM, Options, Labels, Internal = false }: NetworkSummary)
 }
 
 function withSkepDriver(settings: GatewaySettings): NetworkCreateBody {
-  const { subnets } = gatewayOf(settings)
+  const { subnets } = parseGateway(settings)
   const Config = settings.Config.flatMap((range) =>
     subnets
       .filter(({ subnet }) => subnet === range.Subnet)
@@ -204,10 +209,10 @@ function withSkepDriver(settings: GatewaySettings): NetworkCreateBody {
         AuxiliaryAddresses: { ...range.AuxiliaryAddresses, [routerName]: router },
       })),
   )
-  return networkOf({ ...settings, Config }, driverName, driverOptions({ kind: 'gateway' }))
+  return buildNetwork({ ...settings, Config }, driverName, driverOptions({ kind: 'gateway' }))
 }
 
-const networkOf = (
+const buildNetwork = (
   { Config, Options, Labels, Internal }: GatewaySettings,
   Driver: string,
   moreOptions: GatewaySettings['Options'] = {},
@@ -239,7 +244,7 @@ export function namespaceGateway(
   ofHost: readonly string[],
 ): GatewaySettings {
   const own = networks.find(({ Name }) => Name === gatewayNetworkName)
-  if (own !== undefined) return settingsOf(own)
+  if (own !== undefined) return getSettings(own)
   const used = [
     ...ofHost,
     ...networks.flatMap(({ IPAM }) => (IPAM?.Config ?? []).map(({ Subnet = '' }) => Subnet)),

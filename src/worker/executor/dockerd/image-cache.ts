@@ -84,7 +84,7 @@ export class ImageCache implements EngineDisk {
       if (wasPresent && (before !== undefined || this.#records.get(id) === undefined)) return
       // If the pull has moved a user's tag, the tag stays the user's. The image can go once the tag has moved on.
       if (before !== undefined && this.#records.get(fullId(before.Id))?.names.includes(name) !== true)
-        this.#records.use({ id, names: [`${repositoryOf(name)}@`] })
+        this.#records.use({ id, names: [`${getRepository(name)}@`] })
       else this.#record(after, name)
     } finally {
       this.#running--
@@ -106,7 +106,7 @@ export class ImageCache implements EngineDisk {
     return records.flatMap(({ id, names: own }) => {
       const image = images.get(id)
       if (image === undefined || hasOtherName(image, own)) return []
-      return { id, names: namesOf(image), containers: (users.get(id) ?? []).map(({ Id }) => Id) }
+      return { id, names: listNames(image), containers: (users.get(id) ?? []).map(({ Id }) => Id) }
     })
   }
 
@@ -168,22 +168,22 @@ export class ImageCache implements EngineDisk {
     const own = this.#records.get(id)?.names ?? []
     if (image !== undefined && hasOtherName(image, own)) throw new Error('a user has given it a name')
     // Engines remove an image by its ID only if it has one name. Only this last step checks for containers.
-    const names = image === undefined ? [] : namesOf(image).filter((name) => own.includes(name))
+    const names = image === undefined ? [] : listNames(image).filter((name) => own.includes(name))
     for (const name of [...names.slice(1), id]) await tolerating([404], this.#api.removeImage(name))
     this.#records.forget([id])
   }
 }
 
-function namesOf({ RepoTags, RepoDigests }: ImageSummary): readonly string[] {
+function listNames({ RepoTags, RepoDigests }: ImageSummary): readonly string[] {
   const names = [...(RepoTags ?? []), ...(RepoDigests ?? [])].filter((name) => !name.includes('<none>'))
   return [...new Set(names.map(imageKey))]
 }
 
-const repositoryOf = (key: string): string => key.replace(/@.*|:[^:/]*$/, '')
+const getRepository = (key: string): string => key.replace(/@.*|:[^:/]*$/, '')
 
 /** Whether the image has a name that no pull of `own` gave it. A pull adds digests of its repository by itself. */
 function hasOtherName(image: ImageSummary, own: readonly string[]): boolean {
-  return namesOf(image).some((name) =>
-    name.includes('@') ? !own.map(repositoryOf).includes(repositoryOf(name)) : !own.includes(name),
+  return listNames(image).some((name) =>
+    name.includes('@') ? !own.map(getRepository).includes(getRepository(name)) : !own.includes(name),
   )
 }

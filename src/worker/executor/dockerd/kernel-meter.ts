@@ -91,7 +91,7 @@ export class KernelMeter implements Meter {
     const tree = join(cgroups, layout.memoryTree)
     const folders = await this.#find(tree, tasks)
     const above = new Set(tasks.map(({ containerId }) => dirname(folders.get(containerId) ?? tree)))
-    let bytes = numberIn(readFileSync(join(this.#root, 'proc/meminfo'), 'utf8'), 'MemAvailable:') * 1024
+    let bytes = parseCounter(readFileSync(join(this.#root, 'proc/meminfo'), 'utf8'), 'MemAvailable:') * 1024
     for (const folder of above) {
       if (!folder.startsWith(tree)) continue
       above.add(dirname(folder))
@@ -135,7 +135,7 @@ export class KernelMeter implements Meter {
     const meminfo = readFileSync(join(proc, 'meminfo'), 'utf8')
     return {
       cpuSeconds: (user + nice + system + irq + softirq) / ticksPerSecond,
-      memoryBytes: (numberIn(meminfo, 'MemTotal:') - numberIn(meminfo, 'MemAvailable:')) * 1024,
+      memoryBytes: (parseCounter(meminfo, 'MemTotal:') - parseCounter(meminfo, 'MemAvailable:')) * 1024,
     }
   }
 }
@@ -155,9 +155,9 @@ async function search(folder: string, found: Map<string, string>): Promise<void>
 function read(folder: string | undefined, [file, key]: Field): number {
   if (folder === undefined) return NaN
   // The kernel returns ENODEV if it removes the cgroup after the file was opened.
-  return tryOr(NaN, () => numberIn(readFileSync(`${folder}/${file}`, 'utf8'), key), 'ENOENT', 'ENODEV')
+  return tryOr(NaN, () => parseCounter(readFileSync(`${folder}/${file}`, 'utf8'), key), 'ENOENT', 'ENODEV')
 }
 
-function numberIn(text: string, key = ''): number {
+function parseCounter(text: string, key = ''): number {
   return Number(new RegExp(`^${key} *(\\d+)`, 'm').exec(text)?.[1])
 }

@@ -10,7 +10,14 @@ import {
   type ListeningSocket,
 } from '../../dataplane/ports/listening-sockets.js'
 import { listenTimeoutMs } from '../interface.js'
-import { checkPorts, isTcp, numberOf, type DialledPort, type PortCheck, type Redirect } from './port-check.js'
+import {
+  checkPorts,
+  isTcp,
+  parsePortNumber,
+  type DialledPort,
+  type PortCheck,
+  type Redirect,
+} from './port-check.js'
 
 /**
  * While waiting for a container to listen, we poll its sockets. During the first `listenTimeoutMs`, the pause between
@@ -95,8 +102,8 @@ const table = 'skep_inbound'
 function install(sandbox: string, redirects: readonly Redirect[]): PortFault | undefined {
   const { ipDaddr, dport, dnatTo } = statements
   const rules = redirects.map(({ port, from, to }) => {
-    const match = dport(isTcp({ port }) ? 'tcp' : 'udp', numberOf(port))
-    return commands.addRule(table, 'sk_redirect', ipDaddr(from), match, dnatTo(to, numberOf(port)))
+    const match = dport(isTcp({ port }) ? 'tcp' : 'udp', parsePortNumber(port))
+    return commands.addRule(table, 'sk_redirect', ipDaddr(from), match, dnatTo(to, parsePortNumber(port)))
   })
   try {
     commitNftables(sandbox, [

@@ -494,21 +494,28 @@ export class EngineNetworks implements Attacher {
       if (taskId === undefined && activeStates.has(State)) for (const name of names) standalone.add(name)
     }
     this.#hasStrays = false
-    const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
+    const getSwarmNetworkId = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Map(
-      networks.filter(({ Driver }) => Driver === dataPathDriver.name).map((one) => [idOf(one), one.Name]),
+      networks
+        .filter(({ Driver }) => Driver === dataPathDriver.name)
+        .map((one) => [getSwarmNetworkId(one), one.Name]),
     )
     // The engine cannot tell its plugin about a network that a prune removes while skepd is away.
     for (const { id } of this.#dataPath?.networks() ?? [])
       if (!onDataPath.has(id)) await this.#dataPath?.closeNetwork(id)
     for (const network of networks) {
       // A fallback bridge has a successor once the node has gained overlay support. New containers use the successor.
-      const successor = network.Driver === dataPathDriver.name ? undefined : onDataPath.get(idOf(network))
+      const successor =
+        network.Driver === dataPathDriver.name ? undefined : onDataPath.get(getSwarmNetworkId(network))
       // But Docker starts a standalone container only while some network has the name that the user gave it. So an
       // attachable bridge stays as long as its successor.
       const isReplaced = successor !== undefined && network.Attachable !== true
       const names = isReplaced || successor === undefined ? [network.Name] : [network.Name, successor]
-      if (isUsed(this.#planned, isPrivate(network) ? network.Name : idOf(network)) && !isReplaced) continue
+      if (
+        isUsed(this.#planned, isPrivate(network) ? network.Name : getSwarmNetworkId(network)) &&
+        !isReplaced
+      )
+        continue
       if (names.some((name) => isUsed(this.#seen, name))) continue
       if (names.some((name) => standalone.has(name))) this.#hasStrays = true
       else await (this.#removal = this.#remove(network))
@@ -543,7 +550,7 @@ function findBackingNetwork(
     isNodeLocal(attachment) || driver === bridgeDriver || Driver === driver.name
   const current = made.find(isCurrent)
   return {
-    current: current && { name: current.Name, driver: driverOf(current) },
+    current: current && { name: current.Name, driver: getDriver(current) },
     earlier: made.filter((network) => !isCurrent(network)).map(({ Name }) => Name),
   }
 }
@@ -566,7 +573,7 @@ const listNeededNetworks = (task: AssignedTask): readonly NeededNetwork[] => [
 const isPrivate = ({ Driver, Labels }: NetworkSummary): boolean =>
   Driver === dataPathDriver.name && Labels?.[swarmNetworkIdLabel] === proxyNetwork.id
 
-function driverOf({ Driver, IPAM }: NetworkSummary): OverlayDriver {
+function getDriver({ Driver, IPAM }: NetworkSummary): OverlayDriver {
   if (Driver !== dataPathDriver.name) return bridgeDriver
   return IPAM?.Driver === 'null' ? subnetHidingDriver : dataPathDriver
 }
@@ -577,10 +584,10 @@ const isNotIngress = ({ network }: AssignedNetwork): boolean => network.spec.Ing
 
 /** Whether two networks have the same name or overlapping subnets. */
 function collide(a: Network, b: Network): boolean {
-  const subnetsOf = ({ ipam }: Network) => (ipam?.configs ?? []).map(({ subnet }) => subnet)
+  const listSubnets = ({ ipam }: Network) => (ipam?.configs ?? []).map(({ subnet }) => subnet)
   return (
     a.spec.Name === b.spec.Name ||
-    subnetsOf(a).some((own) => subnetsOf(b).some((other) => doOverlap(own, other)))
+    listSubnets(a).some((own) => listSubnets(b).some((other) => doOverlap(own, other)))
   )
 }
 

@@ -3,7 +3,7 @@ import { isInSubnet, parseIp, parseIpSubnet, withoutPrefix } from '../../../mode
 import { proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
 import { markedClients } from '../../dataplane/apply/connections.js'
 import { hostKernel } from '../../dataplane/apply/host-kernel.js'
-import { namespaceOf } from '../../dataplane/interface.js'
+import { getNamespaceName } from '../../dataplane/interface.js'
 import { streamMark } from '../../dataplane/plan/stream-marks.js'
 import { connections, destroySockets, type TcpConnection } from '../../dataplane/ports/listening-sockets.js'
 import { stopTimeoutSeconds } from '../../../model/tasks/task-predicates.js'
@@ -78,7 +78,7 @@ export function proxyConnections(task: AssignedTask, sandbox: string): ProxyConn
       if (open.length === 0) return new Set()
       const marked = await markedClients(
         hostKernel,
-        namespaceOf(proxyNetwork.id),
+        getNamespaceName(proxyNetwork.id),
         withoutPrefix(own),
         streamMark,
       )

@@ -38,7 +38,7 @@ const firstEphemeralPort = 32_768
 const maxNamedSockets = 3
 
 export const isTcp = ({ port }: { readonly port: string }): boolean => port.startsWith('tcp/')
-export const numberOf = (port: string): number => Number(port.split('/')[1])
+export const parsePortNumber = (port: string): number => Number(port.split('/')[1])
 
 /** @param endpoints the interfaces of the task's container. */
 export function dialledPorts(
@@ -70,7 +70,7 @@ export function awaitedPorts(
   dialled: readonly DialledPort[],
   mainPort: number | undefined,
 ): readonly DialledPort[] {
-  const isMain = (one: DialledPort) => isTcp(one) && numberOf(one.port) === mainPort
+  const isMain = (one: DialledPort) => isTcp(one) && parsePortNumber(one.port) === mainPort
   return dialled.map((one) => (isMain(one) ? { ...one, isRequired: true } : one))
 }
 
@@ -88,7 +88,8 @@ export function checkPorts(
 ): PortCheck {
   const servers = sockets.filter(
     (socket) =>
-      socket.address !== resolverAddress && (isTcp(socket) || numberOf(socket.port) < firstEphemeralPort),
+      socket.address !== resolverAddress &&
+      (isTcp(socket) || parsePortNumber(socket.port) < firstEphemeralPort),
   )
   if (ports.length === 0) {
     const isReady = servers.some((socket) => !isOnLoopback(socket) && (isLate || isTcp(socket)))
@@ -100,10 +101,11 @@ export function checkPorts(
   const result = { isComplete: closed.length === 0, redirects: ways.flatMap((way) => way ?? []) }
   const required = closed.find(({ isRequired }) => isRequired)
   const [first] = closed
-  if (required !== undefined) return { ...result, isReady: false, fault: faultOf(required, servers) }
+  if (required !== undefined)
+    return { ...result, isReady: false, fault: classifyPortFault(required, servers) }
   if (first === undefined || (isHealthy && servers.length === 0)) return { ...result, isReady: true }
   if (closed.length < ports.length) return { ...result, isReady: isHealthy || isLate }
-  return { ...result, isReady: false, fault: faultOf(first, servers) }
+  return { ...result, isReady: false, fault: classifyPortFault(first, servers) }
 }
 
 /** Returns the redirect that a port needs, if any. Undefined if no connection can reach it. */
@@ -119,7 +121,7 @@ function wayTo(
   return to === undefined ? undefined : [{ port, from: address, to }]
 }
 
-function faultOf({ port }: DialledPort, servers: readonly ListeningSocket[]): PortFault {
+function classifyPortFault({ port }: DialledPort, servers: readonly ListeningSocket[]): PortFault {
   const samePort = servers.filter((socket) => socket.port === port)
   if (samePort.length > 0) return onlyAt(samePort)
   if (servers.length === 0) return { text: `does not listen on port ${portText(port)}` }
@@ -134,7 +136,7 @@ const onlyAt = (sockets: readonly ListeningSocket[]): PortFault => ({
   listensElsewhere: true,
 })
 
-const portText = (port: string) => `${numberOf(port)}${isTcp({ port }) ? '' : '/udp'}`
+const portText = (port: string) => `${parsePortNumber(port)}${isTcp({ port }) ? '' : '/udp'}`
 const socketText = ({ address, port }: ListeningSocket) =>
   `${isIpv6(address) ? `[${address}]` : address}:${portText(port)}`
 const listText = (texts: readonly string[]) =>

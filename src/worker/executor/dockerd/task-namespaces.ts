@@ -116,7 +116,7 @@ export class TaskNamespaces implements Attacher {
       const ofTasks = new Set(running.map(({ Labels }) => Labels?.[taskIdLabel]))
       const unused = this.#namespaces.taskIds().filter((id) => !ofTasks.has(id))
       if (unused.length === 0) return
-      const ofUsers = await this.#namespacesOf(
+      const ofUsers = await this.#listNamespaces(
         containers.filter(({ Labels, State = '' }) => !Labels?.[taskIdLabel] && activeStates.has(State)),
       )
       for (const id of unused) {
@@ -128,7 +128,7 @@ export class TaskNamespaces implements Attacher {
   }
 
   /** Returns the paths of the network namespaces that these containers were created in. */
-  async #namespacesOf(containers: readonly ContainerSummary[]): Promise<ReadonlySet<string>> {
+  async #listNamespaces(containers: readonly ContainerSummary[]): Promise<ReadonlySet<string>> {
     const paths = new Set<string>()
     for (const { Id } of containers) {
       const { HostConfig } = await this.#api.inspectContainer(Id)

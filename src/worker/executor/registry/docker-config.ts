@@ -57,7 +57,7 @@ export class DockerConfigCredentials implements RegistryCredentials {
       return login
     }
     const stored = credsStore === '' ? undefined : await this.#ask(credsStore, server)
-    return stored ?? loginIn(auths, server)
+    return stored ?? findLogin(auths, server)
   }
 
   #ask(helper: string, server: string): Promise<RegistryLogin | undefined> {
@@ -89,11 +89,11 @@ export function nodeCredentials(env: Env): RegistryCredentials {
   return new DockerConfigCredentials(env, join(folder, 'config.json'))
 }
 
-function loginIn(auths: NonNullable<DockerConfig['auths']>, server: string): RegistryLogin | undefined {
+function findLogin(auths: NonNullable<DockerConfig['auths']>, server: string): RegistryLogin | undefined {
   // Also match by host, because old CLI versions wrote keys such as `https://registry.example.com/v1/`.
   const entries = Object.entries(auths)
   const [, found] =
-    entries.find(([name]) => name === server) ?? entries.find(([name]) => hostOf(name) === server) ?? []
+    entries.find(([name]) => name === server) ?? entries.find(([name]) => parseHost(name) === server) ?? []
   const { auth = '', identitytoken = '', registrytoken = '' } = found ?? {}
   const [, username, password = ''] =
     /^([^:]+):(.*)$/s.exec(Buffer.from(auth, 'base64').toString('utf8')) ?? []
@@ -105,7 +105,7 @@ function loginIn(auths: NonNullable<DockerConfig['auths']>, server: string): Reg
   }
 }
 
-function hostOf(server: string): string {
+function parseHost(server: string): string {
   return server.replace(/^https?:\/\//, '').replace(/\/.*$/, '')
 }
 
@@ -142,7 +142,7 @@ function run(program: string, input: string, signal: AbortSignal): Promise<strin
       else if (stdout.includes('credentials not found')) resolve(undefined)
       else if (signal.aborted) reject(new Error(`${program} did not answer within ${timeoutMs / 1000} s`))
       else if (error.code === 'ENOENT') reject(new Error(`${program} is not in the PATH of skepd`))
-      else reject(new Error(`${program} failed: ${reasonIn(stdout) ?? `exit code ${error.code}`}`))
+      else reject(new Error(`${program} failed: ${parseErrorMessage(stdout) ?? `exit code ${error.code}`}`))
     })
     // Ignore EPIPE: if the helper exits without reading its input, the callback above reports why.
     child.stdin?.on('error', () => undefined)
@@ -151,7 +151,7 @@ function run(program: string, input: string, signal: AbortSignal): Promise<strin
 }
 
 /** Extracts a helper's error message. Never returns output that may be JSON, because it could contain credentials. */
-function reasonIn(output: string): string | undefined {
+function parseErrorMessage(output: string): string | undefined {
   const [line = ''] = output.trim().split('\n')
   return line === '' || output.includes('{') ? undefined : line.slice(0, maxReasonLength)
 }

@@ -12,7 +12,7 @@ import { defaultSimBehaviour, parseSimLabels } from '../../engine/sim-labels.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { abortable } from '../../../env/abortable.js'
 import { awaitCopy } from '../await-copy.js'
-import { containerConfig, containerSpecOf, engineImageOf, taskIdLabel } from '../container-config.js'
+import { containerConfig, requireContainerSpec, getEngineImage, taskIdLabel } from '../container-config.js'
 import type { AssignedTask, Controller, Dependencies } from '../interface.js'
 import { planFiles } from '../secret-files.js'
 import {
@@ -50,8 +50,8 @@ export class SimController implements Controller {
     signal.throwIfAborted()
     if (this.#find() !== undefined) return
     const task = this.#task
-    const spec = containerSpecOf(task)
-    const image = engineImageOf(task)
+    const spec = requireContainerSpec(task)
+    const image = getEngineImage(task)
     // Called only for its errors: a missing secret or a bad template must fail the task, as with a real engine.
     planFiles(task, this.#dependencies)
     const { pull } = { ...defaultSimBehaviour, ...asTaskError(() => parseSimLabels(spec.Labels ?? {})) }
@@ -139,7 +139,7 @@ export class SimController implements Controller {
     if (container === undefined) return Promise.resolve(undefined)
     const { id: containerId, pid, exitCode, state, spec } = container
     const startedAtMs = state === 'running' ? container.startedAtMs : undefined
-    const mounts = (containerSpecOf(this.#task).Mounts ?? [])
+    const mounts = (requireContainerSpec(this.#task).Mounts ?? [])
       .filter(({ Type }) => Type === 'volume')
       .map((mount, at) => ({ Name: spec.volumes[at] ?? '', Destination: getMountTarget(mount) }))
     const volumes = state === 'created' ? [] : anonymousVolumesAmong(mounts)

@@ -17,9 +17,9 @@ export async function findBypass(
   paths: readonly string[],
   guarded: readonly string[],
 ): Promise<string | undefined> {
-  const lineages = await Promise.all([...guarded, ...controlFolders].map(lineageOf))
+  const lineages = await Promise.all([...guarded, ...controlFolders].map(identifyPathAndParents))
   for (const path of paths) {
-    const own = await lineageOf(path)
+    const own = await identifyPathAndParents(path)
     const overlaps = lineages.some((other) => other.includes(own[0]) || own.includes(other[0]))
     const isSocket = (await stat(path).catch(() => undefined))?.isSocket() === true
     if (overlaps || isSocket || hasDotDot(path)) return path
@@ -31,11 +31,11 @@ export async function findBypass(
  * Returns an identifier for the file at `path` and for each folder above it. Existing files are identified by device
  * and inode number, because bind mounts can make the same folder appear under several paths.
  */
-async function lineageOf(path: string): Promise<readonly [string, ...string[]]> {
+async function identifyPathAndParents(path: string): Promise<readonly [string, ...string[]]> {
   const real = await resolveLinks(path)
   const identity = await stat(real, { bigint: true }).then(
     ({ dev, ino }) => `${dev}:${ino}`,
     () => real,
   )
-  return real === '/' ? [identity] : [identity, ...(await lineageOf(dirname(real)))]
+  return real === '/' ? [identity] : [identity, ...(await identifyPathAndParents(dirname(real)))]
 }

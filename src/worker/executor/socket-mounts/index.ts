@@ -155,17 +155,17 @@ export class SocketMounts {
   ): Promise<T> {
     if (sources.length === 0) return body
     const folder = taskId === undefined ? mountsFolder : discoveryFolder
-    const relayOf = (source: string) => relaySource(this.#dataRoot, source, folder)
-    const socketOf = (source: string) =>
-      taskId === undefined ? relayOf(source) : join(dirname(relayOf(source)), taskSocket(taskId))
-    for (const source of sources) await this.#ensureRelay(relayOf(source), taskId)
+    const getRelayPath = (source: string) => relaySource(this.#dataRoot, source, folder)
+    const getSocketPath = (source: string) =>
+      taskId === undefined ? getRelayPath(source) : join(dirname(getRelayPath(source)), taskSocket(taskId))
+    for (const source of sources) await this.#ensureRelay(getRelayPath(source), taskId)
     // With `--userns-remap`, the container's root user needs group access to the folder to reach the socket. Group 0
     // gets none, because unprivileged containers often have it.
     const { gid } = engine.containerRoot
     await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid })
     await chmod(join(this.#dataRoot, folder), gid === 0 ? 0o700 : 0o710)
     const HostConfig = mapBindSources(body.HostConfig ?? {}, (source) =>
-      sources.includes(source) ? socketOf(source) : source,
+      sources.includes(source) ? getSocketPath(source) : source,
     )
     return { ...body, HostConfig }
   }

@@ -9,7 +9,7 @@ export interface DiskUse {
 const reserve: DiskUse = { bytes: 256 * 1024 * 1024, inodes: 10_000 }
 
 /** Returns how much a copy may still use on the file system of `path`. */
-export function roomOn(path: string | Buffer): DiskUse {
+export function readFreeSpace(path: string | Buffer): DiskUse {
   const { bavail, bsize, ffree, files } = statfsSync(path)
   return {
     bytes: Math.max(0, bavail * bsize - reserve.bytes),

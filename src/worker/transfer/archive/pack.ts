@@ -2,7 +2,7 @@ import { createCipheriv, createHash } from 'node:crypto'
 import { closeSync, readlinkSync, readSync } from 'node:fs'
 import { errorText } from '../../../model/errors.js'
 import { blockBytes, writeRecord, type ArchiveRecord, type ArchiveEntry } from './format.js'
-import { bytesOf, dataRanges, readAttributes } from './syscalls.js'
+import { encodePath, dataRanges, readAttributes } from './syscalls.js'
 import { changedText, openFile, sharedInode, walk, type Visit } from './walk.js'
 
 /** Receives one archive record. `data` is valid only during the call. */
@@ -40,7 +40,7 @@ export function scan(root: string, emit: Emit = () => undefined): string {
       emit(link)
       continue
     }
-    const entry = entryOf(visit)
+    const entry = toEntry(visit)
     // The checksum omits `linkId`, because the file's other hard links may be outside the tree.
     checksum.add(entry)
     emit(inode === undefined ? entry : { ...entry, linkId: count })
@@ -51,7 +51,7 @@ export function scan(root: string, emit: Emit = () => undefined): string {
   return checksum.digest()
 }
 
-function entryOf({ path, name, depth, stats }: Visit): ArchiveEntry {
+function toEntry({ path, name, depth, stats }: Visit): ArchiveEntry {
   return {
     type: 'entry',
     depth,
@@ -64,7 +64,7 @@ function entryOf({ path, name, depth, stats }: Visit): ArchiveEntry {
     attributes: readAttributes(path).filter(([attribute]) => attribute !== 'security.selinux'),
     size: stats.isFile() ? Number(stats.size) : 0,
     device: Number(stats.rdev),
-    target: stats.isSymbolicLink() ? readlinkSync(bytesOf(path), 'latin1') : '',
+    target: stats.isSymbolicLink() ? readlinkSync(encodePath(path), 'latin1') : '',
   }
 }
 

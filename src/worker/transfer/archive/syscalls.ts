@@ -26,9 +26,9 @@ export const syncFileSystem: (fd: number) => void = cFunction('int', 'syncfs', '
  * Converts a path to its bytes. The archive code holds paths as Latin-1 strings, one character per byte, because file
  * names need not be UTF-8.
  */
-export const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
+export const encodePath = (path: string): Buffer => Buffer.from(path, 'latin1')
 
-const cString = (text: string) => bytesOf(`${text}\0`)
+const cString = (text: string) => encodePath(`${text}\0`)
 const scratch = Buffer.alloc(XATTR_SIZE_MAX)
 
 /** Returns a file's extended attributes, including ACLs and capabilities, sorted by name with values in base64. */

@@ -13,10 +13,10 @@ import {
 import { dirname } from 'node:path'
 import { errorText } from '../../../model/errors.js'
 import { ArchiveReader, malformed, writeFully, type ArchiveEntry } from './format.js'
-import { roomOn } from './limits.js'
+import { readFreeSpace } from './limits.js'
 import { scan } from './pack.js'
 import {
-  bytesOf,
+  encodePath,
   createSpecialFile,
   setTimes,
   startWriteback,
@@ -38,9 +38,9 @@ const pageBytes = 4096
  * @throws {Error} for any other failure. The caller must delete the incomplete tree.
  */
 export function unpack(fd: number, root: string): void {
-  rmSync(bytesOf(root), { recursive: true, force: true })
+  rmSync(encodePath(root), { recursive: true, force: true })
   // Open the directory before extracting: `syncfs` only reports write errors that occur after the open.
-  const parent = openSync(bytesOf(dirname(root)), 'r')
+  const parent = openSync(encodePath(dirname(root)), 'r')
   try {
     if (extract(new ArchiveReader(fd), root) !== scan(root)) {
       throw new Error('verification failed: the copy differs from the source')
@@ -97,9 +97,9 @@ class TreeWriter {
     const type = entry.mode & S_IFMT
     const path = entry.depth === 0 && type === S_IFDIR ? this.#root : this.#enter(entry)
     let fd: number | undefined
-    if (type === S_IFDIR) mkdirSync(bytesOf(path), 0o700)
-    else if (type === S_IFREG) fd = openSync(bytesOf(path), 'wx', 0o600)
-    else if (type === S_IFLNK) symlinkSync(bytesOf(entry.target), bytesOf(path))
+    if (type === S_IFDIR) mkdirSync(encodePath(path), 0o700)
+    else if (type === S_IFREG) fd = openSync(encodePath(path), 'wx', 0o600)
+    else if (type === S_IFLNK) symlinkSync(encodePath(entry.target), encodePath(path))
     else createSpecialFile(path, type, entry.device)
     this.#open.push({ path, entry, fd })
     for (const [, value] of entry.attributes) this.#account(value.length)
@@ -109,7 +109,7 @@ class TreeWriter {
   link(position: Position, linkId: number): void {
     const existing = this.#linkPaths.get(linkId)
     if (existing === undefined) throw malformed('a hard link has no file')
-    linkSync(bytesOf(existing), bytesOf(this.#enter(position)))
+    linkSync(encodePath(existing), encodePath(this.#enter(position)))
   }
 
   write(data: Buffer, offset: number): void {
@@ -149,7 +149,7 @@ class TreeWriter {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false
     this.#uncheckedBytes = 0
-    const room = roomOn(bytesOf(this.#root))
+    const room = readFreeSpace(encodePath(this.#root))
     if (room.bytes === 0) throw new Error('the disk is almost full')
     if (room.inodes === 0) throw new Error('the disk has almost no inodes left')
     return true
@@ -159,9 +159,9 @@ class TreeWriter {
 function setMetadata(path: string, { uid, gid, mode, attributes, mtimeNs }: ArchiveEntry): void {
   try {
     // Sets the owner first, because changing it clears the setuid bit and capabilities.
-    lchownSync(bytesOf(path), uid, gid)
+    lchownSync(encodePath(path), uid, gid)
     for (const [name, value] of attributes) writeAttribute(path, name, value)
-    if ((mode & S_IFMT) !== S_IFLNK) chmodSync(bytesOf(path), mode & ~S_IFMT)
+    if ((mode & S_IFMT) !== S_IFLNK) chmodSync(encodePath(path), mode & ~S_IFMT)
     setTimes(path, BigInt(mtimeNs))
   } catch (error) {
     throw new Error(`cannot set the metadata of ${path}: ${errorText(error)}`, { cause: error })

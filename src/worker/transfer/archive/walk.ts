@@ -2,7 +2,7 @@ import { closeSync, constants, fstatSync, lstatSync, openSync, readdirSync, type
 import { tryOr } from '../../../env/expected-errors.js'
 import type { DiskUse } from './limits.js'
 import { O_PATH } from '../../../env/libc.js'
-import { bytesOf } from './syscalls.js'
+import { encodePath } from './syscalls.js'
 
 const { O_DIRECTORY, O_NOFOLLOW, O_RDONLY } = constants
 
@@ -16,21 +16,21 @@ export interface Visit {
   readonly stats: BigIntStats
 }
 
-const pathOf = (fd: number) => `/proc/self/fd/${fd}`
+const getFdPath = (fd: number) => `/proc/self/fd/${fd}`
 
 /**
  * Visits a tree depth first, sorted by name, and skips files that vanish. It reaches each file through the open
  * descriptor of its directory, so a container that swaps a directory for a symbolic link cannot lead it out of the tree.
  */
 export function* walk(path: string, name = 'root', depth = 0): Generator<Visit> {
-  const stats = lstatSync(bytesOf(path), { bigint: true, throwIfNoEntry: depth === 0 })
+  const stats = lstatSync(encodePath(path), { bigint: true, throwIfNoEntry: depth === 0 })
   if (stats === undefined) return
   yield { path, name, depth, stats }
   const fd = stats.isDirectory() ? openDirectory(path) : undefined
   if (fd === undefined) return
   try {
-    for (const child of readdirSync(pathOf(fd), 'latin1').toSorted())
-      yield* walk(`${pathOf(fd)}/${child}`, child, depth + 1)
+    for (const child of readdirSync(getFdPath(fd), 'latin1').toSorted())
+      yield* walk(`${getFdPath(fd)}/${child}`, child, depth + 1)
   } finally {
     closeSync(fd)
   }
@@ -38,7 +38,7 @@ export function* walk(path: string, name = 'root', depth = 0): Generator<Visit> 
 
 /** Returns undefined if the path is no longer a directory. */
 function openDirectory(path: string): number | undefined {
-  const open = () => openSync(bytesOf(path), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+  const open = () => openSync(encodePath(path), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
   return tryOr(undefined, open, 'ENOENT', 'ENOTDIR')
 }
 
@@ -47,10 +47,10 @@ function openDirectory(path: string): number | undefined {
  * @throws {Error} if anything else has replaced it, such as a FIFO or a device node for a disk of the host.
  */
 export function openFile(path: string): number {
-  const handle = openSync(bytesOf(path), O_PATH | O_NOFOLLOW)
+  const handle = openSync(encodePath(path), O_PATH | O_NOFOLLOW)
   try {
     if (!fstatSync(handle).isFile()) throw new Error(changedText)
-    return openSync(pathOf(handle), O_RDONLY)
+    return openSync(getFdPath(handle), O_RDONLY)
   } finally {
     closeSync(handle)
   }

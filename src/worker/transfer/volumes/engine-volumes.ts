@@ -53,7 +53,7 @@ export class EngineVolumes {
   }
 
   /** Returns a folder on the disk where `ensure` would create a volume. */
-  async folderFor(name: string): Promise<string> {
+  async getDirectory(name: string): Promise<string> {
     const { DockerRootDir = '/' } = await this.#api.read(infoShape, 'GET', '/info')
     return nearestExisting(join(DockerRootDir, 'volumes', name))
   }

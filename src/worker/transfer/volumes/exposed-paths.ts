@@ -22,12 +22,12 @@ export async function resolveHostPath(
   containers: readonly VolumeUser[],
 ): Promise<ResolvedPath> {
   const folders = await writableFolders(containers)
-  const writerOf = (path: string) => folders.find(({ folder }) => isBelow(path, folder))?.writer
+  const findWriter = (path: string) => folders.find(({ folder }) => isBelow(path, folder))?.writer
   const { path, links } = await followPath(source)
-  const link = links.find(writerOf)
-  if (link === undefined) return { path, writer: writerOf(path) }
+  const link = links.find(findWriter)
+  if (link === undefined) return { path, writer: findWriter(path) }
   throw wrongState(
-    `${link} is a link that container ${writerOf(link)} can change: remove the link, or use the path that it leads to`,
+    `${link} is a link that container ${findWriter(link)} can change: remove the link, or use the path that it leads to`,
   )
 }
 

@@ -25,7 +25,7 @@ type Copy = ArgsOf<'send'>
 
 const stagingName = ({ moveId, name }: Copy) =>
   name.startsWith('/') ? stagingPath(name, moveId.slice(0, 12)) : `skep-move-${moveId.slice(0, 12)}-${name}`
-const setAsideNameOf = ({ moveId, name }: Copy) => setAsideName(name, moveId)
+const getSetAsideName = ({ moveId, name }: Copy) => setAsideName(name, moveId)
 
 /**
  * Handles the leader's RPCs to list and move this node's volumes. Apart from `remove`, it deletes only the files in
@@ -149,7 +149,7 @@ export class NodeVolumes {
     if ((await this.#withFiles(args.name)) !== undefined && !args.replace) return { needsReplace: true }
     await this.#mustBeUnused(args.name, { exceptByTasks: true })
     const folder = args.isDryRun
-      ? await this.#volumes.folderFor(stagingName(args))
+      ? await this.#volumes.getDirectory(stagingName(args))
       : (await this.#volumes.ensure(stagingName(args), args.labels)).Mountpoint
     const [{ bytes, inodes }, room] = [args.size, this.#files.room(folder)]
     if (room.bytes < bytes)
@@ -175,8 +175,8 @@ export class NodeVolumes {
   /** Installs the verified copy under the volume's name, and moves any existing files into another volume. */
   async #install(args: ArgsOf<'install'>): Promise<{ setAside?: string }> {
     const staging = await this.#staging(args)
-    const state = await this.#files.stateOf(staging.Mountpoint)
-    const setAside = setAsideNameOf(args)
+    const state = await this.#files.getState(staging.Mountpoint)
+    const setAside = getSetAsideName(args)
     if (state === 'incomplete') throw wrongState(`volume ${staging.Name} has no verified copy`)
     if (state === 'verified') {
       await this.#mustBeUnused(args.name)
@@ -208,11 +208,11 @@ export class NodeVolumes {
     const { name } = copy
     const [staging, setAside] = [
       await this.#findPlain(stagingName(copy)),
-      await this.#findPlain(setAsideNameOf(copy)),
+      await this.#findPlain(getSetAsideName(copy)),
     ]
     const volume = await this.#findPlain(name)
     const isInstalled =
-      staging !== undefined && (await this.#files.stateOf(staging.Mountpoint)) === 'installed'
+      staging !== undefined && (await this.#files.getState(staging.Mountpoint)) === 'installed'
     const isSetAside = setAside !== undefined && !(await this.#files.isEmpty(setAside.Mountpoint))
     if (isInstalled || isSetAside) await this.#mustBeUnused(name)
     if (isInstalled && volume !== undefined)

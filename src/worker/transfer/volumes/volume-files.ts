@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { systemFiles } from '../../../env/system-files.js'
 import { wrongState } from '../../../model/errors.js'
-import { roomOn } from '../archive/limits.js'
+import { readFreeSpace } from '../archive/limits.js'
 import { measureDirectories, packDirectory, unpackDirectory } from '../archive/process.js'
 
 /** File operations on the contents of volumes. Each path is a volume's mount point. */
@@ -12,12 +12,12 @@ export interface VolumeFiles {
   readonly measure: typeof measureDirectories
   readonly pack: typeof packDirectory
   isEmpty(path: string): Promise<boolean>
-  readonly room: typeof roomOn
+  readonly room: typeof readFreeSpace
   /** Unpacks and verifies an archive in a staging volume, replacing any earlier attempt. */
   stage(archive: Readable, staging: string, signal: AbortSignal): Promise<void>
   /** Like `stage`, for files that `restore` puts into the staging volume. It returns their relative path. */
   adopt(staging: string, restore: () => Promise<string>, mayBeFile: boolean): Promise<void>
-  stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
+  getState(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
   /** Moves the verified copy into an empty volume, in one atomic step. */
   install(staging: string, path: string): Promise<void>
   /** Reverses `install`. `path` then does not exist. */
@@ -58,7 +58,7 @@ export const hostFiles: VolumeFiles = {
       throw error
     }
   },
-  room: roomOn,
+  room: readFreeSpace,
   async stage(archive, staging, signal) {
     // Keep local users out. Unpacking restores file ownership, so they could otherwise modify the unverified copy.
     await chmod(staging, 0o700)
@@ -78,7 +78,7 @@ export const hostFiles: VolumeFiles = {
     await renameDurably(restored, join(staging, copyName))
     await mkdirDurably(join(staging, verifiedMarker))
   },
-  async stateOf(staging) {
+  async getState(staging) {
     const names = existsSync(staging) ? await readdir(staging) : []
     if (!names.includes(verifiedMarker)) return 'incomplete'
     return names.includes(copyName) ? 'verified' : 'installed'
@@ -105,7 +105,7 @@ export const simulatedFiles: VolumeFiles = {
   room: () => ({ bytes: Infinity, inodes: Infinity }),
   stage: () => Promise.resolve(),
   adopt: async (_staging, restore) => void (await restore()),
-  stateOf: () => Promise.resolve('verified'),
+  getState: () => Promise.resolve('verified'),
   install: () => Promise.resolve(),
   uninstall: () => Promise.resolve(),
   invalidate: () => Promise.resolve(),

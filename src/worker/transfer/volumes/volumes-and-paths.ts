@@ -67,8 +67,10 @@ export class VolumesAndPaths extends EngineVolumes {
     return asVolume(name)
   }
 
-  override async folderFor(name: string): Promise<string> {
-    return name.startsWith('/') ? nearestExisting(await this.#mustBeOutOfReach(name)) : super.folderFor(name)
+  override async getDirectory(name: string): Promise<string> {
+    return name.startsWith('/')
+      ? nearestExisting(await this.#mustBeOutOfReach(name))
+      : super.getDirectory(name)
   }
 
   /** Deletes files only in a staging folder. */
@@ -99,7 +101,7 @@ export class SimulatedPaths extends VolumesAndPaths {
     return Promise.resolve([])
   }
 
-  override folderFor(name: string): Promise<string> {
+  override getDirectory(name: string): Promise<string> {
     return Promise.resolve(name)
   }
 

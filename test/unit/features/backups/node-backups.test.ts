@@ -7,7 +7,7 @@ import { backupCalls } from '../../../../src/features/backups/calls.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { EngineApi } from '../../../../src/worker/engine/api.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
-import { execIn } from '../../../../src/worker/engine/exec.js'
+import { execInContainer } from '../../../../src/worker/engine/exec.js'
 import { NodeBackups } from '../../../../src/features/backups/worker/node-backups.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volumes.js'
 import { simulatedFiles } from '../../../../src/worker/transfer/volumes/volume-files.js'
@@ -45,7 +45,7 @@ test('a command that floods its output must wait', async (t) => {
   t.mock.method(engine, 'stream', () => respond(Readable.from(Array(100).fill(frame))))
   let chars = 0
   const options = { signal: new AbortController().signal, onError: (text: string) => (chars += text.length) }
-  void execIn(clock, new EngineApi(engine), 'db', { Cmd: [] }, options)
+  void execInContainer(clock, new EngineApi(engine), 'db', { Cmd: [] }, options)
   for (let step = 0; step < 30; step++) await clock.advanceAsync(100)
   assert.ok(chars > 4 * megabyte && chars <= 8 * megabyte, `${chars}`)
 })

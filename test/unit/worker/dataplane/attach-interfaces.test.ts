@@ -10,7 +10,7 @@ import {
 import { createVeth } from '../../../../src/worker/dataplane/attach/veth.js'
 import type { DataPath } from '../../../../src/worker/dataplane/interface.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
-import { gatewayOf } from '../../../../src/worker/dataplane/gateway.js'
+import { parseGateway } from '../../../../src/worker/dataplane/gateway.js'
 import { dualStackGateway, gatewaySettings, ipv4Gateway } from '../../../lib/network/gateway.js'
 import { MemoryDataPath } from '../../../lib/fakes/memory-data-path.js'
 import { dualStackNetwork } from '../../../lib/fakes/network-tables.js'
@@ -74,7 +74,7 @@ test("a task's namespace has an interface for each network, and a gateway unless
     attach: (endpoint) => Promise.resolve(void endpoints.set(endpoint.id, endpoint)),
     detach: (id) => Promise.resolve(void endpoints.delete(id)),
     openNetwork: ({ id }) => Promise.resolve(void open.add(id)),
-    openGateway: (settings) => Promise.resolve(gatewayOf(settings)),
+    openGateway: (settings) => Promise.resolve(parseGateway(settings)),
     closeNetwork: (id) => Promise.resolve(void open.delete(id)),
   }
   const kernel = new ScriptedKernel({ 'netns delete': failure('No such file or directory') })
@@ -228,7 +228,7 @@ test('a namespace is built again if its file or one of its endpoints is missing'
 })
 
 test('a node that has used all gateway addresses says so', () => {
-  const small = gatewayOf(gatewaySettings(['10.9.0.0/30']))
+  const small = parseGateway(gatewaySettings(['10.9.0.0/30']))
   assert.throws(
     () => chooseGatewayAddresses(new SimulatedEnv(), small, []),
     /no address left in 10.9.0.0\/30/,

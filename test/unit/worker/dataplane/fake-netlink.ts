@@ -3,7 +3,7 @@ import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
-import { requestOf } from '../../../../src/worker/dataplane/netlink/requests.js'
+import { encodeRequest } from '../../../../src/worker/dataplane/netlink/requests.js'
 import { libc, SystemCallError } from '../../../../src/env/libc.js'
 import {
   decodeMessages,
@@ -136,7 +136,7 @@ export function messageOf(command: string, index = 5): NetlinkRequest {
     fdb: { kind: 'fdb entry', device, mac: subject, destination: after('dst') ?? '' },
   }
   const entry = entries[object ?? ''] ?? fail(command)
-  const message = requestOf({ verb: verb === 'del' ? 'delete' : 'set', entry }, index)
+  const message = encodeRequest({ verb: verb === 'del' ? 'delete' : 'set', entry }, index)
   if (object === 'route') message.payload.writeUInt8(Number(after('proto') ?? 0), 5)
   return message
 }
@@ -151,7 +151,7 @@ export function linkMessage(
   state: 'up' | number = 'up',
   type = 16,
 ): NetlinkRequest {
-  const { payload } = requestOf(
+  const { payload } = encodeRequest(
     state === 'up'
       ? { verb: 'bring up', device }
       : { verb: 'set', entry: { kind: 'MTU', device, mtu: state } },

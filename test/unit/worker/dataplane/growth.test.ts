@@ -3,7 +3,7 @@ import { Session } from 'node:inspector/promises'
 import { after, before, test } from 'node:test'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
-import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import { planMesh, listPortsToReserve, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
 import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
@@ -110,7 +110,7 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
       gateway: dualStackGateway,
       idleTimeouts,
     }
-    const ports = portsOf(input)
+    const ports = listPortsToReserve(input)
     const held: HeldPorts = new Map(ports.map((port) => [claimKey(port), everywhere]))
     // Omits the iptables rules, because the fake programs below do not support iptables.
     const { iptables: _, ...host } = planHost({ ...input, ports, held })

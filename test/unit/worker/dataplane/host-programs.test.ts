@@ -8,7 +8,7 @@ import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwar
 import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
 import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
 import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
-import { routeEventOf, type EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
+import { decodeRouteEvent, type EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/node-network.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
 import { messageOf } from './fake-netlink.js'
@@ -68,7 +68,7 @@ test("the host's kernel state contains only Skep's entries, and a namespace's st
     blackhole,
   ]
   kernel.entries = messages
-    .map((message) => routeEventOf({ ...message, sequence: 0 }, (index) => kernel.links[index]?.name))
+    .map((message) => decodeRouteEvent({ ...message, sequence: 0 }, (index) => kernel.links[index]?.name))
     .filter((event) => event?.kind === 'entry')
     .concat(rule(1, 'own'), rule(2, 'foreign'))
   const host = await readKernel(kernel, undefined, ['net.a'])

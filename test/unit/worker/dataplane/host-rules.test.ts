@@ -8,10 +8,10 @@ import type {
 import { nodeMac } from '../../../../src/worker/dataplane/addresses.js'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { allEntries, type DesiredNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
-import { gatewayOf } from '../../../../src/worker/dataplane/gateway.js'
+import { parseGateway } from '../../../../src/worker/dataplane/gateway.js'
 import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
 import { idleTimeout } from '../../../../src/worker/dataplane/plan/idle-timeout.js'
-import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import { planMesh, listPortsToReserve, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import {
   claimKey,
   isPort,
@@ -86,7 +86,7 @@ const planOf = (swarm: Swarm = {}) => viewOf(planMesh(inputOf(swarm)))
 
 function hostOf(swarm: Swarm = {}, held: HeldAddresses = everywhere) {
   const input = inputOf(swarm)
-  const ports = portsOf(input)
+  const ports = listPortsToReserve(input)
   return viewOf(planHost({ ...input, ports, held: new Map(ports.map((port) => [claimKey(port), held])) }))
 }
 
@@ -335,11 +335,11 @@ test('a host-mode port leads only to its own container, and containers can share
     hidesClient: false,
     isHostMode: true,
   }
-  assert.deepEqual(portsOf(inputOf(swarm)), [
+  assert.deepEqual(listPortsToReserve(inputOf(swarm)), [
     { ...common, at: ['127.0.0.1'], to: { host: '172.18.1.1', port: 80 }, targets: ['172.18.1.1'] },
     { ...common, at: [], to: { host: '172.18.1.2', port: 80 }, targets: ['172.18.1.2'] },
   ])
-  assert.deepEqual(portsOf(inputOf(swarm)).map(claimKey), ['tcp/81 127.0.0.1', 'tcp/81'])
+  assert.deepEqual(listPortsToReserve(inputOf(swarm)).map(claimKey), ['tcp/81 127.0.0.1', 'tcp/81'])
   assert.deepEqual(
     hostOf(swarm)
       .rules('sk_to-tcp-81')
@@ -366,7 +366,8 @@ test('a task has a mesh address only if its IPv4 address is inside the first 2^2
 test('started containers get connections while none is serving, in the same order on all nodes', () => {
   const started = { serving: false, phase: 'started' } as const
   const targets = (...tasks: DataPathEndpoint[]) =>
-    portsOf(inputOf({ tasks, nodes: [1, 2, 3, 4].map((at) => node(at)), gateway: ipv4Gateway }))[0]?.targets
+    listPortsToReserve(inputOf({ tasks, nodes: [1, 2, 3, 4].map((at) => node(at)), gateway: ipv4Gateway }))[0]
+      ?.targets
   assert.deepEqual(targets(task(3, started), task(2, started), task(4, { serving: false })), [
     '241.0.0.12',
     '241.0.0.13',
@@ -469,7 +470,7 @@ test('nothing has IPv6 unless the gateway network has', () => {
 
 test('the mesh carries IPv6 only between nodes that have it, and only with an MTU of 1280', () => {
   const targets = (swarm: Swarm) =>
-    portsOf(inputOf(swarm))[0]?.targets.filter((target) => target.includes(':'))
+    listPortsToReserve(inputOf(swarm))[0]?.targets.filter((target) => target.includes(':'))
   const { ipv6: _, ...withoutIpv6 } = node(2)[1]
   const narrow = { underlay: { address: '192.0.2.1', mtu: 1329 } }
   assert.deepEqual(targets({ underlay: { ...narrow.underlay, mtu: 1330 } }), ['fd18::3', `${prefix6}:1::0:c`])
@@ -510,13 +511,13 @@ test('the host drops a source in the gateway subnet only if no route leads back 
 })
 
 test('the MTU of docker_gwbridge also applies in Podman’s spelling', () => {
-  assert.equal(gatewayOf(gatewaySettings(['10.9.0.0/24'], { mtu: '1400' })).mtu, 1400)
+  assert.equal(parseGateway(gatewaySettings(['10.9.0.0/24'], { mtu: '1400' })).mtu, 1400)
 })
 
 test('the options of docker_gwbridge apply as in Docker', () => {
   const bridge = 'com.docker.network.bridge.'
   const withOptions = (Options: Record<string, string>, subnets = ['10.9.0.0/24']) => ({
-    gateway: gatewayOf(gatewaySettings(subnets, Options)),
+    gateway: parseGateway(gatewaySettings(subnets, Options)),
   })
   const leaving = (Options: Record<string, string>) =>
     hostOf(withOptions(Options))
@@ -536,7 +537,7 @@ test('the options of docker_gwbridge apply as in Docker', () => {
   const connects = (Options: Record<string, string>) =>
     planOf(withOptions(Options)).nftables.includes('oifname "skg*"')
   assert.deepEqual([connects({}), connects({ [`${bridge}enable_icc`]: 'true' })], [false, true])
-  const internal = gatewayOf({ ...gatewaySettings(), Internal: true })
+  const internal = parseGateway({ ...gatewaySettings(), Internal: true })
   assert.deepEqual(planOf({ gateway: internal }).elements('sk_internal'), ['"skg1"'])
 
   const narrow = withOptions({ 'com.docker.network.driver.mtu': '1200' }, [
@@ -545,5 +546,5 @@ test('the options of docker_gwbridge apply as in Docker', () => {
   ]).gateway
   assert.deepEqual([narrow.mtu, narrow.subnets.map(({ subnet }) => subnet)], [1200, ['10.9.0.0/24']])
   const range = { Subnet: '10.9.0.0/24', Gateway: '10.9.0.2', AuxiliaryAddresses: { printer: '10.9.0.1' } }
-  assert.equal(gatewayOf({ ...gatewaySettings(), Config: [range] }).subnets[0].router, '10.9.0.3')
+  assert.equal(parseGateway({ ...gatewaySettings(), Config: [range] }).subnets[0].router, '10.9.0.3')
 })

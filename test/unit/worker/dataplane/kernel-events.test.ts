@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
-import { textOf } from '../../../../src/worker/dataplane/netlink/entries.js'
+import { describeEntry } from '../../../../src/worker/dataplane/netlink/entries.js'
 import { addLink } from '../../../../src/worker/dataplane/netlink/requests.js'
 import {
   decodeMessages,
@@ -17,9 +17,9 @@ import {
   changesUplink,
   HostRouting,
 } from '../../../../src/worker/dataplane/watch/host-changes.js'
-import { nftEventOf, TransactionCounter } from '../../../../src/worker/dataplane/watch/nft-events.js'
+import { decodeNftEvent, TransactionCounter } from '../../../../src/worker/dataplane/watch/nft-events.js'
 import {
-  routeEventOf,
+  decodeRouteEvent,
   type EntryEvent,
   type LinkEvent,
 } from '../../../../src/worker/dataplane/netlink/route-events.js'
@@ -29,7 +29,7 @@ import { aBridge, aDevice } from './scripted-kernel.js'
 /** The kernel reports a change in the format of the request that made it. */
 function eventOf(command: string, device = /dev (\S+)/.exec(command)?.[1] ?? '') {
   const [message = assert.fail()] = decodeMessages(encodeMessage(messageOf(command), 1))
-  return routeEventOf(message, (index) => (index === 5 ? device : ''))
+  return decodeRouteEvent(message, (index) => (index === 5 ? device : ''))
 }
 
 function entryOf(command: string): EntryEvent {
@@ -41,10 +41,10 @@ function entryOf(command: string): EntryEvent {
 const link = (fields: Partial<LinkEvent> = {}): LinkEvent => ({ ...aDevice('skg1'), ...fields })
 
 /** Describes an event in the words of `skep doctor --network`. */
-function words(event: ReturnType<typeof routeEventOf>): string | undefined {
-  if (event?.kind === 'link') return event.entries.map(textOf).join(', ')
+function words(event: ReturnType<typeof decodeRouteEvent>): string | undefined {
+  if (event?.kind === 'link') return event.entries.map(describeEntry).join(', ')
   if (event?.kind !== 'entry') return undefined
-  return [event.isDeleted ? 'no' : [], event.origin ?? [], textOf(event.entry)].flat().join(' ')
+  return [event.isDeleted ? 'no' : [], event.origin ?? [], describeEntry(event.entry)].flat().join(' ')
 }
 
 const mac = '02:53:00:00:00:01'
@@ -62,7 +62,7 @@ test('an event has the entry of the request that caused it', () => {
     assert.equal(words(eventOf(`${object} del ${text} proto 83`)), `no ${expected} ${text}`)
   }
   const added = (one: Parameters<typeof addLink>[1]) =>
-    words(routeEventOf({ ...addLink(undefined, one, () => undefined), sequence: 0 }, () => ''))
+    words(decodeRouteEvent({ ...addLink(undefined, one, () => undefined), sequence: 0 }, () => ''))
   assert.equal(added({ kind: 'bridge', name: 'a' }), 'link a type bridge, MTU a 0')
   assert.equal(added({ kind: 'veth', name: 'a', mac }), '')
   assert.equal(
@@ -92,7 +92,7 @@ test('a link event reports the carrier, and a deleted link is down', () => {
   // The flags are IFF_UP and IFF_RUNNING.
   payload.writeUInt32LE(0x41, 8)
   const [added, deleted] = [16, 17].map((type) =>
-    routeEventOf({ type, flags: 0, sequence: 0, payload }, () => ''),
+    decodeRouteEvent({ type, flags: 0, sequence: 0, payload }, () => ''),
   )
   const running = link({ index: 0, name: '', mtu: 0 })
   assert.deepEqual([added, deleted], [running, { ...running, isDeleted: true, isUp: false }])
@@ -103,11 +103,11 @@ test('events that no plan can contain are ignored', () => {
   const changed = (command: string, at: number, value: number) => {
     const message = messageOf(command)
     message.payload.writeUInt8(value, at)
-    return routeEventOf({ ...message, sequence: 0 }, () => 'a')
+    return decodeRouteEvent({ ...message, sequence: 0 }, () => 'a')
   }
   const [bridgeFamily, otherFamily, linkScope] = [7, 128, 253]
   assert.equal(
-    routeEventOf({ type: 16, flags: 0, sequence: 0, payload: Buffer.of(bridgeFamily) }, () => 'a'),
+    decodeRouteEvent({ type: 16, flags: 0, sequence: 0, payload: Buffer.of(bridgeFamily) }, () => 'a'),
     undefined,
   )
   assert.equal(changed('addr replace 10.0.0.1/24 dev a', 0, otherFamily), undefined)
@@ -121,7 +121,7 @@ test('events that no plan can contain are ignored', () => {
 
 test('an event may lack attributes: a route without a destination is the default route', () => {
   const decode = (type: number, ...parts: Buffer[]) =>
-    words(routeEventOf({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => 'a'))
+    words(decodeRouteEvent({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => 'a'))
   const header = Buffer.alloc(12).fill(2, 0, 1)
   assert.equal(decode(25, header, encodeAttribute(15, 254)), 'no foreign route 0.0.0.0/0 table main dev a')
   assert.equal(decode(32, header), 'foreign IPv4 rule fwmark 0x0/0x0 pref 0 nop')
@@ -136,7 +136,7 @@ test('an event may lack attributes: a route without a destination is the default
 test('routing rules and device settings are decoded', () => {
   const decode = (type: number, header: number[], attributes: [number, number][]) => {
     const parts = [Buffer.from(header), ...attributes.map(([key, value]) => encodeAttribute(key, value))]
-    return routeEventOf({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => 'a')
+    return decodeRouteEvent({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => 'a')
   }
   const rule = (type: number, family: number, action: number, flags: number) =>
     decode(
@@ -248,7 +248,7 @@ function nftEvent(type: number, family = 2, table = '', chain = '') {
     encodeAttribute(1, table),
     encodeAttribute(type === 3 ? 3 : 2, chain),
   ]
-  return nftEventOf({ type: 0xa00 | type, flags: 0, sequence: 0, payload: Buffer.concat(parts) })
+  return decodeNftEvent({ type: 0xa00 | type, flags: 0, sequence: 0, payload: Buffer.concat(parts) })
 }
 
 test("an nftables event concerns Skep's iptables rules, another firewall, or neither", () => {

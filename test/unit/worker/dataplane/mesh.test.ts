@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { planHost } from '../../../../src/worker/dataplane/plan/host.js'
-import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import { planMesh, listPortsToReserve, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
 import { allEntries, type DesiredRule } from '../../../../src/worker/dataplane/plan/desired.js'
 import { localAddresses } from '../../../../src/worker/dataplane/ports/local-addresses.js'
@@ -104,11 +104,11 @@ function inputOf({
 }
 
 const allHeld = (input: MeshInput): HeldPorts =>
-  new Map(portsOf(input).map((port) => [claimKey(port), ['0.0.0.0']]))
+  new Map(listPortsToReserve(input).map((port) => [claimKey(port), ['0.0.0.0']]))
 
 /** Returns the nftables rules of the host, followed by those of the gateway namespace. */
 const rulesOf = (input: MeshInput, held: HeldPorts) =>
-  planHost({ ...input, ports: portsOf(input), held }).nftables + planMesh(input).nftables
+  planHost({ ...input, ports: listPortsToReserve(input), held }).nftables + planMesh(input).nftables
 
 /** Evaluates routing rules for a mark as the kernel would. Returns the chosen table and the number of rules compared. */
 function follow(
@@ -193,7 +193,7 @@ test('new connections go to serving containers on non-simulated nodes that respo
     // This local task has no gateway endpoint yet.
     task(6, 1),
   ]
-  const [port] = portsOf(
+  const [port] = listPortsToReserve(
     inputOf({ nodes, tasks, gatewayEndpoints: [gatewayEndpoint('task1')], silent: ['node4'] }),
   )
   assert.deepEqual(port?.targets, ['172.18.0.3', '241.0.1.2'])
@@ -202,8 +202,11 @@ test('new connections go to serving containers on non-simulated nodes that respo
 test('a port that another program uses is not published', () => {
   const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)] })
   assert.match(rulesOf(input, allHeld(input)), /tcp \. 8080 : goto/)
-  assert.doesNotMatch(planHost({ ...input, ports: portsOf(input), held: new Map() }).nftables, /8080/)
-  const [port] = portsOf(input)
+  assert.doesNotMatch(
+    planHost({ ...input, ports: listPortsToReserve(input), held: new Map() }).nftables,
+    /8080/,
+  )
+  const [port] = listPortsToReserve(input)
   assert.ok(port)
   const partly = rulesOf(input, new Map([[claimKey(port), ['192.0.0.1']]]))
   assert.match(partly, /ip daddr \{ 192\.0\.0\.1 \} meta l4proto tcp dnat ip to 172\.18\.0\.2:8080/)
@@ -218,7 +221,7 @@ test('each port of a service can have its own addresses', () => {
   const publishAddr = ['eth0', '53/udp=127.0.0.2', '53/udp=::1', ':80=127.0.0.1', '8080=10.0.0.0/8']
   const ports = [port(53, 53), port(53, 53, 'udp'), port(30_000, 80), port(8080, 80)]
   const service = { ...web, ports, options: { ...web.options, publishAddr } }
-  const places = portsOf(inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)], service })).map(
+  const places = listPortsToReserve(inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)], service })).map(
     ({ at }) => at,
   )
   assert.deepEqual(places, [['eth0'], ['127.0.0.2', '::1'], ['127.0.0.1'], ['10.0.0.0/8']])
@@ -236,7 +239,7 @@ test('a service cannot inject rules', () => {
     options: { ...web.options, publishAddr: ['eth0" accept', '10.0.0.0/8 } accept'] },
   }
   const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)], service })
-  const [port, ...others] = portsOf(input)
+  const [port, ...others] = listPortsToReserve(input)
   assert.ok(port)
   assert.deepEqual([port.protocol, port.port, others], ['tcp', 8080, []])
   // As in skepd, only real addresses of the host can be reserved.

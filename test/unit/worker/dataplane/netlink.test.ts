@@ -4,7 +4,7 @@ import { constants } from 'node:os'
 import { test, type TestContext } from 'node:test'
 import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.js'
 import { sysctlEntry, type KernelOperation } from '../../../../src/worker/dataplane/netlink/entries.js'
-import { addLink, requestOf } from '../../../../src/worker/dataplane/netlink/requests.js'
+import { addLink, encodeRequest } from '../../../../src/worker/dataplane/netlink/requests.js'
 import { cFunction, libc, SystemCallError } from '../../../../src/env/libc.js'
 import {
   attributeIp,
@@ -57,7 +57,7 @@ test('an operation becomes the header and attributes that rtnetlink defines', ()
     [messageOf('addr del 10.0.0.1/24'), 21, 0, `02180000 05000000 08000200 ${ip4} 08000100 ${ip4}`],
     [messageOf('addr replace fd00::1/64'), 20, 0x500, `0a400200 05000000 14000200 ${ip6} 14000100 ${ip6}`],
     [
-      requestOf({ verb: 'set', entry: { kind: 'route', device: 'a', destination: '10.0.0.1/32' } }, 5),
+      encodeRequest({ verb: 'set', entry: { kind: 'route', device: 'a', destination: '10.0.0.1/32' } }, 5),
       24,
       0x500,
       `02200000 0053fd01 00000000 08000100 ${ip4} ${mainByDevice}`,
@@ -78,13 +78,13 @@ test('an operation becomes the header and attributes that rtnetlink defines', ()
     ],
     [messageOf(`fdb del ${mac} dst 10.0.0.1`), 29, 0, `07000000 05000000 c0000200 08000100 ${ip4} ${lladdr}`],
     [
-      requestOf({ verb: 'set', entry: { ...rule, family: 4, action: { table: 7 } } }, 0),
+      encodeRequest({ verb: 'set', entry: { ...rule, family: 4, action: { table: 7 } } }, 0),
       32,
       0x600,
       `02000000 00000001 00000000 ${match} 08000f00 07000000`,
     ],
     [
-      requestOf({ verb: 'delete', entry: { ...rule, family: 6, action: { goto: 7 }, not: true } }, 0),
+      encodeRequest({ verb: 'delete', entry: { ...rule, family: 6, action: { goto: 7 }, not: true } }, 0),
       33,
       0,
       `0a000000 00000002 02000000 ${match} 08000400 07000000`,
@@ -235,7 +235,7 @@ test('operations continue after a failure, and each error names its operation', 
   )
   assert.deepEqual(
     kernel.requests.filter(({ type }) => type !== 18).map(({ payload }) => payload),
-    operations.slice(1).map((operation) => requestOf(operation, 5).payload),
+    operations.slice(1).map((operation) => encodeRequest(operation, 5).payload),
   )
   assert.equal(kernel.requests.filter(({ type }) => type === 18).length, 2)
   await hostKernel.change(undefined, [])

@@ -3,7 +3,7 @@ import type { ConntrackEntry, Tuple } from '../../../../src/worker/dataplane/net
 import {
   operationText,
   sysctlEntry,
-  textOf,
+  describeEntry,
   type Link,
   type KernelOperation,
 } from '../../../../src/worker/dataplane/netlink/entries.js'
@@ -38,7 +38,7 @@ export class ScriptedKernel extends ScriptedPrograms implements Kernel {
   addLink(namespace: string | undefined, link: Link): Promise<void> {
     const { mtu, peer } = link.kind === 'veth' ? link : {}
     const pair = peer === undefined ? '' : ` mtu ${mtu} peer ${Object.values(peer).join(' ')}`
-    return this.#record(namespace, `add ${textOf({ kind: 'link', device: link.name, link })}${pair}`)
+    return this.#record(namespace, `add ${describeEntry({ kind: 'link', device: link.name, link })}${pair}`)
   }
 
   deleteLink(namespace: string | undefined, name: string): Promise<void> {

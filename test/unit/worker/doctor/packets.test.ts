@@ -6,7 +6,7 @@ import { nodeProbes } from '../../../../src/worker/doctor/packets/plan.js'
 import type { ProbeGoal, PathProbeResult } from '../../../../src/worker/doctor/packets/probe.js'
 import { legacyRule } from '../../../../src/worker/doctor/packets/rules.js'
 import type { PacketEnd } from '../../../../src/worker/doctor/packets/tracer.js'
-import { verdictOf } from '../../../../src/worker/doctor/packets/verdicts.js'
+import { toVerdict } from '../../../../src/worker/doctor/packets/verdicts.js'
 import { endpoint, networkTable, networkTables } from '../../../lib/fakes/network-tables.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
@@ -27,7 +27,7 @@ const rule = { program: 'iptables', table: 'filter', chain: 'INPUT' } as const
 
 function judge(goal: ProbeGoal, fields: Partial<PathProbeResult>) {
   const packets = [{ namespace: '/ns', protocol: 'icmp', address: '10.0.0.254' }] as const
-  return verdictOf({ probe: { goal, target: 'T', packets }, outcome: 'lost', bytes: 1450, ...fields })
+  return toVerdict({ probe: { goal, target: 'T', packets }, outcome: 'lost', bytes: 1450, ...fields })
 }
 
 test('a router that answers no one is neither ok nor a fault', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import { compareVersions } from '../../../../src/model/api-version.js'
-import { containerRootOf } from '../../../../src/worker/engine/docker/facts.js'
+import { getContainerRoot } from '../../../../src/worker/engine/docker/facts.js'
 import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
@@ -150,8 +150,8 @@ for (const [what, versions, text] of [
 test('the host user of container root is read from an engine with user namespaces', () => {
   const DockerRootDir = '/var/lib/docker/165536.165537'
   const SecurityOptions = ['name=seccomp,profile=default', 'name=userns']
-  assert.deepEqual(containerRootOf({ DockerRootDir, SecurityOptions }), { uid: 165536, gid: 165537 })
+  assert.deepEqual(getContainerRoot({ DockerRootDir, SecurityOptions }), { uid: 165536, gid: 165537 })
   for (const info of [{}, { DockerRootDir }, { DockerRootDir: '/var/lib/docker', SecurityOptions: null }]) {
-    assert.deepEqual(containerRootOf(info), { uid: 0, gid: 0 })
+    assert.deepEqual(getContainerRoot(info), { uid: 0, gid: 0 })
   }
 })

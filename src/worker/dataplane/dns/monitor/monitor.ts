@@ -11,7 +11,7 @@ import type { DnsSandbox } from '../config.js'
 import type { DialRequest, DialResponse, MonitorStatus } from '../protocol.js'
 import { dnsPort, forwarderAddress } from './redirect.js'
 import { ServedSandbox, type SandboxTools } from './sandbox.js'
-import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
+import { listAddresses, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 
 const engineResolver: UpstreamServer = { address: resolverAddress, from: 'sandbox' }
 
@@ -105,7 +105,7 @@ export class DnsMonitor {
   async #dial(request: DialRequest): Promise<ChannelMessage<DialResponse>> {
     const sandbox = this.#sandboxes.get(request.sandbox)?.desired
     if (sandbox === undefined) throw new Error('unknown sandbox')
-    const upstreams = upstreamsOf(sandbox, {
+    const upstreams = listUpstreams(sandbox, {
       hostServers: hostResolvers(),
       hasLocalNetwork: sandbox.isInternal && (await hasLocalNetwork(sandbox)),
     })
@@ -113,7 +113,7 @@ export class DnsMonitor {
     if (upstream === undefined) throw new Error('no upstream server')
     const { address, from } = upstream
     const namespace = from === 'host' ? hostNamespace : sandbox.path
-    const localAddress = sourceFor(address)
+    const localAddress = chooseSourceAddress(address)
     const isReusable =
       request.transport === 'udp' &&
       localAddress === forwarderAddress &&
@@ -140,13 +140,13 @@ export function hostResolvers(path = '/etc/resolv.conf'): readonly string[] {
   return servers.length > 0 ? servers.slice(0, 3) : ['127.0.0.1']
 }
 
-function sourceFor(address: string): string {
+function chooseSourceAddress(address: string): string {
   if (address === resolverAddress) return forwarderAddress
   return isIPv6(address) ? '::' : '0.0.0.0'
 }
 
 async function hasLocalNetwork({ path, addresses }: DnsSandbox): Promise<boolean> {
-  return (await addressesIn(path)).some((address) => !addresses.includes(address))
+  return (await listAddresses(path)).some((address) => !addresses.includes(address))
 }
 
 /** A DNS server to which queries for names outside the swarm are forwarded. */
@@ -170,7 +170,7 @@ interface UpstreamFacts {
  * networks and honours `--dns`, `daemon.json` and the host's settings. It is not used for a container that has only
  * internal networks, because it could leak queries to the outside through the host's namespace.
  */
-export function upstreamsOf(sandbox: DnsSandbox, facts: UpstreamFacts): readonly UpstreamServer[] {
+export function listUpstreams(sandbox: DnsSandbox, facts: UpstreamFacts): readonly UpstreamServer[] {
   const { hasEngineResolver, isInternal, servers } = sandbox
   if (hasEngineResolver && (!isInternal || facts.hasLocalNetwork)) return [engineResolver]
   const chosen = servers.filter((address) => address !== resolverAddress)

@@ -28,7 +28,7 @@ function inNamespace<T>(path: string, work: () => T | Promise<T>): Promise<T> {
 }
 
 /** The IPv4 addresses of a namespace, except those on its loopback device. */
-export async function addressesIn(namespace: string): Promise<readonly string[]> {
+export async function listAddresses(namespace: string): Promise<readonly string[]> {
   return Object.values(await inNamespace(namespace, networkInterfaces))
     .flatMap((addresses = []) => addresses)
     .filter(({ family, internal }) => family === 'IPv4' && !internal)

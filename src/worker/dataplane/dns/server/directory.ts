@@ -30,15 +30,15 @@ interface OwnNames {
 
 /** Builds the DNS lookup tables for a zone. The result is cached, because zones are immutable. */
 export const directoryOf = memoize((zone: Zone): Directory => ({
-  ...namesIn(zone),
-  pointers: pointersIn(zone),
+  ...indexNames(zone),
+  pointers: indexPointers(zone),
 }))
 
-function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
+function indexNames({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
   const ofContainers = new Map<string, DataPathEndpoint[]>()
   const ofServices = new Map<string, DataPathEndpoint[]>()
   for (const endpoint of endpoints) {
-    for (const name of namesOf(endpoint)) push(ofContainers, name, endpoint)
+    for (const name of listNames(endpoint)) push(ofContainers, name, endpoint)
     if (endpoint.serviceId !== undefined) push(ofServices, endpoint.serviceId, endpoint)
   }
 
@@ -48,7 +48,7 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
   for (const service of services) {
     const tasks = ofServices.get(service.id) ?? []
     const started = tasks.filter(({ serving, phase }) => serving || phase === 'started')
-    const names = namesOf(service)
+    const names = listNames(service)
     for (const name of names) {
       const named = started.filter((task) => hasAlias(task, name))
       push(addresses, `tasks.${name}`, ...named.flatMap((task) => task.addresses))
@@ -103,7 +103,7 @@ function containerAddresses(containers: readonly DataPathEndpoint[]): string[] {
   return (serving.length > 0 ? serving : containers).flatMap((container) => container.addresses)
 }
 
-function pointersIn(zone: Zone) {
+function indexPointers(zone: Zone) {
   const pointers = new Map<string, string>()
   for (const { names, addresses } of zone.endpoints) {
     const [name] = names
@@ -117,7 +117,7 @@ function hasAlias({ missingAliases = [] }: DataPathEndpoint, name: string): bool
   return !missingAliases.some((alias) => alias.toLowerCase() === name)
 }
 
-function namesOf({ names }: { readonly names: readonly string[] }): Set<string> {
+function listNames({ names }: { readonly names: readonly string[] }): Set<string> {
   return new Set(names.map((name) => name.toLowerCase()))
 }
 

@@ -6,7 +6,14 @@ import { SerialQueue } from '../../../../env/serial-queue.js'
 import type { ChannelMessage } from '../channel.js'
 import type { DialRequest, DialResponse, DnsTransport } from '../protocol.js'
 import { takeDatagrams, type Datagrams } from './datagrams.js'
-import { codeOf, errorResponse, isResponseTo, maxTcpLength, rcode, type DnsQuery } from './messages.js'
+import {
+  getResponseCode,
+  errorResponse,
+  isResponseTo,
+  maxTcpLength,
+  rcode,
+  type DnsQuery,
+} from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
 /**
@@ -117,7 +124,7 @@ export class DnsForwarder {
 
 /** False for SERVFAIL and REFUSED, after which another server is worth trying. NXDOMAIN is final, as in libnetwork. */
 function isUseful(outcome: Outcome): outcome is Buffer {
-  const code = Buffer.isBuffer(outcome) ? codeOf(outcome) : rcode.serverFailure
+  const code = Buffer.isBuffer(outcome) ? getResponseCode(outcome) : rcode.serverFailure
   return code !== rcode.serverFailure && code !== rcode.refused
 }
 

@@ -79,13 +79,13 @@ export function readQuery(message: Buffer): DnsQuery | Buffer | undefined {
   return {
     name: labels.join('.').toLowerCase(),
     type: type ?? 'other',
-    udpSize: udpSizeIn(message.subarray(end)),
+    udpSize: getUdpSize(message.subarray(end)),
     head: message.subarray(0, end),
   }
 }
 
 /** Returns the client's maximum UDP size, which an OPT record (RFC 6891) stores in its class field. */
-function udpSizeIn(record: Buffer): number {
+function getUdpSize(record: Buffer): number {
   const isOpt = record.length >= 5 && record[0] === 0 && record.readUInt16BE(1) === optType
   return isOpt ? Math.min(Math.max(record.readUInt16BE(3), minUdpSize), maxUdpSize) : minUdpSize
 }
@@ -171,4 +171,4 @@ export function isResponseTo(query: Buffer, message: Buffer): boolean {
   )
 }
 
-export const codeOf = (response: Buffer): number => response.readUInt16BE(2) & 0xf
+export const getResponseCode = (response: Buffer): number => response.readUInt16BE(2) & 0xf

@@ -61,7 +61,7 @@ function pointer(zones: readonly Zone[], name: string): Resolution {
 
 /** A name of the client's own stack wins even while it has no containers, or `db` would lead to another stack's data. */
 function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
-  const own = search(ownStackIn(zones, taskId), taskId, name)
+  const own = search(filterOwnStack(zones, taskId), taskId, name)
   return own === 'unknown' ? search(zones, taskId, name) : own
 }
 
@@ -107,7 +107,7 @@ function shuffle(addresses: string[], env: Pick<Env, 'randomInt'>): readonly str
 }
 
 /** Returns the parts of the zones that belong to a task's stack, in the same order. Empty if the task has no stack. */
-function ownStackIn(zones: readonly Zone[], taskId: string): readonly Zone[] {
+function filterOwnStack(zones: readonly Zone[], taskId: string): readonly Zone[] {
   return zones.flatMap((zone) => partsByTask(zone).get(taskId) ?? [])
 }
 

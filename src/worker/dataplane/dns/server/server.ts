@@ -55,7 +55,7 @@ export class DnsServer {
     this.#forwarders.delete(sandbox)
   }
 
-  #clientOf(path: string): DnsClient {
+  #getClient(path: string): DnsClient {
     const known = this.#clients.get(path)
     if (known !== undefined) return known
     const { taskId, links, networkIds = [] } = this.#state.sandboxes.get(path) ?? {}
@@ -74,7 +74,7 @@ export class DnsServer {
         reply(query)
         return
       }
-      const resolution = resolve(this.#clientOf(sandbox), query, this.#env)
+      const resolution = resolve(this.#getClient(sandbox), query, this.#env)
       if (resolution === 'unknown') forwarder.forward(transport, query, message, reply)
       else if (resolution === 'absent') reply(errorResponse(query, rcode.nameError))
       else if (resolution === 'unavailable') reply(errorResponse(query, rcode.serverFailure))

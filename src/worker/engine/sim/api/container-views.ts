@@ -2,7 +2,7 @@ import { formatTime } from '../../../../model/text/time.js'
 import { defaultRetries, type ContainerCreateBody } from '../../types.js'
 import type { SimulatedPort, SimContainer } from '../container.js'
 import type { SimWorld } from '../world.js'
-import { endpointsOf } from './endpoint-views.js'
+import { describeEndpoints } from './endpoint-views.js'
 
 /** Renders simulated containers in the JSON formats of Docker's API. */
 
@@ -23,12 +23,12 @@ export function containerStatus(container: SimContainer, nowMs: number): string 
   }
 }
 
-function networkModeOf(body: ContainerCreateBody): string {
+function getNetworkMode(body: ContainerCreateBody): string {
   const mode = body.HostConfig?.NetworkMode ?? ''
   return mode === '' || mode === 'default' ? 'bridge' : mode
 }
 
-function mountsOf(world: SimWorld, container: SimContainer, body: ContainerCreateBody): object[] {
+function describeMounts(world: SimWorld, container: SimContainer, body: ContainerCreateBody): object[] {
   const mounts = (body.HostConfig?.Mounts ?? []).filter(({ Type }) => Type !== 'tmpfs')
   let volumeIndex = 0
   return mounts.map(({ Type, Source = '', Target, ReadOnly = false }) => {
@@ -71,9 +71,9 @@ export function containerSummary(world: SimWorld, container: SimContainer, nowMs
     Labels: spec.labels,
     State: container.state,
     Status: containerStatus(container, nowMs),
-    HostConfig: { NetworkMode: networkModeOf(body) },
-    NetworkSettings: { Networks: endpointsOf(world, container, body) },
-    Mounts: mountsOf(world, container, body),
+    HostConfig: { NetworkMode: getNetworkMode(body) },
+    NetworkSettings: { Networks: describeEndpoints(world, container, body) },
+    Mounts: describeMounts(world, container, body),
   }
 }
 
@@ -137,7 +137,7 @@ export function containerInspect(world: SimWorld, container: SimContainer): obje
       NetworkMode: host?.NetworkMode === undefined || host.NetworkMode === '' ? 'default' : host.NetworkMode,
     },
     GraphDriver: { Name: 'simulated', Data: {} },
-    Mounts: mountsOf(world, container, body),
+    Mounts: describeMounts(world, container, body),
     Config: {
       ...config,
       Hostname:
@@ -160,7 +160,7 @@ export function containerInspect(world: SimWorld, container: SimContainer): obje
       IPPrefixLen: 0,
       Gateway: '',
       MacAddress: '',
-      Networks: endpointsOf(world, container, body),
+      Networks: describeEndpoints(world, container, body),
     },
   }
 }

@@ -17,7 +17,7 @@ import {
 } from './response.js'
 import { containerInspect, containerSummary } from './container-views.js'
 import { readCreateBody } from './create-body.js'
-import { filtersOf, nameMatches } from './filters.js'
+import { parseFilters, nameMatches } from './filters.js'
 
 const listFilters = [
   'ancestor',
@@ -45,7 +45,7 @@ export function mustFind(world: SimWorld, id: string): SimContainer {
 
 /** `GET /containers/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, listFilters)
+  const filters = parseFilters(query, listFilters)
   // The engine is not in swarm mode, so it considers no container a task.
   if (filters.flag('is-task') === true) return json([])
   const limit = Number(query.get('limit') ?? 0)
@@ -138,18 +138,18 @@ function checkNetworks({ networks }: SimWorld, { spec }: SimContainer): void {
 export async function stop(world: SimWorld, { ref, query }: SimRequest): Promise<SimResponse> {
   const container = mustFind(world, ref)
   if (container.state !== 'running') return notModified
-  await container.stop(timeoutOf(query))
+  await container.stop(parseTimeout(query))
   return noContent
 }
 
 export async function restart(world: SimWorld, { ref, query }: SimRequest): Promise<SimResponse> {
   const container = mustFind(world, ref)
-  await container.stop(timeoutOf(query))
+  await container.stop(parseTimeout(query))
   await container.start()
   return noContent
 }
 
-function timeoutOf(query: URLSearchParams): number | undefined {
+function parseTimeout(query: URLSearchParams): number | undefined {
   const text = query.get('t')
   return text === null || text === '' || !Number.isInteger(Number(text)) ? undefined : Number(text)
 }
@@ -262,7 +262,7 @@ export function timestampMs(text: string): number | undefined {
 
 /** `POST /containers/prune` */
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['label', 'label!', 'until'])
+  const filters = parseFilters(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world
     .containers()

@@ -39,7 +39,7 @@ function addressing(
 }
 
 /** The endpoints of a container, by network, as `GET /containers/{id}/json` shows them. */
-export function endpointsOf(
+export function describeEndpoints(
   world: SimWorld,
   container: SimContainer,
   { NetworkingConfig: networking }: ContainerCreateBody,
@@ -63,7 +63,7 @@ export function endpointsOf(
 }
 
 /** Returns one entry of `Containers` in `GET /networks/{id}`. */
-export function memberOf(network: SimNetwork, container: SimContainer): object {
+export function describeMember(network: SimNetwork, container: SimContainer): object {
   const settings = ownValue(container.spec.body().NetworkingConfig?.EndpointsConfig, network.name) ?? {}
   const { EndpointID, MacAddress, IPAddress, IPPrefixLen } = addressing(network, container, settings)
   return {

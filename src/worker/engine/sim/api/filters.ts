@@ -2,7 +2,7 @@ import { tryOr } from '../../../../env/expected-errors.js'
 import { Filters } from '../../../../model/filters.js'
 
 /** Parses a request's filters. See `Filters.parse`. */
-export function filtersOf(query: URLSearchParams, accepted: readonly string[]): Filters {
+export function parseFilters(query: URLSearchParams, accepted: readonly string[]): Filters {
   return Filters.parse({ filters: query.get('filters') ?? '' }, accepted)
 }
 

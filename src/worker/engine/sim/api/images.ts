@@ -3,7 +3,7 @@ import { formatTime } from '../../../../model/text/time.js'
 import { familiarReference, simDigest, simImageSizeBytes, type SimImage } from '../images.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, jsonLine, type SimResponse, type SimRequest } from './response.js'
-import { filtersOf } from './filters.js'
+import { parseFilters } from './filters.js'
 
 function mustFind(world: SimWorld, name: string): SimImage {
   const image = world.images.find(name)
@@ -13,7 +13,7 @@ function mustFind(world: SimWorld, name: string): SimImage {
 
 /** `GET /images/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['before', 'dangling', 'label', 'reference', 'since'])
+  const filters = parseFilters(query, ['before', 'dangling', 'label', 'reference', 'since'])
   const images = world.images
     .list()
     .filter(({ tags }) => filters.flag('dangling') !== true || tags.length === 0)
@@ -109,7 +109,7 @@ export function remove(world: SimWorld, { ref: name, query }: SimRequest): SimRe
 
 /** `POST /images/prune` */
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['dangling', 'label', 'label!', 'until'])
+  const filters = parseFilters(query, ['dangling', 'label', 'label!', 'until'])
   const all = filters.flag('dangling') === false
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.images

@@ -3,8 +3,8 @@ import { formatTime } from '../../../../model/text/time.js'
 import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
 import { json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'
-import { memberOf } from './endpoint-views.js'
-import { filtersOf, nameMatches } from './filters.js'
+import { describeMember } from './endpoint-views.js'
+import { parseFilters, nameMatches } from './filters.js'
 
 function users(world: SimWorld, network: SimNetwork) {
   return world.usersOfNetwork(network).filter(({ state }) => state === 'running')
@@ -41,7 +41,7 @@ function mustFind(world: SimWorld, text: string): SimNetwork {
 }
 
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
+  const filters = parseFilters(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
   const dangling = filters.flag('dangling')
   const networks = world.networks
     .list()
@@ -61,7 +61,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
 export function inspect(world: SimWorld, { ref }: SimRequest): SimResponse {
   const network = mustFind(world, ref)
   const containers = Object.fromEntries(
-    users(world, network).map((container) => [container.id, memberOf(network, container)]),
+    users(world, network).map((container) => [container.id, describeMember(network, container)]),
   )
   return json(view(network, containers))
 }
@@ -103,7 +103,7 @@ export function remove(world: SimWorld, { ref }: SimRequest): SimResponse {
 }
 
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['label', 'label!', 'until'])
+  const filters = parseFilters(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.networks
     .list()

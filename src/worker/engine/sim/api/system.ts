@@ -7,7 +7,7 @@ import { simEngineVersion, type SimWorld } from '../world.js'
 import { json, jsonLine, text, type SimResponse, type SimRequest } from './response.js'
 import { containerSummary } from './container-views.js'
 import { timestampMs } from './containers.js'
-import { filtersOf } from './filters.js'
+import { parseFilters } from './filters.js'
 import * as images from './images.js'
 import * as volumes from './volumes.js'
 
@@ -131,7 +131,7 @@ const objectKeys = [
 
 /** `GET /events`. Streams buffered events from `since` on, then new events until `until`, or forever. */
 export function events(world: SimWorld, { query, signal }: SimRequest): SimResponse {
-  const filters = filtersOf(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
+  const filters = parseFilters(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
   const sinceMs = timestampMs(query.get('since') ?? '')
   const untilMs = timestampMs(query.get('until') ?? '')
   const passes = (event: EngineEvent) => matches(filters, event)

@@ -4,7 +4,7 @@ import type { SimVolume } from '../volumes.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'
 import { volumeMountpoint } from './container-views.js'
-import { filtersOf } from './filters.js'
+import { parseFilters } from './filters.js'
 
 function view(volume: SimVolume): object {
   return {
@@ -25,7 +25,7 @@ function mustFind(world: SimWorld, name: string): SimVolume {
 }
 
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['dangling', 'driver', 'label', 'name'])
+  const filters = parseFilters(query, ['dangling', 'driver', 'label', 'name'])
   const dangling = filters.flag('dangling')
   const volumes = world.volumes
     .list()
@@ -68,7 +68,7 @@ export function remove(world: SimWorld, { ref: name, query }: SimRequest): SimRe
 }
 
 export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
-  const filters = filtersOf(query, ['all', 'label', 'label!'])
+  const filters = parseFilters(query, ['all', 'label', 'label!'])
   const all = filters.flag('all') === true
   const gone = world.volumes
     .list()

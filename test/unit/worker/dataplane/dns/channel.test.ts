@@ -3,7 +3,7 @@ import { ChildProcess } from 'node:child_process'
 import { Socket } from 'node:net'
 import { test } from 'node:test'
 import { Channel } from '../../../../../src/worker/dataplane/dns/channel.js'
-import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
+import { listUpstreams } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 
 /** Returns both ends of an IPC channel. */
 function connected(): readonly [ChildProcess, ChildProcess] {
@@ -50,7 +50,7 @@ test("a container of internal networks never uses the host's resolvers", () => {
       isInternal,
       servers,
     }
-    return upstreamsOf(sandbox, { hostServers: ['::9'], hasLocalNetwork }).map(
+    return listUpstreams(sandbox, { hostServers: ['::9'], hasLocalNetwork }).map(
       ({ address, from }) => `${address} ${from}`,
     )
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
+import { listUpstreams } from '../../../../../src/worker/dataplane/dns/monitor/monitor.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../../../../../src/worker/dataplane/local-endpoint.js'
 import { emptyDnsConfig, planDns, type DnsInput } from '../../../../../src/worker/dataplane/dns/config.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
@@ -66,7 +66,9 @@ test('an announced task counts as started once it is attached, unless it is drai
 test('external names go to the engine, the user’s servers or the host’s, but never leave internal networks', () => {
   const upstreams = (ids: readonly string[], rest: Partial<LocalEndpoint>, hasLocalNetwork = false) =>
     plan(ids.map((id) => local('a', id, rest)))
-      .sandboxes.flatMap((sandbox) => upstreamsOf(sandbox, { hostServers: ['127.0.0.53'], hasLocalNetwork }))
+      .sandboxes.flatMap((sandbox) =>
+        listUpstreams(sandbox, { hostServers: ['127.0.0.53'], hasLocalNetwork }),
+      )
       .map(({ address, from }) => `${address} from ${from}`)
   const [open, internal] = [
     ['vault', 'web', gatewayNetworkId],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decode, encode, type RecordType } from 'dns-packet'
 import {
-  codeOf,
+  getResponseCode,
   errorResponse,
   rcode,
   readQuery,
@@ -72,7 +72,7 @@ test('malformed queries get an error, and responses are ignored', () => {
     message('a.'.repeat(128)),
   ]
   for (const result of malformed.map(readQuery))
-    assert.equal(Buffer.isBuffer(result) && codeOf(result), rcode.formatError)
+    assert.equal(Buffer.isBuffer(result) && getResponseCode(result), rcode.formatError)
   assert.equal(readQuery(errorResponse(queryIn(good), rcode.refused)), undefined)
 })
 
@@ -104,7 +104,7 @@ test('a query is accepted up to each limit of the format, and refused beyond it'
     ['MX', message('web', 'MX'), 'MX'],
   ] as const) {
     const result = readQuery(bytes)
-    assert.equal(Buffer.isBuffer(result) ? codeOf(result) : result?.type, expected, what)
+    assert.equal(Buffer.isBuffer(result) ? getResponseCode(result) : result?.type, expected, what)
   }
 })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { zoneOf } from '../../../../../src/worker/dataplane/dns/config.js'
+import { buildZone } from '../../../../../src/worker/dataplane/dns/config.js'
 import type { DnsQuery } from '../../../../../src/worker/dataplane/dns/server/messages.js'
 import { resolve, type DnsClient } from '../../../../../src/worker/dataplane/dns/server/resolve.js'
 import type { NetworkTable } from '../../../../../src/model/networks/data-path.js'
@@ -13,7 +13,7 @@ const ask = (
   name: string,
   type: DnsQuery['type'] = 'A',
   client?: Partial<DnsClient>,
-) => resolve({ zones: networks.map((table) => zoneOf(table)), ...client }, { name, type }, env)
+) => resolve({ zones: networks.map((table) => buildZone(table)), ...client }, { name, type }, env)
 const askSorted = (
   networks: readonly NetworkTable[],
   name: string,

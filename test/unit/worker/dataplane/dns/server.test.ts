@@ -8,10 +8,10 @@ import { test, type TestContext } from 'node:test'
 import { decode, encode, streamDecode, streamEncode } from 'dns-packet'
 import { splitIntoChunks } from '../../../../../src/env/chunks.js'
 import { diffDns } from '../../../../../src/worker/dataplane/dns/change.js'
-import { emptyDnsConfig, zoneOf, type DnsSandbox } from '../../../../../src/worker/dataplane/dns/config.js'
+import { emptyDnsConfig, buildZone, type DnsSandbox } from '../../../../../src/worker/dataplane/dns/config.js'
 import { takeDatagrams } from '../../../../../src/worker/dataplane/dns/server/datagrams.js'
 import { DnsForwarder, type DialUpstream } from '../../../../../src/worker/dataplane/dns/server/forwarder.js'
-import { codeOf, rcode, readQuery } from '../../../../../src/worker/dataplane/dns/server/messages.js'
+import { getResponseCode, rcode, readQuery } from '../../../../../src/worker/dataplane/dns/server/messages.js'
 import { DnsServer, serveUdp } from '../../../../../src/worker/dataplane/dns/server/server.js'
 import { readFrames } from '../../../../../src/worker/dataplane/dns/server/tcp-frames.js'
 import { eventually } from '../../../../lib/eventually.js'
@@ -50,7 +50,7 @@ async function aServer(t: TestContext, dial: DialUpstream = noUpstream) {
     servers: [],
     isInternal: false,
   }
-  server.change(diffDns(emptyDnsConfig, { zones: [zoneOf(table)], sandboxes: [sandbox] }))
+  server.change(diffDns(emptyDnsConfig, { zones: [buildZone(table)], sandboxes: [sandbox] }))
   const tcp = await listening()
   const [udp, client] = [createSocket('udp4').bind(0, '127.0.0.1'), createSocket('udp4')]
   await once(udp, 'listening')
@@ -77,8 +77,8 @@ test('the server responds over UDP and TCP, and only TCP carries a long response
   assert.equal(decode(await overUdp('db')).answers?.length, 1)
   assert.equal(decode(await overUdp('many')).flag_tc, true)
   assert.equal(streamDecode(await overTcp('many')).answers?.length, 40)
-  assert.equal(codeOf(await overUdp('idle')), rcode.nameError)
-  assert.equal(codeOf(await overUdp('example.org')), rcode.serverFailure)
+  assert.equal(getResponseCode(await overUdp('idle')), rcode.nameError)
+  assert.equal(getResponseCode(await overUdp('example.org')), rcode.serverFailure)
 })
 
 test('a query goes to the next upstream server if one is down or refuses it', async (t) => {
@@ -94,7 +94,7 @@ test('a query goes to the next upstream server if one is down or refuses it', as
     t.after(() => upstream.close())
     return { body, socket: connect(portOf(upstream), '127.0.0.1') }
   })
-  assert.equal(codeOf((await overTcp('example.org')).subarray(2)), rcode.nameError)
+  assert.equal(getResponseCode((await overTcp('example.org')).subarray(2)), rcode.nameError)
 })
 
 test('a TCP connection ends when it is idle, sends too long a query, or loses its container', async (t) => {
@@ -123,7 +123,7 @@ test('a container gets one UDP socket at a time, and its queries beyond 1,024 ar
     const codes: number[] = []
     const forwarder = new DnsForwarder(new SimulatedEnv(), 's', () => new Promise(() => void dials++))
     for (let count = 0; count < 1025; count++)
-      forwarder.forward(transport, query, message, (response) => codes.push(codeOf(response)))
+      forwarder.forward(transport, query, message, (response) => codes.push(getResponseCode(response)))
     await settle()
     assert.deepEqual([dials, codes], [expected, [rcode.refused]])
   }
@@ -141,8 +141,8 @@ test("a change applies to the container's next query, and a missing zone fails s
   )
   change({ links: ['many:other', 'db:alias'], networkIds: ['missing', 'net'] })
   assert.equal(decode(await overUdp('alias')).answers?.length, 1)
-  assert.deepEqual([codeOf(await overUdp('web')), dial.mock.callCount()], [rcode.serverFailure, 1])
-  assert.equal(codeOf(await overUdp('idle')), rcode.nameError)
+  assert.deepEqual([getResponseCode(await overUdp('web')), dial.mock.callCount()], [rcode.serverFailure, 1])
+  assert.equal(getResponseCode(await overUdp('idle')), rcode.nameError)
 })
 
 test('a malformed query gets an error, and a response gets nothing', async (t) => {
@@ -150,7 +150,7 @@ test('a malformed query gets an error, and a response gets nothing', async (t) =
   const response = { ...question('db'), type: 'response' } as const
   for (const message of [encode(response), encode(question('db')).subarray(0, 14)])
     client.send(message, port, '127.0.0.1')
-  assert.equal(codeOf((await once(client, 'message'))[0] as Buffer), rcode.formatError)
+  assert.equal(getResponseCode((await once(client, 'message'))[0] as Buffer), rcode.formatError)
   const frames = Buffer.concat([streamEncode(response), streamEncode(question('db'))])
   assert.equal((await buffer(connect(portOf(tcp), '127.0.0.1').end(frames))).length, 0)
 })
@@ -226,7 +226,7 @@ function aForwarder(t: TestContext, dial: DialUpstream) {
       const message = encode({ ...question(name), id })
       const query = readQuery(message)
       assert.ok(query !== undefined && !Buffer.isBuffer(query))
-      forwarder.forward('udp', query, message, (response) => resolve(codeOf(response)))
+      forwarder.forward('udp', query, message, (response) => resolve(getResponseCode(response)))
     })
   return { env, forwarder, ask }
 }

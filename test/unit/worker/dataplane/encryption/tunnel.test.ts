@@ -5,7 +5,7 @@ import { ProgramError } from '../../../../../src/worker/dataplane/apply/programs
 import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
 import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import type { DataPathNode, NetworkTables } from '../../../../../src/model/networks/data-path.js'
-import { keyPairOf, peerChanges } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
+import { deriveKeyPair, peerChanges } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { ScriptedKernel } from '../scripted-kernel.js'
@@ -97,7 +97,10 @@ test('the device gets its key, its port and its peers', async () => {
   await tunnel.update(input(tablesWith('a=')))
   assert.deepEqual([...host.devices.keys()], ['skwg0'])
   const { key, port, peers } = host.devices.get('skwg0') ?? assert.fail()
-  assert.deepEqual([keyPairOf(key).publicKey, port, [...peers.keys()]], [tunnel.publicKey, '51820', ['a=']])
+  assert.deepEqual(
+    [deriveKeyPair(key).publicKey, port, [...peers.keys()]],
+    [tunnel.publicKey, '51820', ['a=']],
+  )
   assert.ok(!host.commands.some((line) => line.includes(key)), 'the private key is no argument')
 
   host.commands.length = 0
@@ -127,7 +130,7 @@ test('the next skepd continues with the key of the device', async () => {
 test('a retired key stays on the device until the managers list its successor', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
-  const onDevice = () => keyPairOf(host.devices.get('skwg0')?.key ?? '').publicKey
+  const onDevice = () => deriveKeyPair(host.devices.get('skwg0')?.key ?? '').publicKey
   const old = tunnel.publicKey ?? ''
   await tunnel.update(input(tablesWith('a=', { publicKey: old })))
   assert.equal(tunnel.publicKey, old)
