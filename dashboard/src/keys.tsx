@@ -20,7 +20,7 @@ export function listenToKeys(): void {
     }
     const writes = target instanceof HTMLElement && target.closest('input, textarea, dialog, .shell') !== null
     if (writes || ctrlKey || metaKey || altKey) return
-    const page = timeStamp < goUntil ? pages.find((one) => one.key === key) : undefined
+    const page = timeStamp < goUntil ? pages.find((page) => page.key === key) : undefined
     goUntil = key === 'g' ? timeStamp + chordMs : 0
     if (page !== undefined) navigate(page.path)
     else if (key === '/') focusFilter(event)

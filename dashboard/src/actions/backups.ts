@@ -13,13 +13,13 @@ export function backUp(service = ''): Action {
     preview: async () => {
       const { backups } = await call('GET /skep/v1/backups')
       const chosen = backups.filter(
-        (one) => one.mode !== undefined && ['', getServiceName(one)].includes(service),
+        (backup) => backup.mode !== undefined && ['', getServiceName(backup)].includes(service),
       )
       const present = chosen.filter(({ lost }) => lost.length === 0)
       const missing = chosen.filter(({ lost }) => lost.length > 0)
       return {
         notes: [
-          ...present.map((one) => `Saves ${volumesText(one)} on ${one.hostname}.`),
+          ...present.map((backup) => `Saves ${volumesText(backup)} on ${backup.hostname}.`),
           'Saves the state of the swarm.',
         ],
         warnings: [

@@ -24,7 +24,9 @@ export const services = computed(() =>
   [...tables.service.value.values()].sort((a, b) => byName(serviceName(a), serviceName(b))),
 )
 export const servicesByStack = computed(() => group(services.value, getStackName))
-export const serviceNamed = computed(() => new Map(services.value.map((one) => [serviceName(one), one])))
+export const serviceNamed = computed(
+  () => new Map(services.value.map((service) => [serviceName(service), service])),
+)
 /** The names of the services that have an open problem. */
 export const troubled = computed(
   () =>
@@ -35,7 +37,7 @@ export const troubled = computed(
 /** The number of open problems. It leaves out running updates and deployments, because nobody has to act on them. */
 export const problemCount = computed(() => {
   const { problems = [], services: states = [] } = swarm.value ?? {}
-  const updating = new Set(states.flatMap((one) => (one.state === 'updating' ? one.serviceName : [])))
+  const updating = new Set(states.flatMap((state) => (state.state === 'updating' ? state.serviceName : [])))
   return problems.filter(({ kind, services: [name = ''] }) =>
     kind === 'service' ? !updating.has(name) : getTraits(kind).needsAction,
   ).length

@@ -127,8 +127,8 @@ async function listAll(isWanted: () => boolean): Promise<void> {
     call('GET /volumes'),
   ])
   if (!isWanted()) return
-  const clusterVolumes = (volume.Volumes ?? []).flatMap((one) =>
-    one.ClusterVolume === undefined ? [] : [[one.ClusterVolume.ID, one] as const],
+  const clusterVolumes = (volume.Volumes ?? []).flatMap((listed) =>
+    listed.ClusterVolume === undefined ? [] : [[listed.ClusterVolume.ID, listed] as const],
   )
   batch(() => {
     tables.node.value = node
@@ -136,7 +136,7 @@ async function listAll(isWanted: () => boolean): Promise<void> {
     tables.task.value = task
     tables.secret.value = secret
     tables.config.value = config
-    tables.network.value = new Map(network.map((one) => [one.Id, one]))
+    tables.network.value = new Map(network.map((listed) => [listed.Id, listed]))
     tables.volume.value = new Map(clusterVolumes)
   })
 }

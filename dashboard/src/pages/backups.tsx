@@ -40,9 +40,9 @@ export function BackupsPage() {
 function Overview({ target, isReadOnly, backups }: BackupList) {
   const rows = dataRows(backups)
   const unsaved = rows.filter(({ schedule }) => schedule === '').length
-  const matches = (one: BackupState) =>
-    matchesFilter(one.name, one.hostname, backupStatus(one)[1], ...one.volumes)
-  const jobs = backups.filter((one) => one.volumes.length === 0 && matches(one))
+  const matches = (backup: BackupState) =>
+    matchesFilter(backup.name, backup.hostname, backupStatus(backup)[1], ...backup.volumes)
+  const jobs = backups.filter((backup) => backup.volumes.length === 0 && matches(backup))
   return (
     <>
       {target === '' && (

@@ -53,7 +53,7 @@ function Details({ name, services }: StackProps) {
           )}
         </div>
       </header>
-      <Problems matches={(problem) => problem.services.some((one) => names.includes(one))} />
+      <Problems matches={(problem) => problem.services.some((name) => names.includes(name))} />
       <SitesSection of={states} scope={name} />
       <Section title="Deployments">
         <Deployments stack={name} />

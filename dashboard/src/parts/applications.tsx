@@ -41,12 +41,15 @@ export function Applications() {
   const all: readonly Application[] = [
     ...Array.from(statesByStack.value, ([name, states]) => ({ name, states })),
     ...services.value
-      .filter((one) => getStackName(one) === undefined && one.Spec.Labels?.['skep.http.proxy'] === undefined)
+      .filter(
+        (service) =>
+          getStackName(service) === undefined && service.Spec.Labels?.['skep.http.proxy'] === undefined,
+      )
       .flatMap(({ ID }) => stateOf.value.get(ID) ?? [])
       .map((state) => ({ name: state.serviceName, states: [state], serviceId: state.serviceId })),
   ]
   const found = all
-    .filter((one) => matchesFilter(one.name, ...listUrls(one)))
+    .filter((application) => matchesFilter(application.name, ...listUrls(application)))
     .sort((a, b) => countFaults(b) - countFaults(a) || byName(a.name, b.name))
   return (
     <>
@@ -65,8 +68,8 @@ export function Applications() {
       <First count={firstCards} of={found}>
         {(shown) => (
           <ul class="cards">
-            {shown.map((one) => (
-              <Card key={one.serviceId ?? one.name} {...one} />
+            {shown.map((application) => (
+              <Card key={application.serviceId ?? application.name} {...application} />
             ))}
           </ul>
         )}

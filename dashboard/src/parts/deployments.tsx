@@ -33,8 +33,8 @@ function useHistory(stack: string) {
   const services = servicesByStack.value.get(stack) ?? []
   // A verdict changes no service, but it changes the stack's problems.
   const { problems = [] } = swarm.value ?? {}
-  const own = problems.filter((one) =>
-    services.some((service) => one.services.includes(serviceName(service))),
+  const own = problems.filter((problem) =>
+    services.some((service) => problem.services.includes(serviceName(service))),
   )
   const key = [...services.map(({ Version }) => Version.Index), ...own.map(({ id }) => id)].join()
   return useLoaded(key, () => call('GET /skep/v1/stacks/{id}/history', { id: stack }))
@@ -62,11 +62,11 @@ export function Deployments({ stack }: StackProps) {
         <First count={5} of={deployments}>
           {(shown) => (
             <ol class="card deployments">
-              {shown.map((one) => (
-                <li key={one.deployment}>
+              {shown.map((deployment) => (
+                <li key={deployment.deployment}>
                   <details>
-                    <Summary {...one} />
-                    <Details stack={stack} of={one} isOldest={one === deployments.at(-1)} />
+                    <Summary {...deployment} />
+                    <Details stack={stack} of={deployment} isOldest={deployment === deployments.at(-1)} />
                   </details>
                 </li>
               ))}
@@ -104,7 +104,7 @@ function Details({
 }: StackProps & { readonly of: Deployment; readonly isOldest: boolean }) {
   const { deployment, current, cause, changes } = of
   // Once the deployment before it is forgotten, all services of the oldest one look new.
-  const known = isOldest && deployment > 1 ? [] : changes.filter((one) => !isBookkeeping(one.changes))
+  const known = isOldest && deployment > 1 ? [] : changes.filter((change) => !isBookkeeping(change.changes))
   return (
     <div>
       {cause && <p class="error">{causeSentence(cause)}</p>}

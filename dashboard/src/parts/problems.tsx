@@ -111,8 +111,8 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
         )}
         {blocked.length > 0 && (
           <ul class="blocked">
-            {blocked.map((one) => (
-              <li key={one.id}>{aimedText(one.text)}</li>
+            {blocked.map((problem) => (
+              <li key={problem.id}>{aimedText(problem.text)}</li>
             ))}
           </ul>
         )}
