@@ -32,7 +32,9 @@ const firstCommands = Object.entries({
 export function shortHelp(program: CommandUnknownOpts): string {
   // A build may lack the command of a feature.
   const buildRows = (name: string) =>
-    program.commands.filter((one) => one.name() === name).map((one) => `  ${name.padEnd(10)}${one.summary()}`)
+    program.commands
+      .filter((command) => command.name() === name)
+      .map((command) => `  ${name.padEnd(10)}${command.summary()}`)
   return [
     'Usage: skep COMMAND [OPTIONS]',
     ...firstCommands.flatMap(([heading, names]) => ['', heading, ...names.flatMap(buildRows)]),

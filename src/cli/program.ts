@@ -94,7 +94,9 @@ export function splitLine(line: readonly string[]) {
 export function findCommand(program: CommandUnknownOpts, words: readonly string[]) {
   let [command, depth] = [program, 0]
   for (const word of words) {
-    const below = command.commands.find((one) => [one.name(), ...one.aliases()].includes(word))
+    const below = command.commands.find((subcommand) =>
+      [subcommand.name(), ...subcommand.aliases()].includes(word),
+    )
     if (below === undefined) break
     ;[command, depth] = [below, depth + 1]
   }
@@ -134,7 +136,7 @@ export async function loadProgram(
   const chosen = [...all].filter(([path]) => !all.has(name) || path.split(' ')[0] === name)
   const loaded = await Promise.all(chosen.map(async ([path, load]) => [path, await load(features)] as const))
   for (const [path, command] of loaded) {
-    const parent = program.commands.find((one) => path.startsWith(`${one.name()} `)) ?? program
+    const parent = program.commands.find((command) => path.startsWith(`${command.name()} `)) ?? program
     const [heading] = helpGroups.find(([, names]) => names.includes(path)) ?? []
     if (heading !== undefined) command.helpGroup(heading)
     // The commands are constants of their modules, so an earlier call may have joined two of them.

@@ -61,7 +61,7 @@ export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
 async function objectNames(api: DaemonClient, kind: string, summary = kind) {
   const here = projectHere()
   return listNamedObjects(await listServices(api))
-    .filter((one) => one.kind === kind)
+    .filter((object) => object.kind === kind)
     .flatMap(({ name, stack, short }) => (short && stack === here?.stack ? [short, name] : name))
     .map((value) => ({ value, summary }))
 }

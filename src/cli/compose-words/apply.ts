@@ -21,7 +21,7 @@ export function addComposeWords(program: CommandUnknownOpts, verb: string): void
     program.addCommand(refusal.action(() => {}))
   }
   addFlags(program, '')
-  const command = program.commands.find((one) => one.name() === verb)
+  const command = program.commands.find((subcommand) => subcommand.name() === verb)
   if (command !== undefined) addFlags(command, verb)
 }
 
@@ -30,7 +30,7 @@ function addFlags(command: CommandUnknownOpts, verb: string): void {
   if (typeof row !== 'object') return
   // The commands are constants of their modules, so an earlier call may have added the flags.
   const lacking = (list?: string) =>
-    toHiddenOptions(list).filter(({ long }) => !command.options.some((one) => one.long === long))
+    toHiddenOptions(list).filter(({ long }) => !command.options.some((option) => option.long === long))
   for (const option of [row.idle, row.hidden].flatMap(lacking))
     command.addOption(option).on(`option:${option.name()}`, (value = '') => {
       if (plainFlags.includes(`${option.long} ${value}`.trim())) usePlainOutput()

@@ -71,7 +71,7 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
  */
 function mergeSubnets(earlier: readonly Value[], later: readonly Value[], path: Path): Value {
   return later.map((item) => {
-    const same = earlier.find((one) => asMapping(one)['subnet'] === asMapping(item)['subnet'])
+    const same = earlier.find((existing) => asMapping(existing)['subnet'] === asMapping(item)['subnet'])
     return merge(same ?? null, item, [...path, '*'])
   })
 }

@@ -32,7 +32,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   const name = source.name ?? resolveProjectName(source)
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
-  const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((one) => one.trim())
+  const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((profile) => profile.trim())
   const warn = (text: string) => void warnings.add(text)
   const words = new Set<string>()
   const readAndScan = (path: string) => {
@@ -63,7 +63,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   const isNamedAfterFolder = !(source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name'])
   const envFiles = chooseEnvFiles(directory, source).map((path) => {
     const names = Object.keys(parseEnvFile(read(path) ?? '', createLookup(variables)))
-    return { path, variables: names.filter((one) => words.has(one)) }
+    return { path, variables: names.filter((name) => words.has(name)) }
   })
   const namesFiles = source.namesFiles ?? true
   return {

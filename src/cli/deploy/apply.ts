@@ -91,7 +91,7 @@ export function rollbackCalls(
   const query = { deployment, leaveData }
   const request = () => ({ id, query, signal: AbortSignal.timeout(responseTimeoutMs) })
   return {
-    services: deployments.find((one) => one.deployment === deployment)?.stack.services ?? [],
+    services: deployments.find((entry) => entry.deployment === deployment)?.stack.services ?? [],
     isRollback: true,
     plan: () => call(api, 'POST /skep/v1/stacks/{id}/rollback/plan', request()),
     apply: (more, headers) =>
@@ -196,8 +196,8 @@ export async function followReplicas(
   changed: readonly (Followed | string)[],
 ): Promise<number> {
   const deadline = newRetries(parseDurationMs(defaultTimeout))
-  const all = changed.map((one): Followed =>
-    typeof one === 'string' ? { name: one, services: [one], replicasOf: 'service' } : one,
+  const all = changed.map((service): Followed =>
+    typeof service === 'string' ? { name: service, services: [service], replicasOf: 'service' } : service,
   )
   return followAll(api, all, deadline, process.stdout)
 }

@@ -38,8 +38,12 @@ export function checkSources(project: Project, history: KnownDeployments, use: S
   const { name } = project.model
   const here = describeCheckout(project)
   const found = removed ? findRemovedSources(project, removed, here) : findSources(project, deployments, use)
-  const comparisons = found.map((one) => compareSources(one.source, one.deployedAtMs, here, shownPath))
-  const differences = new Set(comparisons.flatMap((one) => [...one.fileDifferences, ...one.envDifferences]))
+  const comparisons = found.map((deployed) =>
+    compareSources(deployed.source, deployed.deployedAtMs, here, shownPath),
+  )
+  const differences = new Set(
+    comparisons.flatMap((comparison) => [...comparison.fileDifferences, ...comparison.envDifferences]),
+  )
 
   const lacksFiles = differences.size > 0
   const profiles = new Set(here.profiles)

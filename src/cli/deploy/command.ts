@@ -98,7 +98,7 @@ async function meansStack(api: DaemonClient, name: string, timeout: string): Pro
   await awaitDaemon(api, parseDurationMs(timeout))
   const services = await listServices(api)
   if (isService) return services.some(({ spec }) => spec.Name === toServiceName(name, name))
-  const stacks = services.flatMap((one) => getStackName(one) ?? [])
+  const stacks = services.flatMap((service) => getStackName(service) ?? [])
   if (here !== undefined && stacks.includes(here) && !stacks.includes(name))
     throw new Error(
       `project ${here} has no service ${name}. To deploy it as a second stack, run ${inline(argv('skep deploy -p', name))}`,

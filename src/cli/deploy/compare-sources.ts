@@ -117,7 +117,7 @@ function locateFiles(
 
   function isSameOrParent(path: string, other: string): boolean {
     const isGone = createdAtMs(path) === undefined
-    const isStandard = (one: string) => dirname(one) === directory && standardNames.includes(basename(one))
+    const isStandard = (path: string) => dirname(path) === directory && standardNames.includes(basename(path))
     if (isInside(directory, path)) return isGone && isStandard(path) && isStandard(other)
     // Each machine has its own place for a file outside the project, and CI often gives it a random name.
     return other !== standardInput && !isInside(directory, other) && isGone
@@ -129,7 +129,7 @@ function locateFiles(
     const staysPut = !isInside(directory, path) && createdAtMs(original) !== undefined
     const own = staysPut && createdAtMs(path) === undefined ? original : path
     if (given.includes(own)) return own
-    const other = [...others].find((one) => isSameOrParent(path, one))
+    const other = [...others].find((other) => isSameOrParent(path, other))
     if (other !== undefined) others.delete(other)
     return other ?? own
   })

@@ -138,12 +138,12 @@ function causeLines(cause: Cause, { services, returned = [], released = [] }: Re
       `- Give it \`deploy: { mode: replicated-job }\`, and run 'skep down ${serviceName}' before you deploy again.`,
     )
   const stopped = stoppedServices(services)
-  for (const one of returned)
-    lines.push(`${one} ${stopped.includes(one) ? 'has' : 'runs'} its previous release again`)
+  for (const service of returned)
+    lines.push(`${service} ${stopped.includes(service) ? 'has' : 'runs'} its previous release again`)
   if (released.length > 0) lines.push(`On the new release: ${released.join(', ')}`)
   if (stopped.length > 0) lines.push(`Stopped: ${stopped.join(', ')}`)
   const down = services.filter(({ running, desired, cron }) => running === 0 && desired > 0 && !cron)
-  if (down.length > 0) lines.push(`Not running: ${down.map((one) => one.serviceName).join(', ')}`)
+  if (down.length > 0) lines.push(`Not running: ${down.map((service) => service.serviceName).join(', ')}`)
   return lines
 }
 

@@ -57,7 +57,7 @@ export function examinationText({ nodes }: Examination, isLong = nodes.length ==
 function formatCounts(findings: readonly Finding[]): string {
   const counts = (['skip', 'warn', 'fail'] as const).map((result) => ({
     result,
-    count: findings.filter((one) => one.result === result).length,
+    count: findings.filter((finding) => finding.result === result).length,
   }))
   return counts.map(({ result, count }) => (count === 0 ? '' : `, ${count} ${result}`)).join('')
 }

@@ -228,7 +228,7 @@ export function orderPromotions<T extends { readonly destination: string; readon
 ): readonly T[] {
   function rank({ destination, nodeId }: T): number {
     const node = nodes.find(({ id }) => id === nodeId)
-    const host = hosts.find((one) => one.destination === destination)
+    const host = hosts.find((host) => host.destination === destination)
     if (node?.promotion === 'refused') return 0
     return host !== undefined && node?.ip !== host.routeAddress ? 1 : 2
   }

@@ -67,7 +67,9 @@ export class HostAdder {
     if (!(await approve(plan, this.#options))) return 0
     const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
     const results = await Promise.allSettled(
-      destinations.map((one) => this.#perform(installs.filter(({ destination }) => destination === one))),
+      destinations.map((target) =>
+        this.#perform(installs.filter(({ destination }) => destination === target)),
+      ),
     )
     const failures = results.flatMap((result) =>
       result.status === 'rejected' ? errorText(result.reason) : [],

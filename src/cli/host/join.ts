@@ -32,7 +32,7 @@ export async function joinSwarm(
   const newIds = async () =>
     (await call(manager, 'GET /nodes'))
       .map(({ ID }) => ID)
-      .filter((id) => !others.some((one) => one.id === id))
+      .filter((id) => !others.some((other) => other.id === id))
   const failure = (cause: unknown) =>
     new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
   try {

@@ -41,8 +41,9 @@ export function isUntouched(
 
 /** Returns the name that a plan gives to a config or secret of the file. */
 export function plannedName(changes: readonly PlannedChange[], kind: 'config' | 'secret', base?: string) {
-  return changes.find((one) => one.kind === kind && one.action !== 'remove' && isVersionOf(one.name, base))
-    ?.name
+  return changes.find(
+    (change) => change.kind === kind && change.action !== 'remove' && isVersionOf(change.name, base),
+  )?.name
 }
 
 /**
@@ -62,13 +63,13 @@ export async function withStoredFiles(
     return { name, id: (await call(api, `GET /${kind}s/{id}`, { id: name })).ID }
   }
   const { Configs = [], Secrets = [], ...container } = spec.TaskTemplate?.ContainerSpec ?? {}
-  const configs = Configs.map(async (one) => {
-    const { name, id } = await store('config', one.ConfigName)
-    return { ...one, ConfigName: name, ConfigID: id }
+  const configs = Configs.map(async (config) => {
+    const { name, id } = await store('config', config.ConfigName)
+    return { ...config, ConfigName: name, ConfigID: id }
   })
-  const secrets = Secrets.map(async (one) => {
-    const { name, id } = await store('secret', one.SecretName)
-    return { ...one, SecretName: name, SecretID: id }
+  const secrets = Secrets.map(async (secret) => {
+    const { name, id } = await store('secret', secret.SecretName)
+    return { ...secret, SecretName: name, SecretID: id }
   })
   const stored = { Configs: await Promise.all(configs), Secrets: await Promise.all(secrets) }
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...container, ...stored } } }

@@ -174,7 +174,9 @@ async function volumesHere(
       spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
     )
   const all = volumes.filter(({ action }) => action === 'remove')
-  const copies = all.filter((one) => isChosen(one) && (subjects[0]?.kind === 'stack' || !isInUse(one)))
+  const copies = all.filter(
+    (service) => isChosen(service) && (subjects[0]?.kind === 'stack' || !isInUse(service)),
+  )
   return { copies, isAll: copies.length === all.length }
 }
 
@@ -187,7 +189,9 @@ async function removeStack(api: Api, id: string, volumes: boolean, listed: Remov
   for (const { action, name, nodeId, hostname, note } of done.volumes)
     if (
       action === 'leave' &&
-      !listed.volumes.some((one) => one.action === action && one.name === name && one.nodeId === nodeId)
+      !listed.volumes.some(
+        (volume) => volume.action === action && volume.name === name && volume.nodeId === nodeId,
+      )
     )
       console.error(`! ${name} on ${hostname} stays: ${note}`)
 }
@@ -283,9 +287,13 @@ async function preview(
 /** Rewords a plan that keeps all volumes, for a command that deletes `copies` afterwards. */
 function without(removal: Removal, copies: readonly StackVolume[]): Removal {
   const volumes = removal.volumes
-    .filter(({ name }) => !copies.some((one) => one.name === name))
-    .map((one) => ({ ...one, note: one.note ?? 'no active service of the Compose file has it' }))
-  return { ...removal, volumes, effects: (removal.effects ?? []).map((one) => ({ ...one, keptData: [] })) }
+    .filter(({ name }) => !copies.some((copy) => copy.name === name))
+    .map((volume) => ({ ...volume, note: volume.note ?? 'no active service of the Compose file has it' }))
+  return {
+    ...removal,
+    volumes,
+    effects: (removal.effects ?? []).map((effect) => ({ ...effect, keptData: [] })),
+  }
 }
 
 function removalText({ changes, effects = [], volumes, warnings }: Removal): string {

@@ -40,7 +40,7 @@ export async function applyEditedFiles(
 ): Promise<boolean> {
   const stack = projectHere()?.stack
   const services = (stack === undefined ? [] : await expandToServices(api, subjects)).filter(
-    (one) => getStackName(one) === stack && listConfigsAndSecrets(one.spec).length > 0,
+    (service) => getStackName(service) === stack && listConfigsAndSecrets(service.spec).length > 0,
   )
   const project = services.length === 0 ? undefined : projectIfValid(named)
   if (project === undefined) return true
@@ -67,7 +67,7 @@ export async function applyEditedFiles(
     const edited = files.filter((file) => {
       const copy = findDeployedFile(spec, file)
       if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) return false
-      const hasCopy = (one: ServiceSpec) => one.Name === id && findDeployedFile(one, file) === copy
+      const hasCopy = (spec: ServiceSpec) => spec.Name === id && findDeployedFile(spec, file) === copy
       const isOlder = isUntouched([resolve(directory, file.path)], deployments, hasCopy)
       if (leftOut !== undefined) {
         isComplete &&= isOlder
@@ -115,14 +115,17 @@ function findDeployedFile(service: ServiceSpec, { spec }: ProjectFile): string |
 }
 
 function byKind(files: readonly ProjectFile[]) {
-  const specs = (kind: ProjectFile['kind']) => files.flatMap((one) => (one.kind === kind ? one.spec : []))
+  const specs = (kind: ProjectFile['kind']) => files.flatMap((file) => (file.kind === kind ? file.spec : []))
   return { configs: specs('config'), secrets: specs('secret') }
 }
 
 /** Returns the names of a service's configs and secrets. Those of a deployment have the form `NAME.HASH`. */
 function listConfigsAndSecrets({ TaskTemplate: task }: ServiceSpec): readonly string[] {
   const { Configs = [], Secrets = [] } = task?.ContainerSpec ?? {}
-  return [...Configs.map((one) => one.ConfigName ?? ''), ...Secrets.map((one) => one.SecretName ?? '')]
+  return [
+    ...Configs.map((config) => config.ConfigName ?? ''),
+    ...Secrets.map((config) => config.SecretName ?? ''),
+  ]
 }
 
 function listProjectFiles(loaded: Project): readonly ProjectFile[] {
@@ -141,5 +144,7 @@ function listProjectFiles(loaded: Project): readonly ProjectFile[] {
       return file === undefined ? [] : { kind, spec, path: relative(directory, file) }
     }),
   )
-  return [...new Map([...declared, ...archives].map((one) => [`${one.kind} ${one.spec.Name}`, one])).values()]
+  return [
+    ...new Map([...declared, ...archives].map((file) => [`${file.kind} ${file.spec.Name}`, file])).values(),
+  ]
 }

@@ -16,9 +16,9 @@ export async function dependentsFirst<S extends StackOrService>(
   // A service reaches all that its dependencies reach, and more.
   const reach = ({ kind, name }: StackOrService) => {
     const reached = new Set(kind === 'service' ? [name] : [])
-    for (const one of reached)
+    for (const name of reached)
       for (const { serviceName, dependsOn = '' } of dependencies)
-        if (serviceName === one) reached.add(dependsOn)
+        if (serviceName === name) reached.add(dependsOn)
     return reached.size
   }
   return subjects.toSorted((a, b) => reach(b) - reach(a))

@@ -26,7 +26,11 @@ export async function select(
     project === undefined
       ? []
       : (await listDeployedServices(api, project)).filter(({ role }) => role === 'orphan')
-  return [...new Map([...found.flat(), ...orphans].map((one) => [`${one.kind} ${one.name}`, one])).values()]
+  return [
+    ...new Map(
+      [...found.flat(), ...orphans].map((subject) => [`${subject.kind} ${subject.name}`, subject]),
+    ).values(),
+  ]
 }
 
 /** Lists the services of a project's stack, with what its Compose file says of each. */

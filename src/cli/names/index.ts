@@ -88,8 +88,10 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
  */
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   const [services, stack] = [await listServices(api), projectHere()?.stack]
-  const isOwn = (one: KnownService) =>
-    stack !== undefined && getStackName(one) === stack && one.spec.Name === toServiceName(stack, wanted)
+  const isOwn = (service: KnownService) =>
+    stack !== undefined &&
+    getStackName(service) === stack &&
+    service.spec.Name === toServiceName(stack, wanted)
   // The files are read last, because that takes longer than the rest of `skep exec`.
   if (services.some(isOwn) || declarationHere('services', wanted) === undefined)
     return lookUp(services, wanted, 'service')
@@ -124,9 +126,9 @@ export async function findSubject(api: Api, wanted: string): Promise<StackOrServ
 
 /** Returns the services that stacks and services stand for. A stack's one-off tasks do not count. */
 export async function expandToServices(api: Api, subjects: readonly StackOrService[]) {
-  return (await listServices(api)).filter((one) =>
+  return (await listServices(api)).filter((service) =>
     subjects.some(({ kind, name }) =>
-      kind === 'service' ? one.name === name : getStackName(one) === name && !isOneOff(one.spec),
+      kind === 'service' ? service.name === name : getStackName(service) === name && !isOneOff(service.spec),
     ),
   )
 }
@@ -150,7 +152,10 @@ export async function findData(api: Api, names: readonly string[], alsoKnown: re
     call(api, 'GET /skep/v1/service-data'),
   ])
   const mounted = listNamedObjects([
-    ...existing.map((one) => ({ ...stored.find(({ spec }) => spec.Name === one.spec.Name), ...one })),
+    ...existing.map((service) => ({
+      ...stored.find(({ spec }) => spec.Name === service.spec.Name),
+      ...service,
+    })),
     ...stored.filter(({ isRemoved }) => isRemoved),
   ])
   // The nodes measure their volumes for the list. So ask only if a name may be that of a volume that no service mounts.

@@ -53,13 +53,13 @@ const unique = <T>(items: readonly T[]) => [...new Set(items)]
 export function listNamedObjects(known: readonly KnownService[]): readonly NamedObject[] {
   const all = known.flatMap(listServiceObjects)
   return (['stack', 'service', 'data'] as const).flatMap((kind) => {
-    const ofKind = all.filter((one) => one.kind === kind)
+    const ofKind = all.filter((object) => object.kind === kind)
     return [...groupBy(ofKind, ({ name }) => name).values()].flatMap((same) => {
-      const services = unique(same.flatMap((one) => one.services)).sort()
-      const data = unique(same.flatMap((one) => one.data)).sort()
+      const services = unique(same.flatMap((object) => object.services)).sort()
+      const data = unique(same.flatMap((object) => object.data)).sort()
       // Each stack that shares a path has its own short name for it.
-      const spellings = new Map(same.map((one) => [`${one.stack} ${one.short}`, one]))
-      return [...spellings.values()].map((one) => ({ ...one, services, data }))
+      const spellings = new Map(same.map((object) => [`${object.stack} ${object.short}`, object]))
+      return [...spellings.values()].map((object) => ({ ...object, services, data }))
     })
   })
 }
@@ -78,11 +78,12 @@ function listServiceObjects(service: KnownService): readonly NamedObject[] {
       ? full.slice(`${stack}_`.length)
       : paths.find(([, path]) => path === full)?.[0],
   })
-  const slots = unique(stored.flatMap((one) => one.slots))
+  const slots = unique(stored.flatMap((data) => data.slots))
   const mounts = (slots.length > 0 ? slots : [1]).flatMap((slot) =>
     listTaskMounts(buildReplicaIdentity(service, slot)),
   )
-  const isRecorded = (target: string) => stored.some((one) => one.target === target && one.nodes.length > 0)
+  const isRecorded = (target: string) =>
+    stored.some((data) => data.target === target && data.nodes.length > 0)
   // The data that a service only reads belongs to another one.
   const data = mounts
     .filter((mount) => !mount.isReadOnly && (isData(spec, mount) || isRecorded(mount.target)))
@@ -123,8 +124,8 @@ export function resolveName(
   preferred: 'stack' | 'service',
 ): NamedObject | undefined {
   const found = [
-    ...all.filter((one) => matchesShortName(one, wanted, here)),
-    ...all.filter((one) => matchesFullName(one, wanted)),
+    ...all.filter((object) => matchesShortName(object, wanted, here)),
+    ...all.filter((object) => matchesFullName(object, wanted)),
   ]
   return found.find(({ kind }) => kind === preferred) ?? found.find(({ kind }) => kind !== 'data') ?? found[0]
 }
@@ -139,9 +140,11 @@ export function dataNamed(
   wanted: string,
   here: CurrentProject | undefined,
 ): readonly string[] {
-  const exact = all.find((one) => one.kind === 'data' && matchesFullName(one, wanted))
+  const exact = all.find((object) => object.kind === 'data' && matchesFullName(object, wanted))
   if (exact !== undefined) return exact.data
-  const found = all.filter((one) => matchesShortName(one, wanted, here) || matchesFullName(one, wanted))
+  const found = all.filter(
+    (object) => matchesShortName(object, wanted, here) || matchesFullName(object, wanted),
+  )
   if (found[0] === undefined) throw unknownName(all, wanted, here)
   const withData = found.filter(({ data }) => data.length > 0)
   const [first] = withData
@@ -159,8 +162,8 @@ export function dataNamed(
  */
 export function fullMount(all: readonly NamedObject[], stack: string, mount: string): string {
   const [key = '', ...rest] = mount.split(':')
-  const own = all.filter((one) => one.stack === stack)
-  const exists = (name: string) => own.some((one) => one.kind === 'service' && one.name === name)
+  const own = all.filter((object) => object.stack === stack)
+  const exists = (name: string) => own.some((object) => object.kind === 'service' && object.name === name)
   const service = [key, toServiceName(stack, key)].find(exists) ?? key
   const folders = own.filter(({ name, services }) => name.startsWith('/') && services.includes(service))
   return [service, ...rest.map((part) => folders.find(({ short }) => short === part)?.name ?? part)].join(':')

@@ -26,7 +26,9 @@ export const configCommand = new Command('config')
     const keys = selectServices(whole, named, true)
     const services = Object.entries(whole.services).filter(([key]) => keys.includes(key))
     const model = withoutUnused({ ...whole, services: Object.fromEntries(services) })
-    const profiles = Object.values({ ...whole.services, ...inactive }).flatMap((one) => one.profiles ?? [])
+    const profiles = Object.values({ ...whole.services, ...inactive }).flatMap(
+      (service) => service.profiles ?? [],
+    )
     const list =
       (flags.services && keys) ??
       (flags.images && services.map(([key, { image }]) => image || builtImageName(model, key))) ??

@@ -31,7 +31,7 @@ folder, it lists the whole swarm.`,
   .addOption(tableFormatOption())
   .action(async (names, { all, quiet, services, status = [], filter = [], format }) => {
     const wanted = [...status, ...filter.map((text) => text.replace(/^status=/, ''))]
-    const unknown = wanted.find((one) => !statuses.includes(one))
+    const unknown = wanted.find((status) => !statuses.includes(status))
     if (unknown !== undefined) throw new Error(`${unknown} is no status: use one of ${statuses.join(', ')}`)
     const api = connect()
     const isForScript = quiet || services || format === 'json'

@@ -70,7 +70,10 @@ export function replicaRows({ states, services, nodes, tasks }: Facts, withHisto
             const addresses = PublishMode === 'host' ? [] : addressesOf(PublishedPort, TargetPort, Protocol)
             return addresses.length === 0
               ? port
-              : addresses.map((one) => ({ address: one.includes(':') ? `[${one}]` : one, ...port }))
+              : addresses.map((address) => ({
+                  address: address.includes(':') ? `[${address}]` : address,
+                  ...port,
+                }))
           })
           return {
             name: `${serviceName}.${typeof slot === 'number' ? slot : hostname}`,

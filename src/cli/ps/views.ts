@@ -21,7 +21,7 @@ export const portCommand = new Command('port')
     const found = (await readRows(connect(), [service], false))
       .filter(({ name }) => index === undefined || name.endsWith(`.${index}`))
       .flatMap(({ bindings = [] }) => bindings)
-      .find((one) => one.target === port && one.protocol === protocol)
+      .find((binding) => binding.target === port && binding.protocol === protocol)
     if (found === undefined)
       throw new Error(
         `no running replica of ${service} publishes ${port}/${protocol}: see ${inline(argv('skep ps', service))}`,

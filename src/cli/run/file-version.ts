@@ -54,18 +54,20 @@ export async function withFileVersion(
   run: (service: KnownService) => Promise<number>,
 ): Promise<number> {
   const { model } = project
-  const getServiceName = (one: string) => toServiceName(model.name, one)
+  const getServiceName = (serviceKey: string) => toServiceName(model.name, serviceKey)
   const deployed = new Map((await listServices(api)).map((service) => [service.name, service]))
   const current = deployed.get(getServiceName(key))
-  const needed = selectServices(model, [key], options.deps !== false).filter((one) => one !== key)
+  const needed = selectServices(model, [key], options.deps !== false).filter(
+    (dependency) => dependency !== key,
+  )
 
   async function startDependencies(): Promise<void> {
     const code = await deployMissing(api, project, { ...options, ...likeUp, services: needed })
     if (code !== 0 && code !== exitCodes.troubled)
       throw new Error('a service that it depends on has not started. To run it anyway, add --no-deps')
-    for (const one of needed)
-      if (model.services[key]?.depends_on?.[one]?.condition === 'service_completed_successfully')
-        await awaitCompletion(api, getServiceName(one))
+    for (const dependency of needed)
+      if (model.services[key]?.depends_on?.[dependency]?.condition === 'service_completed_successfully')
+        await awaitCompletion(api, getServiceName(dependency))
   }
 
   const planOnly = { ...options, ...likeUp, services: [key], leaveData: options.replaced }
@@ -74,7 +76,7 @@ export async function withFileVersion(
     const [spec = {}] = stack.services
     const planned = changes.find(({ kind, name }) => kind === 'service' && name === spec.Name)
     const differs = announce(key, spec, planned, remarks)
-    const isNew = differs || [key, ...needed].some((one) => !deployed.has(getServiceName(one)))
+    const isNew = differs || [key, ...needed].some((serviceKey) => !deployed.has(getServiceName(serviceKey)))
     if (isNew && !options.yes) await mustBeCurrent(api, project, spec, current?.spec)
     if (needed.length > 0) await withStdoutOnStderr(startDependencies)
     await createNetworks(api, stack.networks, changes)

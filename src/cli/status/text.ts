@@ -27,7 +27,9 @@ export function statusText(
 ): string {
   // The cause of a blocked problem lists it, and its service's last change is not to blame.
   const blocked = new Set(
-    problems.flatMap((one) => (one.kind === 'service' && one.blockedBy !== undefined ? one.services : [])),
+    problems.flatMap((problem) =>
+      problem.kind === 'service' && problem.blockedBy !== undefined ? problem.services : [],
+    ),
   )
   const rows = services
     .filter(({ serviceName }) => all || !blocked.has(serviceName))
@@ -36,7 +38,9 @@ export function statusText(
       const { serviceName, reason, running, desired, lastChange } = service
       const [problem] =
         reason === ''
-          ? problems.filter((one) => getTraits(one.kind).needsAction && one.services.includes(serviceName))
+          ? problems.filter(
+              (problem) => getTraits(problem.kind).needsAction && problem.services.includes(serviceName),
+            )
           : []
       const first = [
         serviceName,

@@ -19,7 +19,13 @@ export const auditCommand = new Command('audit')
   .action(async ({ stack = '', user = '', last, format }) => {
     const query = { stack, user, limit: last }
     const { records } = await call(connect(), 'GET /skep/v1/audit', { query })
-    const rows = records.map((one) => [timeText(one.time), one.user, one.from, one.action, resultText(one)])
+    const rows = records.map((record) => [
+      timeText(record.time),
+      record.user,
+      record.from,
+      record.action,
+      resultText(record),
+    ])
     const text = table([['TIME', 'USER', 'FROM', 'ACTION', 'RESULT'], ...rows]).join('\n')
     printAs(format, records, text)
   })

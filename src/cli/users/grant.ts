@@ -33,8 +33,8 @@ export const grantCommand = new Command('grant')
     if (stack === undefined && remove.length > 0) throw new Error('--rm needs a stack')
     if (stack !== undefined && add.length + remove.length > 0) await changeGrants(api, stack, add, remove)
     const { stacks } = await call(api, 'GET /skep/v1/grants')
-    const shown = stacks.filter((one) => stack === undefined || one.stackName === stack)
-    const rows = shown.map((one) => [one.stackName, one.grants.join(' ')])
+    const shown = stacks.filter((access) => stack === undefined || access.stackName === stack)
+    const rows = shown.map((access) => [access.stackName, access.grants.join(' ')])
     printAs(format, shown, table([['STACK', 'GRANTS'], ...rows]).join('\n'))
   })
 
@@ -45,7 +45,7 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
     call(api, 'GET /skep/v1/users'),
   ])
   const all = listNamedObjects(services)
-  const { grants = [] } = stacks.find((one) => one.stackName === stack) ?? {}
+  const { grants = [] } = stacks.find((access) => access.stackName === stack) ?? {}
   const add = added.map((grant) => fullGrant(all, stack, grant))
   const remove = removed.map((grant) => (grants.includes(grant) ? grant : fullGrant(all, stack, grant)))
   await call(api, 'POST /skep/v1/stacks/{id}/grants', { id: stack, json: { add, remove } })
@@ -53,7 +53,7 @@ async function changeGrants(api: Api, stack: string, added: readonly string[], r
     console.error(
       `! A deployer can then read ${path} as root, on every node. It can take over a host that has keys or sockets there.`,
     )
-  const known = [...all.flatMap((one) => one.stack ?? []), ...users.flatMap((user) => user.stacks)]
+  const known = [...all.flatMap((object) => object.stack ?? []), ...users.flatMap((user) => user.stacks)]
   if (add.length > 0 && !known.includes(stack))
     console.error(
       `! Stack ${stack} has no service and no user, so its grants have no effect. ${didYouMean(nearest(stack, known)) ?? "See 'skep user add'"}`,

@@ -29,7 +29,7 @@ volumeCommand
     const [names] = wanted === undefined ? [] : await findData(api, [wanted])
     const all = await call(api, 'GET /skep/v1/volumes')
     const volumes = all.volumes.filter(
-      ({ name }) => names?.some((one) => name === one || isSetAsideFrom(one, name)) ?? true,
+      ({ name }) => names?.some((wanted) => name === wanted || isSetAsideFrom(wanted, name)) ?? true,
     )
     const response = { ...all, volumes }
     printAs(format, response, listText(response))

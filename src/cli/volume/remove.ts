@@ -45,7 +45,7 @@ function fullName({ volumes }: NodeVolumeList, wanted: string): string {
   if (wanted.includes('/')) return wanted
   const [here, known] = [projectHere(), volumes.map(({ name }) => name)]
   const meanings = here === undefined ? [wanted] : [`${here.stack}_${wanted}`, wanted]
-  const [name, other] = meanings.filter((one) => known.includes(one))
+  const [name, other] = meanings.filter((meaning) => known.includes(meaning))
   if (other !== undefined)
     throw new Error(
       `${wanted} can mean volume ${name} or ${other}: write the first in full, or delete the second from another folder`,
@@ -57,7 +57,7 @@ function fullName({ volumes }: NodeVolumeList, wanted: string): string {
       `${wanted} means volume ${declared} in this folder${known.includes(declared) ? ': write that name' : ", and no node has it: see 'skep volume ls'"}`,
     )
   if (name !== undefined) return name
-  const hint = didYouMean(meanings.flatMap((one) => nearest(one, known))) ?? "See 'skep volume ls'"
+  const hint = didYouMean(meanings.flatMap((meaning) => nearest(meaning, known))) ?? "See 'skep volume ls'"
   throw new UnknownName(`no node has volume ${wanted}. ${hint}`)
 }
 

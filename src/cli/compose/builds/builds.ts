@@ -60,7 +60,9 @@ export function splitBuilds(
     checkBuild(build, service, createFail(key))
     checkInputs(build, model, exists, createFail(key))
     const call = toBuildCall(build, service, model)
-    const other = builds.find((one) => isSameTag(one.image, image) && !isDeepStrictEqual(one.call, call))
+    const other = builds.find(
+      (other) => isSameTag(other.image, image) && !isDeepStrictEqual(other.call, call),
+    )
     if (other !== undefined)
       createFail(key)(`${other.service} builds another image under this name: rename one of them`, 'image')
     builds.push({
