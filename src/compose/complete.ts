@@ -26,9 +26,9 @@ function completeService({ network_mode: mode = '', ...others }: Mapping): Mappi
   // Treat an empty `network_mode` as unset. It typically comes from `${MODE:-}` when the variable is not set.
   const service: Mapping = mode === '' ? others : { ...others, network_mode: mode }
   const networks = mappingAt(service, 'networks')
-  const written = mapValues(mappingAt(service, 'depends_on'), (one) => ({
+  const written = mapValues(mappingAt(service, 'depends_on'), (dependency) => ({
     required: true,
-    ...asMapping(one),
+    ...asMapping(dependency),
   }))
   const dependencies = { ...impliedDependencies(service), ...written }
   const { build, logging } = service

@@ -54,7 +54,7 @@ export function pathOfRefusal(
 ): readonly string[] | undefined {
   const path = paths.get(`${kind} ${name}`)
   if (path === undefined || kind !== 'service') return path
-  const label = optionLabels.find((one) => field === `Labels[skep.${one}]`)
+  const label = optionLabels.find((label) => field === `Labels[skep.${label}]`)
   const inner = label?.replace('-', '_') ?? keysOfFields.find(([, pattern]) => pattern.test(field))?.[0]
   return [...path, ...(inner?.split('.') ?? [])]
 }

@@ -15,7 +15,7 @@ const projectSchema = schemaWithout(() => false)
 /** The schema for a single file, which may leave a dependency's `condition` or half of a ulimit to another file. */
 const fileSchema = schemaWithout(
   (key, value) =>
-    key === 'required' && Array.isArray(value) && ['condition', 'soft'].some((one) => value.includes(one)),
+    key === 'required' && Array.isArray(value) && ['condition', 'soft'].some((word) => value.includes(word)),
 )
 
 /** Validates one file, which may leave keys out or empty because another file has them. Throws like `checkProject`. */

@@ -162,7 +162,7 @@ async function mustNotCollide(
     (bind) => isWritable(bind) && !bind.isOutside,
   )) {
     const rival = data.find(
-      (one) => one.source === nodePath && !one.writer.isRemoved && others.includes(one.writer),
+      (stored) => stored.source === nodePath && !stored.writer.isRemoved && others.includes(stored.writer),
     )
     if (rival === undefined || (await compare(source)).same) continue
     throw refusal(

@@ -170,7 +170,7 @@ async function shippedData(
   const names = []
   for (const { service, source, target } of shipped.map(({ bind }) => bind)) {
     const before = deployed.find(({ spec }) => spec.Name === service.Name)
-    const data = before?.data.find((one) => one.type === 'bind' && one.target === target)
+    const data = before?.data.find((stored) => stored.type === 'bind' && stored.target === target)
     if (data === undefined) continue
     const here = await compare(source, data.source)
     if (here.same && data.nodes.every(({ nodeId }) => nodeId === here.nodeId))
@@ -216,7 +216,7 @@ function ship(
     }
     const archive = toArchive(stack, bind, binds)
     const size = Buffer.byteLength(archive.Data ?? '', 'base64')
-    const total = [...new Map(sizes).set(archive.Name, size).values()].reduce((sum, one) => sum + one)
+    const total = [...new Map(sizes).set(archive.Name, size).values()].reduce((sum, bytes) => sum + bytes)
     if (size > archiveLimits.one || total > archiveLimits.all) {
       const [what, limit] =
         size > archiveLimits.one ? ['is', archiveLimits.one] : ['and the other files are', archiveLimits.all]

@@ -45,8 +45,10 @@ export function mustNotBeNamesake(
 ): void {
   const other = posix.resolve(nodePath, posix.relative(source, directory))
   if (!isNamedAfterFolder || realPath(other) === realPath(directory)) return
-  const isKnown = (one: ServiceSpec) =>
-    deployed.some(({ spec }) => spec.Name === one.Name || repositoryOfImage(spec) === repositoryOfImage(one))
+  const isKnown = (other: ServiceSpec) =>
+    deployed.some(
+      ({ spec }) => spec.Name === other.Name || repositoryOfImage(spec) === repositoryOfImage(other),
+    )
   if (
     !services.some(isKnown) ||
     standardNames.some((file) => realPath(posix.join(other, file)) !== undefined)

@@ -88,7 +88,9 @@ function files(service: ServiceModel, model: ComposeModel, kind: 'configs' | 'se
   // A `mode` must not lock the service out of its own file. Only the image could resolve a name.
   const [ownUid = '0', ownGid = '0'] = user.split(':').map((part) => /^\d+$/.exec(part)?.[0])
   return references
-    .map((one) => (one.mode === undefined ? one : { uid: ownUid, gid: ownGid, ...one }))
+    .map((reference) =>
+      reference.mode === undefined ? reference : { uid: ownUid, gid: ownGid, ...reference },
+    )
     .map(({ source, target, uid = '0', gid = '0', mode = '0444' }) => ({
       name: model[kind][source]?.name ?? source,
       File: { Name: target ?? source, UID: uid, GID: gid, Mode: Number.parseInt(mode, 8) },

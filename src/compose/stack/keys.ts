@@ -205,7 +205,7 @@ export function checkKeys(model: ComposeModel, report: KeyReport): void {
     if (verdict?.kind === 'ignored') report.note(path)
     if (verdict?.kind === 'refused') {
       const { text, values } = verdict
-      if (values === undefined || asTexts(value).some((one) => values.test(one))) report.refuse(path, text)
+      if (values === undefined || asTexts(value).some((text) => values.test(text))) report.refuse(path, text)
     }
     if (verdict !== undefined && verdict.kind !== 'honoured') return
     if (isList(value) || isMapping(value))

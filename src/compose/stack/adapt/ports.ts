@@ -37,7 +37,7 @@ export const adaptPorts: Adaptation = (model, report, deployed) => {
       ...(address !== undefined && { host_ip: address }),
       ...withOneNumber(port, taken, inSwarm, choose),
     }))
-    for (const port of ports.filter((one) => one.mode !== 'host' && isNumbered(one))) {
+    for (const port of ports.filter((port) => port.mode !== 'host' && isNumbered(port))) {
       const owner = owners.get(portName(port)) ?? key
       if (owner !== key)
         refuse(
@@ -89,7 +89,7 @@ function withOneNumber(
     .filter((number) => number >= first && number <= Math.min(last, 65_535))
     .map((number) => ({ ...port, published: `${number}` }))
   const chosen = choose(
-    all.filter((one) => !taken.has(portName(one))),
+    all.filter((port) => !taken.has(portName(port))),
     published,
   )
   taken.add(portName(chosen))

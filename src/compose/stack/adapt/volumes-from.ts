@@ -5,7 +5,7 @@ import { mapServices, type Adaptation } from '../report.js'
 export const adaptVolumesFrom: Adaptation = (model, report) => {
   const lenders = new Set(
     Object.values(model.services).flatMap(({ volumes_from: from = [] }) =>
-      from.map((one) => one.split(':')[0]),
+      from.map((source) => source.split(':')[0]),
     ),
   )
   const volumes: Record<string, VolumeModel> = { ...model.volumes }
