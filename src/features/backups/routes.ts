@@ -105,7 +105,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     const [name = ''] = names
     const { id, repository } = name === swarmPlan.id ? swarmPlan : findBackup(view, name, replica)
     const tag = id === swarmPlan.id ? swarmTag(existingCluster(view).id) : replicaTag(id)
-    const paths = id === swarmPlan.id ? [] : names.map((one) => snapshotPath(parseVolumeName(one)))
+    const paths = id === swarmPlan.id ? [] : names.map((name) => snapshotPath(parseVolumeName(name)))
     const { listSnapshots } = await import('./manager/catalogue.js')
     const snapshots = await listSnapshots(view, ownNode(), { id, repository }, { tag, paths })
     return { replica: id, repository, snapshots }

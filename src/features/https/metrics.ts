@@ -23,7 +23,7 @@ export const siteMetrics: Collector = (gauge, counter) => {
   const errors = counter('skep_site_errors_total', 'Requests of a site that have failed', ofSite)
 
   return (env, { swarm, daemon }) => {
-    const meter = swarm.workerParts.map(({ shared }) => shared).find((one) => one instanceof TrafficMeter)
+    const meter = swarm.workerParts.map(({ shared }) => shared).find((part) => part instanceof TrafficMeter)
     for (const { name: service, total } of meter?.totals ?? []) {
       const labels = { node_id: swarm.status().nodeId ?? '', hostname: daemon.hostname, service }
       requests.inc(labels, total.requests)

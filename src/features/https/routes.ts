@@ -63,7 +63,7 @@ export function probeRoute(app: FastifyInstance): void {
     const { view, wholeView } = await access.manager()
     const service = findService(view, params.id)
     const { spec } = service
-    const route = parseRoutes(spec.Labels).find((one) => formatSiteUrl(one, spec.Labels) === query.url)
+    const route = parseRoutes(spec.Labels).find((route) => formatSiteUrl(route, spec.Labels) === query.url)
     if (route === undefined)
       throw notFound('site', query.url, `service ${spec.Name} has no route with this URL`)
     // Imported lazily, because workers never need the manager's code.

@@ -47,7 +47,7 @@ export function getImageSource({
 }: {
   readonly workerParts: readonly { readonly shared?: object }[]
 }): ImageSource {
-  const images = workerParts.map(({ shared }) => shared).find((one) => one instanceof ImageSource)
+  const images = workerParts.map(({ shared }) => shared).find((part) => part instanceof ImageSource)
   if (images === undefined) throw new SwarmError('Unavailable', 'This node is not part of a swarm')
   return images
 }

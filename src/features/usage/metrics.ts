@@ -34,7 +34,7 @@ export const usageMetrics: Collector = (gauge, counter) => {
   }
 
   return async (env, { swarm, daemon }) => {
-    const usage = swarm.workerParts.map(({ shared }) => shared).find((one) => one instanceof UsageSampler)
+    const usage = swarm.workerParts.map(({ shared }) => shared).find((part) => part instanceof UsageSampler)
     const sample = await usage?.sample().catch((error: unknown) => {
       env.log.debug({ err: error }, 'the metrics lack the use of CPU and memory')
     })

@@ -15,7 +15,7 @@ export async function findSavedData(api: Api, wanted: readonly string[], replica
   const backups: { readonly name: string; readonly saved: readonly string[] }[] = []
   for (const { name, volumes, saved, leftOut = [] } of recorded) {
     const all = [...saved]
-    for (const volume of volumes.filter((one) => unrecorded.includes(one) && !leftOut.includes(one)))
+    for (const volume of volumes.filter((volume) => unrecorded.includes(volume) && !leftOut.includes(volume)))
       if (await isInTarget(api, volume, name)) all.push(volume)
     backups.push({ name, saved: all })
   }

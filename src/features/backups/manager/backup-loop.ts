@@ -67,7 +67,10 @@ export function backupLoop(
       const { view } = store
       const { id, repository } = plan
       const nowMs = env.monotonicMs()
-      const running = Array.from(attempts.values(), (one) => ({ ...one, ageMs: nowMs - one.startedAtMs }))
+      const running = Array.from(attempts.values(), (attempt) => ({
+        ...attempt,
+        ageMs: nowMs - attempt.startedAtMs,
+      }))
       const state = view.nodes.get(getNodeId(plan))?.status.state ?? 'down'
       const checkWaits = view.backups.get(checkPlan(repository).id)?.isRequested === true
       if (
@@ -160,7 +163,7 @@ export function backupLoop(
       },
       async tick(work) {
         const { view } = store
-        for (const one of [queue, records]) one.take()
+        for (const workQueue of [queue, records]) workQueue.take()
         if (view.backups.size === 0) return
         const target = getCluster(view)?.backupTarget
         if (target !== undefined) queue.addAfter(wholeCluster, recheckMs)

@@ -131,7 +131,9 @@ function forgetAnswer(tx: Tx, id: string): void {
 function recordName(tx: Tx, job: JobName, name: string, isSaved: boolean): void {
   if (isSaved === (tx.backups.get(job.id)?.volumes.includes(name) ?? false)) return
   const { id, volumes } = ensureBackupJob(tx, job)
-  tx.update('backups', id, { volumes: isSaved ? [...volumes, name] : volumes.filter((one) => one !== name) })
+  tx.update('backups', id, {
+    volumes: isSaved ? [...volumes, name] : volumes.filter((volume) => volume !== name),
+  })
 }
 
 /**

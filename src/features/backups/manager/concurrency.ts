@@ -48,7 +48,7 @@ const getQueueName = (plan: BackupPlan) =>
 function conflicts(a: BackupPlan, b: BackupPlan): boolean {
   if (a.kind !== 'data' || b.kind !== 'data') return a.repository === b.repository
   if (a.rules.mode !== 'live' && parseServiceName(a.id) === parseServiceName(b.id)) return true
-  return a.copies.some((one) =>
-    b.copies.some((other) => one.id === other.id || (one.nodeId === other.nodeId && overlaps(one, other))),
+  return a.copies.some((copy) =>
+    b.copies.some((other) => copy.id === other.id || (copy.nodeId === other.nodeId && overlaps(copy, other))),
   )
 }

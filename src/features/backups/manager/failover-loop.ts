@@ -185,7 +185,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
       },
       async tick(work) {
         const { store, view } = manager
-        for (const one of [queue, probes, offers, rehearsals]) one.take()
+        for (const workQueue of [queue, probes, offers, rehearsals]) workQueue.take()
         if (view.backups.size === 0) return
         const plans = failoverPlans(view, queue.errors.guard)
         if (plans.length > 0) queue.addAfter(wholeCluster, recheckMs)

@@ -144,7 +144,7 @@ export function copiesToHold(
     const { Labels = {} } = declaringSpec(view, task)
     const mount = listTaskMounts(task)
       .filter(({ isReadOnly, target }) => !isReadOnly && !isDeclaredScratch({ Labels }, target))
-      .find((one) => isSubfolder(one) && findCopy(view, one, nodeId) === undefined)
+      .find((mount) => isSubfolder(mount) && findCopy(view, mount, nodeId) === undefined)
     if (mount !== undefined)
       throw wrongState(
         `Skep cannot stop ${task.serviceAnnotations.name}, which writes to ${mount.source}: name ${mount.target} in its label skep.data or skep.scratch`,
@@ -159,7 +159,7 @@ export function copiesToHold(
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
 export function backupPlans(view: View, guard = unguarded): readonly BackupPlan[] {
   if (getCluster(view)?.backupTarget === undefined) return []
-  const data = replicaData(view, guard).flatMap((one) => guard(one.replica, () => dataPlan(one)) ?? [])
+  const data = replicaData(view, guard).flatMap((data) => guard(data.replica, () => dataPlan(data)) ?? [])
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
     const job = view.backups.get(id)

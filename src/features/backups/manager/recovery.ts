@@ -75,7 +75,7 @@ function stepOfJob(facts: Facts, job: Service): NextStep | undefined {
   const { view, replica = '', sinceMs, nowMs } = facts
   const runner = findRerunJob(view, job) ?? job
   // A deployment or another restore may already have run the job on the restored files.
-  if ([job, runner].some((one) => hasRunSince(view, one, sinceMs, nowMs))) return undefined
+  if ([job, runner].some((service) => hasRunSince(view, service, sinceMs, nowMs))) return undefined
   const tasks = lastTasks(view, runner)
   const isBusy = (task: Task) =>
     isActiveTask(task) && !hasPlacementError(task) && !(task.restart && task.desiredState === TaskState.Ready)

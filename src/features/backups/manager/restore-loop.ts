@@ -36,7 +36,10 @@ export function restoreLoop(
     const isDump = mayRestoreDump(tx, restore.replica, move)
     if (isDump) postponeBackup(tx, restore.replica, move)
     if (recovery === undefined) return giveWay(tx, move)
-    if (failover && getCluster(tx)?.acknowledgements?.some((one) => one.id === lostWritesId(move)))
+    if (
+      failover &&
+      getCluster(tx)?.acknowledgements?.some((acknowledgement) => acknowledgement.id === lostWritesId(move))
+    )
       tx.update('volumeMoves', id, { failover: undefined })
     if (recovery.step === 'ended') return
     const next = recover(env, parts, tx, restore, recovery, isDump)

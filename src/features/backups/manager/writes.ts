@@ -98,7 +98,8 @@ export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): 
     throw new SwarmError('NotFound', `no service or stack ${name} has local data and the label skep.backup`)
   const plans = check
     ? all.filter(
-        ({ kind, repository }) => kind === 'check' && named.some((one) => one.repository === repository),
+        ({ kind, repository }) =>
+          kind === 'check' && named.some((snapshot) => snapshot.repository === repository),
       )
     : [...named.filter(({ kind }) => kind === 'data'), swarmPlan]
   if (plans.length === 0) throw wrongState("there is no backup to check yet: run 'skep backup now' first")
@@ -302,7 +303,7 @@ function chooseNode(
   const node =
     fitting.find(({ id }) => view.localVolumes.by('replica', replica).some(({ nodeId }) => nodeId === id)) ??
     fitting.find(({ id }) => current.some((copy) => copy.nodeId === id && isNested(copy))) ??
-    healthy.find((one) => getHostname(one) === (used ?? view.backups.get(replica)?.last)?.hostname) ??
+    healthy.find((node) => getHostname(node) === (used ?? view.backups.get(replica)?.last)?.hostname) ??
     healthy.toSorted((a, b) => load(a) - load(b))[0] ??
     fitting[0]
   if (node !== undefined) return node

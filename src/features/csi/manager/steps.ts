@@ -162,8 +162,8 @@ export function recordFailure({ call, status }: CsiStep, error: string): RecordO
     if ((status ?? current).error === error) return
     if (status === undefined) tx.update('volumes', current.id, { error })
     else if (call === 'confirm') {
-      const unconfirmed = current.unconfirmed?.map((one) =>
-        one.nodeId === status.nodeId ? { ...one, error } : one,
+      const unconfirmed = current.unconfirmed?.map((entry) =>
+        entry.nodeId === status.nodeId ? { ...entry, error } : entry,
       )
       tx.update('volumes', current.id, { unconfirmed })
     } else setPublishStatus(tx, current, status.nodeId, { ...status, error })

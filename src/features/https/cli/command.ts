@@ -81,7 +81,7 @@ Ordering a certificate agrees to the terms of the certificate authority.`,
     if (
       existing === undefined &&
       !force &&
-      problems.some((one) => one.kind === 'port-taken' && one.services.includes(proxyName))
+      problems.some((problem) => problem.kind === 'port-taken' && problem.services.includes(proxyName))
     ) {
       await call(api, 'DELETE /services/{id}', { id: proxyName })
       throw new Error('the proxy was removed again, because its ports are taken. Free them, or add --force')

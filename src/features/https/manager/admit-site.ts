@@ -68,7 +68,7 @@ export function admitSite(tx: Tx, service: Service, before: ServiceSpec = {}): v
 /** Returns the services whose certificate or passwords are in a secret. */
 export function sitesWithSecret(view: View, name: string): readonly Service[] {
   const usesIt = ({ Labels }: ServiceSpec) =>
-    siteSecrets(Labels).some((one) => one.name.toLowerCase() === name.toLowerCase())
+    siteSecrets(Labels).some((secret) => secret.name.toLowerCase() === name.toLowerCase())
   return view.services.list().filter((service) => siteSpecs(view, service).some(usesIt))
 }
 
@@ -99,7 +99,7 @@ function checkNetworks(networks: readonly NetworkSpec[]): void {
 /** Refuses a proxy spec that newly trusts a node's address. Existing cases must not block an update of the image. */
 function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
   const known = trustFaults(view, before)
-  const fault = trustFaults(view, proxy).find((one) => !known.includes(one))
+  const fault = trustFaults(view, proxy).find((fault) => !known.includes(fault))
   if (fault !== undefined) throw badRequest(`${fault}. ${trustRemedy}`)
 }
 
@@ -140,19 +140,19 @@ function checkClaims(tx: Tx, service: Service, before: ServiceSpec, other: Servi
   const earlier = sitePrefixes(before.Labels)
   for (const route of sitePrefixes(service.spec.Labels)) {
     const { host, path } = route
-    const conflicts = (one: UrlPrefix) =>
-      one.host === host
-        ? isSamePrefix(one, route)
-        : matchesHost(one.host, host) || matchesHost(host, one.host)
+    const conflicts = (prefix: UrlPrefix) =>
+      prefix.host === host
+        ? isSamePrefix(prefix, route)
+        : matchesHost(prefix.host, host) || matchesHost(host, prefix.host)
     if (!isSameStack && claimed.some(conflicts))
       throw badRequest(
         `${host}${path} belongs to another stack: remove it from the labels of ${name}, and let that update finish`,
       )
-    if (claimed.some((one) => isSamePrefix(one, route)))
+    if (claimed.some((prefix) => isSamePrefix(prefix, route)))
       throw badRequest(
         `${host}${path} already leads to ${name}: remove it there, or add a path, such as ${host}${path}/api`,
       )
-    const isShared = !isSameStack && claimed.some((one) => one.host === host)
+    const isShared = !isSameStack && claimed.some((prefix) => prefix.host === host)
     if (isShared && !isAdministrator && !earlier.some((own) => isSamePrefix(own, route)))
       throw badRequest(
         `another stack uses ${host} too: ask an administrator to add the route ${host}${path} to ${service.spec.Name}`,

@@ -13,7 +13,9 @@ const acmeAccount: KeyFinder = ({ view, cluster }) => {
   const { directory } = getAcmeSettings(cluster)
   const { acmeAccounts: accounts = [] } = cluster
   const retired = retiredAccounts(cluster)
-  const own = accounts.findLast((one) => one.directory === directory && !retired.includes(one))?.url
+  const own = accounts.findLast(
+    (account) => account.directory === directory && !retired.includes(account),
+  )?.url
   const hosts = sorted(view.certificates.list().map(({ id }) => id)).join(', ')
   const getHost = (url: string) => new URL(url).host
   const refusals = retired.flatMap(({ url, failure }) =>
@@ -25,10 +27,10 @@ const acmeAccount: KeyFinder = ({ view, cluster }) => {
   const restrict = ` To stop further ones, add a CAA record with accounturi=${own}`
   return {
     step: 'swarm',
-    names: sorted([directory, ...accounts.map((one) => one.directory)].map(getHost)),
+    names: sorted([directory, ...accounts.map((account) => account.directory)].map(getHost)),
     waitsFor: retired
       .filter(({ failure }) => !failure?.isFinal)
-      .map((one) => one.failure?.text ?? `${getHost(one.directory)} must close the old account`),
+      .map((account) => account.failure?.text ?? `${getHost(account.directory)} must close the old account`),
     refusals,
     remedies: hosts === '' ? [] : [{ text: watch + (own === undefined ? '' : restrict) }],
   }
@@ -71,7 +73,7 @@ function newAccountKey(env: Env, cluster: Cluster): Patch<Cluster> {
   const { acmeKeyPem: keyPem, acmeAccounts: known = [] } = cluster
   if (keyPem === undefined) return {}
   const { directory } = getAcmeSettings(cluster)
-  const isKnown = known.some((one) => one.keyPem === keyPem && one.directory === directory)
+  const isKnown = known.some((account) => account.keyPem === keyPem && account.directory === directory)
   return {
     acmeKeyPem: privateKeyPem(generateKey(env)),
     acmeAccounts: isKnown ? known : [...known, { directory, keyPem }],

@@ -69,10 +69,14 @@ export class OutageWatch {
   /** Evaluates the probes, one per route. @returns the outage to store in the service, if any. */
   judge(service: Service, answers: readonly RouteAnswer[], nowMs: number): SiteOutage | undefined {
     const { outage } = service
-    this.#failedProbes = answers.filter((one) => isError(one) && mustWork(service, one.url)).length
+    this.#failedProbes = answers.filter(
+      (response) => isError(response) && mustWork(service, response.url),
+    ).length
     const isFailing = this.#mostlyFails()
     const hasVisitors = isFailing && this.#lastMinute.errors >= minRequests * answers.length
-    const error = answers.find((one) => isError(one) && (hasVisitors || mustWork(service, one.url)))
+    const error = answers.find(
+      (response) => isError(response) && (hasVisitors || mustWork(service, response.url)),
+    )
     // A new leader does not know the usual traffic.
     const failsVisitors = isFailing && (outage ? outage.answer === undefined : this.#hasLostSuccesses())
     if (error === undefined && !failsVisitors) {

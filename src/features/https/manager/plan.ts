@@ -66,7 +66,11 @@ export function nextStep(
 ): Step {
   const mustGo = issued !== undefined && isRetired(issued, settings)
   if (!isWanted) {
-    const ends = [issued?.notAfterMs ?? 0, failure?.retryAtMs ?? 0, ...former.map((one) => one.notAfterMs)]
+    const ends = [
+      issued?.notAfterMs ?? 0,
+      failure?.retryAtMs ?? 0,
+      ...former.map((chain) => chain.notAfterMs),
+    ]
     return mustGo ? { kind: 'withdraw', atMs: 0 } : { kind: 'remove', atMs: Math.max(...ends) }
   }
   const current = issued?.directory === settings.directory && !mustGo ? issued : undefined

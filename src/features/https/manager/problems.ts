@@ -83,7 +83,7 @@ export function siteStates(
       host,
       url,
       ...(errorStatus !== undefined && { errorStatus }),
-      tasks: served.filter((one) => isSamePrefix(one, route)).length,
+      tasks: served.filter((prefix) => isSamePrefix(prefix, route)).length,
       ...(redirectTo !== undefined && { redirectTo, tasks: 0 }),
       ...state,
       ...(typeof users === 'string' && { failure: { cause: 'auth', text: users, isUrgent: true } }),

@@ -63,9 +63,11 @@ async function closeAccounts(context: Context): Promise<boolean> {
     if (last !== undefined && failure?.text === last.text) continue
     await store.update((tx) => {
       const { id, acmeAccounts: all = [] } = existingCluster(tx)
-      const isOther = (one: AcmeAccount) =>
-        one.keyPem !== keyPem || one.directory !== directory || one.url !== url
-      const acmeAccounts = all.flatMap((one) => (isOther(one) ? one : failure ? { ...one, failure } : []))
+      const isOther = (account: AcmeAccount) =>
+        account.keyPem !== keyPem || account.directory !== directory || account.url !== url
+      const acmeAccounts = all.flatMap((account) =>
+        isOther(account) ? account : failure ? { ...account, failure } : [],
+      )
       tx.update('clusters', id, { acmeAccounts })
     })
   }
@@ -102,7 +104,9 @@ async function revokeCertificates(context: Context): Promise<boolean> {
     await store.update((tx) => {
       const former = tx.certificates
         .get(host)
-        ?.former?.flatMap((one) => (one.keyPem !== chain.keyPem ? one : failure ? { ...one, failure } : []))
+        ?.former?.flatMap((former) =>
+          former.keyPem !== chain.keyPem ? former : failure ? { ...former, failure } : [],
+        )
       if (former !== undefined) tx.update('certificates', host, { former })
     })
   }

@@ -37,7 +37,9 @@ export function siteCheck({
       .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
       .map(({ url }) => url)
     const answers = []
-    for (const route of parseRoutes(Labels).filter((one) => served.includes(formatSiteUrl(one, Labels)))) {
+    for (const route of parseRoutes(Labels).filter((route) =>
+      served.includes(formatSiteUrl(route, Labels)),
+    )) {
       answers.push(await probe(view, getCallee, service, route))
       signal.throwIfAborted()
     }
@@ -58,9 +60,11 @@ export function siteCheck({
       const answers = await probeRoutes(service, signal)
       const seemsToWork = answers.some(works) || declaresHealthCheck(service)
       const bad = answers.filter(
-        (one) => one.fault !== undefined || (isError(one) && (!seemsToWork || mustWork(service, one.url))),
+        (response) =>
+          response.fault !== undefined ||
+          (isError(response) && (!seemsToWork || mustWork(service, response.url))),
       )
-      const first = bad.find((one) => !(isError(one) && covers(outage, one) && isExcused))
+      const first = bad.find((response) => !(isError(response) && covers(outage, response) && isExcused))
       const hasWorked = first !== undefined && service.workingUrls?.includes(first.url) === true
       const hasErrors = first !== undefined && first.fault === undefined && !isUnavailable(first.status)
       const isFinal = hasErrors && checkedForMs >= errorsMs

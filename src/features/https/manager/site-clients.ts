@@ -54,14 +54,14 @@ export const withoutNodes = memoize(
     )
     // Nested subnets would repeat the work for each node.
     const outermost: IpSubnet[] = []
-    for (const one of all) {
+    for (const subnet of all) {
       const last = outermost.at(-1)
-      if (!isOneAddress(one) && !(last && isSubnetWithin(last, one))) outermost.push(one)
+      if (!isOneAddress(subnet) && !(last && isSubnetWithin(last, subnet))) outermost.push(subnet)
     }
     const gateways = nodes.filter(({ isGateway }) => isGateway)
     return [
-      ...outermost.flatMap((one) => subnetsWithout(one, nodes)),
-      ...all.filter(isOneAddress).flatMap((one) => subnetsWithout(one, gateways)),
+      ...outermost.flatMap((subnet) => subnetsWithout(subnet, nodes)),
+      ...all.filter(isOneAddress).flatMap((subnet) => subnetsWithout(subnet, gateways)),
     ].map(formatIpSubnet)
   },
 )
@@ -86,7 +86,8 @@ export const trustRemedy =
 export function trustFaults(view: View, proxy: ServiceSpec): readonly string[] {
   return Object.entries(trustOptions).flatMap(([setting, option]) => {
     const list = parseAll(trustedBy(proxy, setting))
-    const isNamed = (address: IpAddress) => list.some((one) => isOneAddress(one) && isInSubnet(one, address))
+    const isNamed = (address: IpAddress) =>
+      list.some((subnet) => isOneAddress(subnet) && isInSubnet(subnet, address))
     return list.flatMap((subnet) => {
       const found = nodeAddresses(view).find((address) => isInSubnet(subnet, address) && !isNamed(address))
       if (found === undefined) return []

@@ -140,4 +140,4 @@ export function checkProxyMemory(
 const isWithin = (next: Footprint, last: Footprint) =>
   next.bytes <= last.bytes &&
   (last.isGuarded || !next.isGuarded) &&
-  next.prefixes.every((prefix) => last.prefixes.some((one) => isSamePrefix(one, prefix)))
+  next.prefixes.every((prefix) => last.prefixes.some((known) => isSamePrefix(known, prefix)))

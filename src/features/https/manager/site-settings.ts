@@ -77,7 +77,7 @@ function checkOtherProxies({ Labels, TaskTemplate: task }: ServiceSpec): void {
     ofOtherProxy.test(name),
   )
   const known = counterparts.flatMap(([word, setting]) => {
-    const name = names.find((one) => word.test(one))
+    const name = names.find((name) => word.test(name))
     return name === undefined ? [] : { name, setting }
   })
   const name = known[0]?.name ?? names[0]

@@ -155,7 +155,7 @@ function replace(context: StepContext, issued: HostCertificate['issued']): Promi
   return save(context, ({ issued: previous, former = [] }) => ({
     issued,
     former: [...former, ...(previous ? [copyChain(previous)] : [])].filter(
-      (one) => one.notAfterMs > context.env.nowMs(),
+      (chain) => chain.notAfterMs > context.env.nowMs(),
     ),
     order: undefined,
     failure: undefined,

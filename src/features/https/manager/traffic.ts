@@ -83,7 +83,9 @@ export async function readTrafficHour(view: View, getCallee: CalleeOf, serviceId
   async function addProxy(node: Node): Promise<void> {
     const counted = await getCallee(node.id).call(trafficHourCall, { serviceIds })
     // A node counts once for each site, and only for those that it was asked about.
-    for (const [serviceId, { requests, errors }] of new Map(counted.map((one) => [one.serviceId, one]))) {
+    for (const [serviceId, { requests, errors }] of new Map(
+      counted.map((traffic) => [traffic.serviceId, traffic]),
+    )) {
       const sum = hours.get(serviceId)
       if (sum === undefined) continue
       hours.set(serviceId, {

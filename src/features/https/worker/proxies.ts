@@ -126,7 +126,7 @@ export class Proxies implements ProxyRoutes {
   /** Sends a request for a route through one of this node's proxies. */
   async probe({ taskIds, ...prefix }: SiteProbe): Promise<ProxyAnswer> {
     const site = this.#sites?.services.find(({ prefixes }) =>
-      prefixes.some((one) => isSamePrefix(one, prefix)),
+      prefixes.some((known) => isSamePrefix(known, prefix)),
     )
     const table = this.#tables?.networks.get(proxyNetwork.id)
     const [proxy] = this.#running().values()

@@ -11,8 +11,8 @@ import { problemId, type Problem, type Warning } from '../../../manager/problems
 
 /** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
 export function missingImage(view: View, service: Service): readonly Problem[] {
-  const spec = specsInUse(view, service).find((one) => {
-    const needed = getLocalDigest(one)
+  const spec = specsInUse(view, service).find((spec) => {
+    const needed = getLocalDigest(spec)
     return needed !== undefined && !holdersOf(view, view.localImages.get(needed)).some(isLive)
   })
   if (spec === undefined) return []

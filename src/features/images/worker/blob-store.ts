@@ -210,7 +210,9 @@ export class BlobStore {
 
   #listBlobs(images: readonly string[]): ReadonlySet<string> {
     const manifests = images.flatMap((image) => this.getManifest(image) ?? [])
-    return new Set(manifests.flatMap((one) => [one, ...listBlobs(one)]).map(({ digest }) => digest))
+    return new Set(
+      manifests.flatMap((manifest) => [manifest, ...listBlobs(manifest)]).map(({ digest }) => digest),
+    )
   }
 
   #getPath(digest: string): string {

@@ -201,7 +201,7 @@ export class EngineCache {
 /** Returns the digest in Skep's tag on an image, or undefined if the image has no such tag. */
 function taggedDigest({ tags }: Pick<ListedImage, 'tags'>): string | undefined {
   const prefixes = [localImageTag(''), localImageTag('', 'copy')]
-  const tag = tags.find((one) => prefixes.some((prefix) => one.startsWith(prefix)))
+  const tag = tags.find((tag) => prefixes.some((prefix) => tag.startsWith(prefix)))
   const hex = tag?.split(':')[1] ?? ''
   return /^[0-9a-f]{64}$/.test(hex) ? `sha256:${hex}` : undefined
 }

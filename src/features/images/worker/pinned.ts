@@ -49,7 +49,7 @@ export async function buildOffer(
   // The containerd store may list a name with a digest among the tags.
   const findName = ({ digests, tags }: ListedImage) => [...digests, ...tags].find(isAsked)
   const image =
-    all.find((one) => findName(one) !== undefined) ??
+    all.find((image) => findName(image) !== undefined) ??
     all.find(({ tags }) => tags.includes(localImageTag(cacheKey, 'pinned')))
   if (image === undefined) return null
   const info = await images.info()

@@ -164,7 +164,7 @@ async function respond(
       response.writeHead(200, { ...describe({ digest, size: bytes.length }), 'Content-Type': manifestType })
       return void response.end(bytes)
     }
-    const blob = listBlobs(peer.manifest).find((one) => one.digest === name)
+    const blob = listBlobs(peer.manifest).find((blob) => blob.digest === name)
     if (blob === undefined || kind !== 'blobs') return reply(404)
     if (request.method !== 'GET') return reply(200, describe(blob))
     return pipeline(await peer.read(blob), response.writeHead(200, describe(blob)))
