@@ -93,10 +93,10 @@ export class AccessControl {
 
   /** Like `note`, but limits the writes for refusals and failures. Logs a record that it cannot store. Never rejects. */
   async tryToNote(caller: ApiCaller, entry: AuditEntry): Promise<void> {
-    const store = (one: AuditEntry) =>
-      this.note(caller, one).catch((error: unknown) =>
+    const store = (entry: AuditEntry) =>
+      this.note(caller, entry).catch((error: unknown) =>
         this.#env.log.info(
-          { user: caller.name, from: caller.from, ...one, notStored: errorText(error) },
+          { user: caller.name, from: caller.from, ...entry, notStored: errorText(error) },
           'audit',
         ),
       )

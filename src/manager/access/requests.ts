@@ -56,7 +56,7 @@ function createConfiners(user: User, whole: View): Confiners {
     return id
   }
   const mustBeNamed = (stacks: readonly string[], field: string, names: readonly string[] = []) => {
-    const name = names.find((one) => !stacks.some((stack) => isNamedAfter(stack, one)))
+    const name = names.find((name) => !stacks.some((stack) => isNamedAfter(stack, name)))
     if (name !== undefined)
       throw refusalError(user.id, {
         kind: 'service',
@@ -128,7 +128,7 @@ function createConfiners(user: User, whole: View): Confiners {
  * repeat these. The leader refuses it unless the whole spec stays as it is.
  */
 function administratorsService(view: View, stack: string, { Name }: ServiceSpec) {
-  const { spec } = view.services.by('stack', stack).find((one) => one.spec.Name === Name) ?? {}
+  const { spec } = view.services.by('stack', stack).find((service) => service.spec.Name === Name) ?? {}
   const objections = spec === undefined ? [] : objectionsToStored({ view, stack }, spec)
   if (objections.length === 0) return undefined
   return {

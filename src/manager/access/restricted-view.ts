@@ -90,7 +90,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
     // No route lists images. The status looks up those of visible services.
     localImages: view.localImages,
     certificates: where(view.certificates, () => false),
-    networks: where(view.networks, (one) => one.spec.Ingress === true || isUsable('network')(one)),
+    networks: where(
+      view.networks,
+      (network) => network.spec.Ingress === true || isUsable('network')(network),
+    ),
     secrets: where(view.secrets, isUsable('secret'), ({ spec, ...secret }) => ({
       ...secret,
       spec: { ...spec, ...(spec.Driver && { Driver: redactDriver(spec.Driver) }) },
@@ -102,7 +105,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
     volumes: where(
       view.volumes,
       ({ spec }) => visibility.includes(undefined) || isGranted(view, user, 'volume', spec.Name),
-      (one) => ({ ...one, spec: { ...one.spec, Driver: { ...one.spec.Driver, Options: {} } } }),
+      (volume) => ({ ...volume, spec: { ...volume.spec, Driver: { ...volume.spec.Driver, Options: {} } } }),
     ),
     localVolumes: table(view.localVolumes, (copy) => {
       const users = copy.users.filter(isNamed)
@@ -141,7 +144,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
     deployments: where(
       view.deployments,
       ({ stack }) => visibility.includes(stack),
-      ({ model: _model, ...one }) => ({ ...one, services: one.services.map(redactService) }),
+      ({ model: _model, ...deployment }) => ({
+        ...deployment,
+        services: deployment.services.map(redactService),
+      }),
     ),
     tasks: where(
       view.tasks,
@@ -165,7 +171,7 @@ function filteredTable<T extends Meta, I extends string>(
 ): ReadTable<T, I> {
   // The routes cache the JSON of a list for as long as it is the same array.
   const cached = memoize((objects: readonly T[], _grants: object) =>
-    objects.flatMap((one) => show(one) ?? []),
+    objects.flatMap((object) => show(object) ?? []),
   )
   const filter = (objects: readonly T[]) => cached(objects, grantsOf())
   return {

@@ -41,7 +41,7 @@ export function countAddressUse(view: AddressView, network: Network): readonly S
     const ends = countAddresses(whole) > 2n ? [whole.base, getLastValue(whole)] : []
     const count = (area: IpSubnet) => {
       const addresses = [...taken, ...ends.map((value) => ({ family: area.family, value }))]
-      return new Set(addresses.filter((one) => isInSubnet(area, one)).map(({ value }) => value)).size
+      return new Set(addresses.filter((address) => isInSubnet(area, address)).map(({ value }) => value)).size
     }
     const available = Number(countAddresses(part)) - count(part)
     return {

@@ -216,7 +216,9 @@ export class Allocation {
    */
   #newVirtualIps(networkId: string, serviceName: string): readonly VirtualIP[] {
     const former = (this.#formerVirtualIps.get(serviceName) ?? [])
-      .filter((one) => one.networkId === networkId && this.#networks.isFree(networkId, one.addr))
+      .filter(
+        (virtualIp) => virtualIp.networkId === networkId && this.#networks.isFree(networkId, virtualIp.addr),
+      )
       .map(({ addr }) => withoutPrefix(addr))
     const addresses = this.#networks.nextAddresses(networkId, former)
     return (addresses.length === 0 ? [''] : addresses).map((addr) => ({ networkId, addr }))
@@ -243,8 +245,8 @@ export class Allocation {
 }
 
 function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): readonly VirtualIP[] {
-  const isKept = (one: VirtualIP) =>
-    kept.some((other) => other.networkId === one.networkId && other.addr === one.addr)
+  const isKept = (virtualIp: VirtualIP) =>
+    kept.some((other) => other.networkId === virtualIp.networkId && other.addr === virtualIp.addr)
   return virtualIps.filter((virtualIp) => !isKept(virtualIp))
 }
 
@@ -290,7 +292,7 @@ export function endpointWith(
   { endpoint, earlierEndpoints = [] }: NewObject<Service>,
   spec: EndpointSpec = {},
 ): Endpoint | undefined {
-  return [endpoint, ...earlierEndpoints].find((one) => isDeepStrictEqual(one?.spec, spec))
+  return [endpoint, ...earlierEndpoints].find((allocated) => isDeepStrictEqual(allocated?.spec, spec))
 }
 
 /** Returns the endpoint of a new task's own release. */

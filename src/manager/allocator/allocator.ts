@@ -336,9 +336,9 @@ class Allocator implements Loop {
       // Also check the owners of the requested ports. One may be blocked itself, and hold a port that it no longer
       // needs.
       const waiting = [id, ...this.#allocation.portOwners(service)].filter(
-        (one) => this.#waiting.services.getReason(one) !== undefined,
+        (serviceId) => this.#waiting.services.getReason(serviceId) !== undefined,
       )
-      for (const one of new Set(waiting)) this.#freeFormerPorts(tx, tx.services.get(one))
+      for (const serviceId of new Set(waiting)) this.#freeFormerPorts(tx, tx.services.get(serviceId))
     }
   }
 

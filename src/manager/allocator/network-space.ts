@@ -135,7 +135,7 @@ export class NetworkSpaces {
       if (pools.length === 0) continue
       const chosen = requested
         .flatMap((text) => parseHostAddress(text) ?? [])
-        .find((one) => one.family === family)
+        .find((address) => address.family === family)
       const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
       if (address === undefined) {
         for (const other of taken) this.freeAddress(networkId, other)
@@ -248,7 +248,7 @@ function requestedConfigs({ spec }: Network) {
     config,
   }))
   return families.flatMap((family) => {
-    const own = given.filter((one) => one.family === family)
+    const own = given.filter((range) => range.family === family)
     const isEnabled = family === 4 || spec.EnableIPv6 === true
     return own.length === 0 && isEnabled ? [{ family, config: {} }] : own
   })

@@ -32,16 +32,16 @@ export class SubnetSpace {
     prefixLength: number,
     routed: readonly IpSubnet[] = [],
   ): IpSubnet | undefined {
-    for (const pool of pools.filter((one) => one.prefixLength <= prefixLength)) {
+    for (const pool of pools.filter((pool) => pool.prefixLength <= prefixLength)) {
       const subnet = firstGap(pool, prefixLength, [...this.#taken[pool.family], ...routed])
       if (subnet !== undefined && this.take(subnet)) return subnet
     }
     if (routed.length === 0) return undefined
-    const widest = routed.reduce((length, one) => Math.min(length, one.prefixLength), Infinity)
+    const widest = routed.reduce((length, route) => Math.min(length, route.prefixLength), Infinity)
     return this.next(
       pools,
       prefixLength,
-      routed.filter((one) => one.prefixLength > widest),
+      routed.filter((route) => route.prefixLength > widest),
     )
   }
 
@@ -57,10 +57,10 @@ function firstGap(pool: IpSubnet, prefixLength: number, used: readonly IpSubnet[
   const { family, base } = pool
   let candidate = subnetAround({ family, value: base }, prefixLength)
   const size = countAddresses(candidate)
-  for (const one of used.toSorted((a, b) => Number(a.base - b.base))) {
-    if (!doSubnetsOverlap(one, candidate)) continue
+  for (const subnet of used.toSorted((a, b) => Number(a.base - b.base))) {
+    if (!doSubnetsOverlap(subnet, candidate)) continue
     // Skips to the first aligned subnet after the overlapping one.
-    candidate = subnetAround({ family, value: getLastValue(one) + size }, prefixLength)
+    candidate = subnetAround({ family, value: getLastValue(subnet) + size }, prefixLength)
   }
   return candidate.base <= getLastValue(pool) ? candidate : undefined
 }

@@ -42,8 +42,13 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
   function listDependents(service: Service): readonly string[] {
     return tx.services
       .by('stack', getStackName(service))
-      .filter(({ dependsOn = [] }) => dependsOn.some((one) => one.dependsOn === service.spec.Name))
-      .filter((one) => runs(getFinalTransition(one)) && tx.tasks.by('service', one.id).some(runsAsDesired))
+      .filter(({ dependsOn = [] }) =>
+        dependsOn.some((dependency) => dependency.dependsOn === service.spec.Name),
+      )
+      .filter(
+        (dependent) =>
+          runs(getFinalTransition(dependent)) && tx.tasks.by('service', dependent.id).some(runsAsDesired),
+      )
       .map(({ spec }) => spec.Name)
       .sort()
   }
@@ -55,8 +60,8 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
     return {
       serviceName: before.spec.Name,
       ...forecast,
-      interruptedAddresses: addresses.filter((one) => goesDown && served.has(one)),
-      closedAddresses: addresses.filter((one) => !served.has(one)),
+      interruptedAddresses: addresses.filter((address) => goesDown && served.has(address)),
+      closedAddresses: addresses.filter((address) => !served.has(address)),
       dependents: goesDown ? listDependents(before) : [],
       ...dataEffect(tx, before, after, forecast),
     }
@@ -64,7 +69,10 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
 
   return [...transitions.values()]
     .flatMap(({ before, after }) => (before ? compareServices(before, after) : []))
-    .filter((one) => one.started + one.restarted + one.stopped > 0 || one.runsAgain || isDisruptive(one))
+    .filter(
+      (effect) =>
+        effect.started + effect.restarted + effect.stopped > 0 || effect.runsAgain || isDisruptive(effect),
+    )
     .sort(byText(({ serviceName }) => serviceName))
 }
 

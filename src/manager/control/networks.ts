@@ -89,7 +89,7 @@ export function obstacleToRemoval(
   const describeService = (service: Service) =>
     visibility.includes(getStackName(service)) ? `service ${service.id}` : foreignService
   if (spec.Ingress === true) {
-    const service = tx.services.list().find((one) => specsInUse(tx, one).some(needsIngress))
+    const service = tx.services.list().find((service) => specsInUse(tx, service).some(needsIngress))
     return service && `ingress network cannot be removed because ${describeService(service)} depends on it`
   }
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {

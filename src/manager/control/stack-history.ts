@@ -60,8 +60,8 @@ export function lastWorkingDeployment(view: View, stack: string): number | undef
 /** Whether a user has changed a service since the last deployment. Scaling and a failed service's return do not count. */
 function hasUsersChange(view: View, last: Deployment): boolean {
   const open = openDeployment(view, last.stack)
-  const returned = (open ? deployedServices(view, open) : []).flatMap((one) =>
-    whyUndone(view, one) === undefined ? [] : one.spec.Name,
+  const returned = (open ? deployedServices(view, open) : []).flatMap((service) =>
+    whyUndone(view, service) === undefined ? [] : service.spec.Name,
   )
   const compared = ({ services }: Content) =>
     services.filter(({ Name }) => !returned.includes(Name)).map((spec) => ({ ...spec, Mode: undefined }))
@@ -79,7 +79,7 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
   if (open !== undefined) return servesSoFar(tx, open) ? open.number : open.attempt.lastGood
   const works = () =>
     listStackServices(tx, stack).every(
-      (one) => one.cron !== undefined || isSettled(serviceState(tx, one, tx.clusterMs)),
+      (service) => service.cron !== undefined || isSettled(serviceState(tx, service, tx.clusterMs)),
     )
   if (changed === undefined || works()) return (changed ?? last)?.number
   return last?.attempt?.isRepaired ? last.attempt.lastGood : last?.number
@@ -87,14 +87,16 @@ export function closeDeployment(tx: Tx, stack: string): number | undefined {
 
 /** Whether a deployment lacks only its monitor period. `skep up` does not wait for that, so the next one may come first. */
 function servesSoFar(tx: Tx, deployment: Attempted): boolean {
-  const serves = (one: Service) =>
-    ['scheduled', 'stopped'].includes(serviceState(tx, one, tx.clusterMs).state) ||
-    hasReached(tx, one, 'serving', tx.clusterMs)
+  const serves = (service: Service) =>
+    ['scheduled', 'stopped'].includes(serviceState(tx, service, tx.clusterMs).state) ||
+    hasReached(tx, service, 'serving', tx.clusterMs)
   const { state, cause } = deployment.attempt
   return (
     state === 'running' &&
     cause === undefined &&
-    deployedServices(tx, deployment).every((one) => hasNamedRelease(tx, deployment, one) && serves(one))
+    deployedServices(tx, deployment).every(
+      (service) => hasNamedRelease(tx, deployment, service) && serves(service),
+    )
   )
 }
 
@@ -141,7 +143,7 @@ export function beginDeployment(
   const repeated = openDeployment(tx, stack)?.attempt
   // A deployment that begins again before it is done has proven nothing.
   const good = kept.find(({ number }) => number === (repeated ? repeated.lastGood : lastGood))
-  const unproven = repeated?.services.flatMap((one) => (one.isChanged ? one.name : [])) ?? []
+  const unproven = repeated?.services.flatMap((service) => (service.isChanged ? service.name : [])) ?? []
   const displaced = dropped
     .flatMap(({ kind, name, action, note }) =>
       kind === 'service' && action === 'remove' && note ? name : [],
@@ -176,7 +178,7 @@ export function beginDeployment(
     ...(sources.length > 0 && { sources: mergeSources(own, sources) }),
     ...(message && own.message === undefined && { message }),
   })
-  const surplus = kept.filter((one) => one !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
+  const surplus = kept.filter((entry) => entry !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
   for (const { id } of surplus) tx.remove('deployments', id)
 }
 
@@ -260,7 +262,11 @@ function changedState(
 
 /** Ignores the networks, so that removing an unused one does not count as a new deployment. */
 function hasSameServices(a: Content, b: Content): boolean {
-  const compared = (one: Content) => [one.services, one.dependencies, one.composeServices ?? []]
+  const compared = (content: Content) => [
+    content.services,
+    content.dependencies,
+    content.composeServices ?? [],
+  ]
   return isDeepStrictEqual(compared(a), compared(b))
 }
 

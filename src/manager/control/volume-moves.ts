@@ -109,11 +109,12 @@ function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node)
   const paths = volumes.filter((name) => name.startsWith('/'))
   for (const task of paths.length === 0 ? [] : view.tasks.by('node', source.id).filter(mayRun)) {
     const mount = listTaskMounts(task).find(
-      (one) => one.type === 'bind' && !one.isReadOnly && paths.some((path) => isWithin(one.source, path)),
+      (mount) =>
+        mount.type === 'bind' && !mount.isReadOnly && paths.some((path) => isWithin(mount.source, path)),
     )
     const follows = (name: string) =>
       findCopy(view, parseVolumeName(name), source.id)?.users.includes(replicaName(task)) === true ||
-      listTaskDataMounts(view, task).some((one) => one.source === name)
+      listTaskDataMounts(view, task).some((mount) => mount.source === name)
     if (mount !== undefined && !volumes.some(follows))
       throw wrongState(
         `${replicaName(task)} writes to ${mount.source} as scratch, and would not follow it: give its service the label skep.data=${mount.target}`,

@@ -85,7 +85,7 @@ function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']
     (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
   const missing = secrets.flatMap(({ Secret = '' }) => (resolveSecretId(Secret) === undefined ? Secret : []))
   if (missing.length === 0)
-    return secrets.map((one) => ({ ...one, Secret: resolveSecretId(one.Secret) ?? '' }))
+    return secrets.map((secret) => ({ ...secret, Secret: resolveSecretId(secret.Secret) ?? '' }))
   const what = missing.length === 1 ? 'secret' : 'secrets'
   throw clusterError('NotFound', `${what} not found: [${missing.join(' ')}]`)
 }

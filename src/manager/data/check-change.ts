@@ -103,7 +103,8 @@ function matters({ spec }: ServiceData, data: StoredData, { after }: DataChange)
   const next = after.find(({ Name }) => Name === spec.Name)
   if (next !== undefined && isDeclaredScratch(next, data.target)) return false
   return (
-    data.nodes.length > 0 || [spec, ...(next === undefined ? after : [next])].some((one) => isData(one, data))
+    data.nodes.length > 0 ||
+    [spec, ...(next === undefined ? after : [next])].some((spec) => isData(spec, data))
   )
 }
 

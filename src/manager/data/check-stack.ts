@@ -130,7 +130,7 @@ function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all:
     )
   const [hostnames, excluded] = [
     holdersAmong(answers),
-    holdersAmong(all.filter((one) => !answers.includes(one))),
+    holdersAmong(all.filter((node) => !answers.includes(node))),
   ]
   const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? getHostname(node) : []))
   const [mustKnow, ...others] = volume.type === 'volume' ? uses : oneCopy

@@ -136,7 +136,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
     const dropped = droppedMounts(tx, copy)
     if (dropped.length > 0 && leaveMounts(tx, copy, dropped).users.length > 0) continue
     const task = tasksUsing(tx, copy, copy.nodeId).find(
-      (one) => isDesired(one) && isRunning(one) && copy.users.includes(replicaName(one)),
+      (task) => isDesired(task) && isRunning(task) && copy.users.includes(replicaName(task)),
     )
     if (task !== undefined && keepsTasks(tx, copy)) {
       throw errorWithRemedies(
@@ -156,11 +156,11 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
 export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemoval): void {
   setKeptState(tx, nodeId, name, 'released')
   const node = tx.nodes.get(nodeId)
-  const isNamed = (one: LocalVolume) =>
+  const isNamed = (volume: LocalVolume) =>
     node !== undefined &&
-    one.nodeId === nodeId &&
-    one.type === 'volume' &&
-    volumeOnNode(one, node).source === name
+    volume.nodeId === nodeId &&
+    volume.type === 'volume' &&
+    volumeOnNode(volume, node).source === name
   const copy =
     findCopy(tx, { type: 'volume', source: name }, nodeId) ?? tx.localVolumes.unsorted().find(isNamed)
   if (copy === undefined || copy.hold !== undefined || (copy.marker?.atMs ?? 0) > atMs) return

@@ -375,7 +375,7 @@ function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext)
  * volume is. Being assigned is not enough: the node may still reject the task, or find that the volume is not local.
  */
 function awaitRecords(view: View, task: Task, tasks: readonly Task[]): Choice | undefined {
-  const other = tasks.find((one) => isUnrecorded(view, one))
+  const other = tasks.find((task) => isUnrecorded(view, task))
   return other && wait({ kind: 'unrecorded', taskName: taskNameFor(getTaskVisibility(task), other) })
 }
 

@@ -120,7 +120,7 @@ export function handOver(
   }
   return tx.update('localVolumes', target.id, {
     users: [...new Set(all.flatMap(({ users }) => users))],
-    mountedBy: [...new Map(mounts.map((one) => [`${one.serviceName} ${one.subpath}`, one])).values()],
+    mountedBy: [...new Map(mounts.map((mount) => [`${mount.serviceName} ${mount.subpath}`, mount])).values()],
     marker,
     failedInit: all.find(
       (copy) => marker?.id !== undefined && copy.marker?.id === marker.id && copy.failedInit,
@@ -316,6 +316,6 @@ export function wasPruned({ type, marker, isUnconfirmed }: LocalVolume, facts: D
 export function specOfReplica(view: View, replica: string): Service['spec'] | undefined {
   const service = serviceOfReplica(view, replica)
   if (service === undefined || earlierReleases(service).length === 0) return service?.spec
-  const task = view.tasks.by('service', service.id).find((one) => replicaName(one) === replica)
+  const task = view.tasks.by('service', service.id).find((task) => replicaName(task) === replica)
   return ((task && releaseAfter(view, task)) ?? service).spec
 }

@@ -13,7 +13,7 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
   if (before !== undefined && isDead(before)) return
   const replica = replicaName(task)
   for (const { index, init } of task.status.data?.markers ?? []) {
-    const mount = init && listTaskMounts(task).find((one) => one.index === index)
+    const mount = init && listTaskMounts(task).find((mount) => mount.index === index)
     const copy = mount && findCopy(tx, mount, task.nodeId ?? '')
     if (!copy?.users.includes(replica)) continue
     if (init === 'failed') tx.update('localVolumes', copy.id, { failedInit: { taskId: task.id, replica } })

@@ -103,13 +103,13 @@ export function isNewTo(serviceId: string | undefined, copies: readonly LocalVol
  * `skep.volume-copies=one` declares that the sharing is intended.
  */
 export function findTwins(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
-  const summarizeCommand = (one: ServiceSpec, hasEnv: boolean) => {
-    const { Image = '', Command = [], Args = [], Env = [] } = one.TaskTemplate?.ContainerSpec ?? {}
+  const summarizeCommand = (serviceSpec: ServiceSpec, hasEnv: boolean) => {
+    const { Image = '', Command = [], Args = [], Env = [] } = serviceSpec.TaskTemplate?.ContainerSpec ?? {}
     return [parseImageReference(Image)?.path ?? Image, Command, Args, hasEnv && Env]
   }
-  const writes = (one: ServiceSpec) =>
-    !isJob(one) &&
-    listDataMounts(one).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
+  const writes = (serviceSpec: ServiceSpec) =>
+    !isJob(serviceSpec) &&
+    listDataMounts(serviceSpec).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
   if (!writes(spec)) return []
   return view.services.by('localVolume', volumeKey(volume)).filter(({ spec: other }) => {
     const isSameStack = getStackName({ spec: other }) === getStackName({ spec })
@@ -226,7 +226,7 @@ export function wantsOneCopy({ Labels }: ServiceSpec): boolean {
 function sharesByDefault(view: View, task: Task, mount: LocalMount): boolean {
   const { type, source, index } = mount
   if (type === 'bind') {
-    if (listTaskDataMounts(view, task).some((one) => one.type === 'volume')) return false
+    if (listTaskDataMounts(view, task).some((mount) => mount.type === 'volume')) return false
     const isTaken = listCopies(view, mount).some(hasReplicas)
     if (task.jobIteration !== undefined) return isTaken
     return !isTaken && task.slot === 1

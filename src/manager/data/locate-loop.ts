@@ -79,7 +79,7 @@ function returnedNodes(view: View, { unsearched }: LocalVolume): readonly Node[]
       (node) =>
         node.status.state === 'ready' &&
         node.witness !== true &&
-        unsearched.nodes.some((one) => isHost(node, one)),
+        unsearched.nodes.some((unsearched) => isHost(node, unsearched)),
     )
 }
 
@@ -139,7 +139,9 @@ function recordLate(tx: Tx, id: string, answers: readonly Answer[]): boolean {
       oldSinceMs: tx.nowMs,
       isMarkedOld: undefined,
     })
-  const nodes = copy.unsearched.nodes.filter((one) => !given.some(({ node }) => isHost(node, one)))
+  const nodes = copy.unsearched.nodes.filter(
+    (unsearched) => !given.some(({ node }) => isHost(node, unsearched)),
+  )
   tx.update('localVolumes', id, { unsearched: nodes.length > 0 ? { ...copy.unsearched, nodes } : undefined })
   return given.length === answers.length
 }

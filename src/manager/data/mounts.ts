@@ -37,7 +37,7 @@ export function holdsData(view: View, spec: ServiceSpec, mount: LocalMount): boo
   if (isData(spec, mount)) return true
   if (declaredKind(spec, mount.target) !== undefined) return false
   return listCopies(view, mount).some(({ mountedBy }) =>
-    mountedBy.some((one) => one.serviceName === spec.Name),
+    mountedBy.some((mount) => mount.serviceName === spec.Name),
   )
 }
 
@@ -72,7 +72,7 @@ function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
 export function mayMount(view: View, replica: string, copy: VolumeName): boolean {
   const service = serviceOfReplica(view, replica)
   if (service === undefined) return true
-  return [service, asRunBy(view, service, replica)].some((one) => mountsCopy(one, replica, copy))
+  return [service, asRunBy(view, service, replica)].some((version) => mountsCopy(version, replica, copy))
 }
 
 /** Whether the service's spec gives a replica a mount that shows the copy. */
@@ -136,7 +136,7 @@ export function wasOnShare(view: View, { serviceId }: Task, mount: LocalMount): 
   const sawShare = (other: Task) =>
     other.serviceId === serviceId &&
     nonLocalMounts(other).some(
-      (one) => volumeKey(one) === key && other.status.data?.shareMounts?.includes(one.index),
+      (mount) => volumeKey(mount) === key && other.status.data?.shareMounts?.includes(mount.index),
     )
   return isNonLocal(view, key) && view.tasks.by('localVolume', key).some(sawShare)
 }

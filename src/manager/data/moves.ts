@@ -144,7 +144,7 @@ function listReaders(view: View, nodeId: string, names: readonly string[]) {
     .filter(isActiveTask)
     .flatMap((task) => {
       const binds = task.spec.ContainerSpec?.Mounts?.filter(({ Source }) => Source?.startsWith('/')) ?? []
-      const path = paths.find((one) => binds.some(({ Source = '' }) => isWithin(Source, one)))
+      const path = paths.find((path) => binds.some(({ Source = '' }) => isWithin(Source, path)))
       return path === undefined ? [] : { task, path }
     })
 }

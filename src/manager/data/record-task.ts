@@ -104,7 +104,7 @@ function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
   const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
   const users = copy.users.includes(replica) ? copy.users : trimmed(tx, [...others, replica])
   const mountedBy = withMount(tx, copy, task, mount).filter(({ serviceName }) =>
-    users.some((one) => parseServiceName(one) === serviceName),
+    users.some((user) => parseServiceName(user) === serviceName),
   )
   if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
   // The marker of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
@@ -124,10 +124,12 @@ function withMount(view: View, copy: LocalVolume, task: Task, mount: LocalMount)
   const { slot, serviceId = '', serviceAnnotations } = task
   const { target, subpath, isReadOnly } = mount
   const now = { serviceName: serviceAnnotations.name, serviceId, slot, target, subpath, isReadOnly }
-  const before = copy.mountedBy.find((one) => one.serviceName === now.serviceName && one.subpath === subpath)
+  const before = copy.mountedBy.find(
+    (mount) => mount.serviceName === now.serviceName && mount.subpath === subpath,
+  )
   if (before === undefined) return [...copy.mountedBy, now]
   const isKept = isDropped(view, copy, before) || (before.target === target && !before.isReadOnly)
-  return copy.mountedBy.map((one) => (one !== before ? one : isKept ? { ...before, serviceId } : now))
+  return copy.mountedBy.map((mount) => (mount !== before ? mount : isKept ? { ...before, serviceId } : now))
 }
 
 /** Tells the node of a task which mounts are data, if labels have changed that since its assignment. */

@@ -131,8 +131,9 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
       tx.update('localVolumes', id, { marker: { atMs: 0, hasFiles: false } })
   }
   // A task can start empty where an old copy has lost its files, for example by a prune.
-  for (const copy of listCopies(tx, volume).filter((one) => !isCurrent(one))) {
-    const { facts } = answers.find((one) => one.facts !== undefined && isOnHost(tx, copy, one.node)) ?? {}
+  for (const copy of listCopies(tx, volume).filter((copy) => !isCurrent(copy))) {
+    const { facts } =
+      answers.find((response) => response.facts !== undefined && isOnHost(tx, copy, response.node)) ?? {}
     if (facts !== undefined && mayHaveData(facts) !== (copy.marker?.hasFiles !== false))
       tx.update('localVolumes', copy.id, {
         marker: { atMs: 0, ...copy.marker, hasFiles: mayHaveData(facts) },

@@ -105,11 +105,11 @@ export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly Recorded
 /** Carries out `--leave-data`. @param names the mounts that the user gives up, each from `mountName`. */
 export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
   for (const copy of names.length === 0 ? [] : tx.localVolumes.list()) {
-    const named = droppedMounts(tx, copy).filter((one) =>
-      names.includes(mountName({ Name: one.serviceName }, one.target)),
+    const named = droppedMounts(tx, copy).filter((mount) =>
+      names.includes(mountName({ Name: mount.serviceName }, mount.target)),
     )
-    const mountedBy = copy.mountedBy.map((one): RecordedMount =>
-      named.includes(one) ? { ...one, isAbandoned: true } : one,
+    const mountedBy = copy.mountedBy.map((mount): RecordedMount =>
+      named.includes(mount) ? { ...mount, isAbandoned: true } : mount,
     )
     if (named.length > 0) settleLeftMounts(tx, tx.update('localVolumes', copy.id, { mountedBy }))
   }
@@ -125,14 +125,14 @@ export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
   const rest = leaveMounts(
     tx,
     copy,
-    due.filter((one) => isDropped(tx, copy, one)),
+    due.filter((mount) => isDropped(tx, copy, mount)),
   )
   const unmarked = (marked: RecordedMount) => {
     const { isAbandoned: _, ...mount } = marked
     return mount
   }
   tx.update('localVolumes', copy.id, {
-    mountedBy: rest.mountedBy.map((one) => (due.includes(one) ? unmarked(one) : one)),
+    mountedBy: rest.mountedBy.map((mount) => (due.includes(mount) ? unmarked(mount) : mount)),
   })
 }
 

@@ -84,11 +84,11 @@ export function objectionsTo<K extends SpecKind>(
   // A name without the stack's could take the place of another object's name or short ID.
   const objection = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
   // Each objection repeats the name, which is not validated yet.
-  return listed(objection).map((one) => ({
-    ...one,
+  return listed(objection).map((entry) => ({
+    ...entry,
     kind,
     name: name.slice(0, longestName),
-    field: one.field.slice(1),
+    field: entry.field.slice(1),
   }))
 }
 
@@ -107,7 +107,9 @@ export function mustHaveNoObjection(user: User, stack: string, objections: reado
     grants.includes(grant) ? reason : `${reason}. ${remedy}`
   const lines = [
     formatObjection(first),
-    ...further.map((one) => `${one.kind} ${one.name}: ${one.field}: ${formatObjection(one)}`),
+    ...further.map(
+      (objection) => `${objection.kind} ${objection.name}: ${objection.field}: ${formatObjection(objection)}`,
+    ),
     ...(grants.length === 0 ? [] : [describeGrantRemedy(stack, grants)]),
   ]
   throw refusalError(user.id, { ...first, text: lines.join('\n') })

@@ -259,7 +259,9 @@ export function ownOrGranted(kind: NamedKind): Rule<string> {
 }
 
 export function below(step: string, objection: Objection | undefined): Objection | undefined {
-  return objection && judgeAll(listed(objection), (one) => ({ ...one, field: step + one.field }))
+  return (
+    objection && judgeAll(listed(objection), (objection) => ({ ...objection, field: step + objection.field }))
+  )
 }
 
 /** Joins the objections to several items. @param enough no further item is judged after this many objections. */

@@ -323,7 +323,9 @@ const builtImage: Rule<ServiceSpec> = (spec, scope) => {
     view.services
       .by('stack', stack)
       .some((service) =>
-        [service, ...listRevisions(view, service.id)].some((one) => getLocalDigest(one.spec) === digest),
+        [service, ...listRevisions(view, service.id)].some(
+          (revision) => getLocalDigest(revision.spec) === digest,
+        ),
       )
   if (isUploaded || isUsed()) return undefined
   return below(

@@ -62,18 +62,20 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
   if (byDeployer) tx.visibility = getStackVisibility(good.stack)
   for (const stored of good.services.filter(({ Name }) => displaced.includes(Name))) {
     const spec = withNetworkIds(tx, stored)
-    const successors = deployed.filter((one) => findNeededResource(tx, { spec }, one.spec))
-    const rivals = successors.filter((one) => findNeededResource(tx, { spec }, unpublished(one.spec)))
+    const successors = deployed.filter((service) => findNeededResource(tx, { spec }, service.spec))
+    const rivals = successors.filter((successor) =>
+      findNeededResource(tx, { spec }, unpublished(successor.spec)),
+    )
     if (!successors.every(isLost) || rivals.some(({ id }) => tx.tasks.by('service', id).some(mayHaveStarted)))
       continue
-    if (successors.some((one) => protectionObstacle(tx, one.spec, spec))) continue
+    if (successors.some((successor) => protectionObstacle(tx, successor.spec, spec))) continue
     if (byDeployer) for (const { spec: old } of successors) mustAllow(obstacleToDeployer(tx, old))
     for (const successor of successors) {
       if (rivals.includes(successor)) deleteService(tx, successor.id)
       else unpublishSuccessor(tx, successor)
     }
     const id = newId(env)
-    const guarded = successors.reduce((old, one) => withCommonGuards(tx, one.spec, old), spec)
+    const guarded = successors.reduce((old, successor) => withCommonGuards(tx, successor.spec, old), spec)
     if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, guarded))
     create(tx, id, guarded, good, deployed)
     if (resumed.includes(spec.Name) || successors.some(isSwitchedOff)) stopService(tx, findService(tx, id))
@@ -86,9 +88,9 @@ function mustAllow(obstacle: string | undefined): void {
 }
 
 function withNetworkIds(tx: Tx, spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
-  const Networks = spec.TaskTemplate?.Networks?.map((one) => ({
-    ...one,
-    Target: findNetwork(tx, one.Target ?? '').id,
+  const Networks = spec.TaskTemplate?.Networks?.map((attachment) => ({
+    ...attachment,
+    Target: findNetwork(tx, attachment.Target ?? '').id,
   }))
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ...(Networks && { Networks }) } }
 }
@@ -127,7 +129,7 @@ function create(
   deployed: readonly Service[],
 ): void {
   const { registryAuth = '' } =
-    deployed.find((one) => repositoryOfImage(one.spec) === repositoryOfImage(spec)) ?? {}
+    deployed.find((service) => repositoryOfImage(service.spec) === repositoryOfImage(spec)) ?? {}
   addService(tx, { id, spec, registryAuth })
   const isOwn = ({ serviceName }: { readonly serviceName: string }) => serviceName === spec.Name
   tx.update('services', id, {

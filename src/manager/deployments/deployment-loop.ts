@@ -100,7 +100,7 @@ export function deploymentLoop(
       await write((tx, { state }) => {
         // After a rollback, the verdict follows once the previous release runs again.
         if (state !== 'done' || undoRegressions(tx, deployment, objections)) return
-        storeResult(tx, deployment, objections.find((one) => one.isFinal) ?? objections[0])
+        storeResult(tx, deployment, objections.find((objection) => objection.isFinal) ?? objections[0])
       })
     }
 
@@ -125,7 +125,7 @@ export function deploymentLoop(
       onChange(change) {
         if (change.table === 'deployments') track((change.after ?? change.before)?.stack ?? '')
         const concerned = change.table === 'nodes' ? open.values() : [open.get(getChangedStack(change) ?? '')]
-        for (const one of concerned) if (one !== undefined) queue.add(one.id)
+        for (const deployment of concerned) if (deployment !== undefined) queue.add(deployment.id)
       },
       tick: () => queue.runEach(advance),
     }

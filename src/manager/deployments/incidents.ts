@@ -38,7 +38,7 @@ export function listIncidents(view: View, { stack, attempt }: Attempted) {
       ),
     ),
   ]
-  return [...new Map(all.map((one) => [`${one.serviceName} ${one.text}`, one])).values()]
+  return [...new Map(all.map((incident) => [`${incident.serviceName} ${incident.text}`, incident])).values()]
 }
 
 function incident(kind: 'stopped-first' | 'died', { serviceAnnotations }: Task, text: string) {

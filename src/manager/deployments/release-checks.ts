@@ -71,7 +71,8 @@ export class ReleaseChecks {
       }
       const results = await Promise.all(this.#checks.map((check) => check(trial, signal)))
       signal.throwIfAborted()
-      const objection = results.find((one) => one?.isFinal) ?? results.find((one) => one !== undefined)
+      const objection =
+        results.find((result) => result?.isFinal) ?? results.find((result) => result !== undefined)
       if (objection === undefined) this.#firstMs.delete(Name)
       if (deployment.attempt.state !== 'running' && objection?.isFinal !== false) this.#untried.delete(Name)
       return objection === undefined ? [] : [{ ...objection, isNew }]

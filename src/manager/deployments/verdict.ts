@@ -21,9 +21,9 @@ export function judgeDeployment(
   until: Stage = 'watched',
 ): ReleaseVerdict {
   const { services: listed } = deployment.attempt
-  const services = new Map(deployedServices(view, deployment).map((one) => [one.spec.Name, one]))
+  const services = new Map(deployedServices(view, deployment).map((service) => [service.spec.Name, service]))
   // A stop during an automatic rollback must not hide that the release has failed.
-  const undone = [...services.values()].find((one) => one.isStopped && hasUndoneItself(view, one))
+  const undone = [...services.values()].find((service) => service.isStopped && hasUndoneItself(view, service))
   if (undone !== undefined) return { state: 'failed', cause: whyFailed(view, undone, nowMs) }
   const getStage = (service: Service) =>
     until === 'watched' && !isUpdating(service) && returnsToProven(view, service) ? 'serving' : until
@@ -44,8 +44,8 @@ export function judgeDeployment(
     }),
   )
   // The verdict says what runs now, so it follows the last return.
-  const isReturning = (one: Service) =>
-    hasUndoneItself(view, one) && judgeService(view, one, nowMs).state === 'running'
+  const isReturning = (service: Service) =>
+    hasUndoneItself(view, service) && judgeService(view, service, nowMs).state === 'running'
   const culprit = verdict.state === 'failed' ? services.get(verdict.cause.serviceName) : undefined
   const hasReturned = culprit !== undefined && hasUndoneItself(view, culprit) && !isPaused(culprit)
   if (hasReturned && [...services.values()].some(isReturning)) return running
@@ -66,7 +66,7 @@ export function judgeRepair(view: View, deployment: Attempted, nowMs: number): R
 
 export function pickWorst(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
   const unfinished = verdicts.find(({ state }) => state === 'running')
-  return verdicts.find((one) => 'cause' in one) ?? unfinished ?? { state: 'done' }
+  return verdicts.find((verdict) => 'cause' in verdict) ?? unfinished ?? { state: 'done' }
 }
 
 /**

@@ -124,7 +124,10 @@ class LoopRun {
     // The factory can already report errors, before the loop has a name.
     const early = new Set<KeyFailure>()
     let named: FailureSink = early
-    const sink: FailureSink = { add: (one) => named.add(one), delete: (one) => named.delete(one) }
+    const sink: FailureSink = {
+      add: (failure) => named.add(failure),
+      delete: (failure) => named.delete(failure),
+    }
     this.#sink = sink
     this.#changes = new ChangeDelivery(env, sink, (change) => this.#loop.onChange(change))
     this.#hookErrors = new ErrorBoundary(env, { sink, retry: () => this.#wake() })

@@ -27,6 +27,8 @@ export function hasCompletedBefore(view: View, service: Service): boolean {
   if (last !== undefined && hasDoneItsWork(view, service, last)) return true
   return (
     mustComplete(view, service) &&
-    workingDeployments(view, getStackName(service)).some((one) => hasNamedRelease(view, one, service))
+    workingDeployments(view, getStackName(service)).some((deployment) =>
+      hasNamedRelease(view, deployment, service),
+    )
   )
 }

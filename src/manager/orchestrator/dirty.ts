@@ -62,10 +62,10 @@ function authDiffers(service: Release, task: DirtyTask): boolean {
 
 /** Whether two specs describe the same tasks. */
 export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
-  const [one, other] = [a.TaskTemplate ?? {}, b.TaskTemplate ?? {}]
+  const [template, other] = [a.TaskTemplate ?? {}, b.TaskTemplate ?? {}]
   return (
-    sameButPlacement(one, other) &&
-    sameValue(one.Placement, other.Placement) &&
+    sameButPlacement(template, other) &&
+    sameValue(template.Placement, other.Placement) &&
     sameEndpoint(a.EndpointSpec, b.EndpointSpec ?? {}) &&
     !labelsReplaceTasks(a.Labels, b.Labels)
   )
@@ -79,7 +79,9 @@ export function hasNamedRelease(view: View, { services }: Deployment, { spec }: 
 
 /** Whether the service's release belongs to a deployment that has worked. */
 export function hasProvenRelease(view: View, service: Service): boolean {
-  return workingDeployments(view, getStackName(service)).some((one) => hasNamedRelease(view, one, service))
+  return workingDeployments(view, getStackName(service)).some((deployment) =>
+    hasNamedRelease(view, deployment, service),
+  )
 }
 
 /** Whether a deployment, or its failure, returns the service to a release that has worked. That needs no watch. */

@@ -12,7 +12,7 @@ export function awaitsDependents(view: View, service: Service): boolean {
   const dependents = relatedServices(view, [service], 'dependents')
   // A service that the stack no longer lists can close a cycle.
   if (dependents.includes(service)) return false
-  return dependents.some((one) => one.isStopped && hasYetToEnd(view, one))
+  return dependents.some((dependent) => dependent.isStopped && hasYetToEnd(view, dependent))
 }
 
 /** Returns the steps that shut the tasks of a stopped service down. They stay as history, with their logs. */

@@ -62,7 +62,7 @@ export function findUncertainty(
   if (unconfirmed === undefined) return undefined
   if (spec.Availability === 'pause')
     return { text: 'is paused, because a node that joined after the backup may still use it' }
-  const { nodeId, error } = unconfirmed.find((one) => one.error !== undefined) ?? {}
+  const { nodeId, error } = unconfirmed.find((entry) => entry.error !== undefined) ?? {}
   if (nodeId === undefined) return { text: 'waits until all nodes have confirmed their use of it' }
   const node = view.nodes.get(nodeId)
   const hostname = node === undefined ? nodeId : getHostname(node)

@@ -23,7 +23,7 @@ export const listAttempts = (entry: Deployment | undefined): readonly Attempt[] 
 /** Finds a run by its ID. Returns its entry in the history, with that run as `attempt`. */
 export function findAttempt(view: Pick<View, 'deployments'>, id: string): Attempted | undefined {
   const entry = view.deployments.get(id.slice(0, id.lastIndexOf('.')))
-  const attempt = listAttempts(entry).find((one) => one.id === id)
+  const attempt = listAttempts(entry).find((attempt) => attempt.id === id)
   return entry && attempt && { ...entry, attempt }
 }
 
@@ -72,7 +72,9 @@ export function rollbackTarget(
   view: Pick<View, 'deployments'>,
   { id, stack, attempt }: Attempted,
 ): Deployment | undefined {
-  return view.deployments.by('stack', stack).find((one) => one.number === attempt.lastGood && one.id !== id)
+  return view.deployments
+    .by('stack', stack)
+    .find((deployment) => deployment.number === attempt.lastGood && deployment.id !== id)
 }
 
 /** Takes a service off `Attempt.resumed`, so that the failure of its stack's deployment no longer stops it. */

@@ -300,7 +300,7 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
       },
     ]
   }
-  const expected = task.data?.expected?.find((one) => one.index === index)
+  const expected = task.data?.expected?.find((expected) => expected.index === index)
   if (isUnmounted || (expected?.wasOnShare && expected.oldSinceMs === undefined))
     return [
       { text: `Mount the share on ${node}. The task then starts by itself.` },

@@ -37,7 +37,7 @@ export function withDeployment(
   const title = `deployment ${number} of ${stack}`
   if (state === 'running' || cause === undefined) {
     const names = services.map(getName)
-    if (found.some((one) => isAbout(one, 'service', names))) return found
+    if (found.some((problem) => isAbout(problem, 'service', names))) return found
     const text = `${title} ${cause ? `waits for ${cause.serviceName}: ${cause.text}` : 'monitors its services'}`
     const remedies = [{ text: 'Wait until it is done.' }]
     return [
@@ -46,21 +46,23 @@ export function withDeployment(
     ]
   }
   const culprit = cause.serviceName
-  const held = services.filter((one) => getName(one) !== culprit && isOnlyHeld(facts, one)).map(getName)
+  const held = services
+    .filter((service) => getName(service) !== culprit && isOnlyHeld(facts, service))
+    .map(getName)
   const ownReturn = judgeReturn(
     facts,
-    services.find((one) => getName(one) === culprit),
+    services.find((service) => getName(service) === culprit),
   )
   // A rollback repairs neither data, nor a service whose previous release has just failed too.
   const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
   const risk = findRollbackRisk(facts.view, deployment)
   const rollback = isFutile ? [] : suggestRollback(facts, deployment, ownReturn === 'works', risk)
   // The check that has failed the deployment may report the same fault by itself.
-  const own = found.find((one) => isAbout(one, cause.kind, [culprit]))
+  const own = found.find((problem) => isAbout(problem, cause.kind, [culprit]))
   if (own !== undefined)
     return found.map((one) => (one === own ? { ...own, remedies: [...own.remedies, ...rollback] } : one))
 
-  const ofCulprit = found.find((one) => isAbout(one, 'service', [culprit]))
+  const ofCulprit = found.find((problem) => isAbout(problem, 'service', [culprit]))
   // Only the leader's check knows whether a site works again.
   const lasts =
     state === 'failed' &&
@@ -68,7 +70,7 @@ export function withDeployment(
   if (!lasts && held.length === 0) return found
   const names = [culprit, ...held]
   const fresh = services
-    .filter((one) => !names.includes(getName(one)) && runsNewRelease(facts.view, deployment, one))
+    .filter((service) => !names.includes(getName(service)) && runsNewRelease(facts.view, deployment, service))
     .map(getName)
   const retry = suggestRetry(deployment, cause)
   const look = suggestCauseRemedies(ofCulprit)
@@ -90,7 +92,7 @@ export function withDeployment(
     remedies,
     services: names,
   }
-  return [...found.filter((one) => !isAbout(one, 'service', names)), problem]
+  return [...found.filter((problem) => !isAbout(problem, 'service', names)), problem]
 }
 
 /** Whether crashes have paused the culprit's update, and all its replicas are healthy with the new release by now. */
@@ -204,7 +206,7 @@ function suggestRollback(
  */
 function suggestCauseRemedies(ofCulprit: Problem | undefined): readonly Remedy[] {
   const changesIt = ({ command = [] }: Remedy) => ['rollback', 'update'].some((verb) => command[2] === verb)
-  return ofCulprit?.remedies.filter((one) => !changesIt(one)) ?? []
+  return ofCulprit?.remedies.filter((step) => !changesIt(step)) ?? []
 }
 
 /** Whether the service's only problem is a paused or waiting update, and not a loss of replicas. */

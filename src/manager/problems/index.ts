@@ -84,7 +84,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ),
   ]
   const warnings = [
-    ...findings.flatMap((one) => one.warnings ?? []),
+    ...findings.flatMap((finding) => finding.warnings ?? []),
     ...services.flatMap((service) => check(service.id, () => replacedDataWarnings(facts, service))),
     ...check(wholeCluster, () => stoppingWarnings(view)),
     ...[expiryWarnings, unfinishedJoinWarnings].flatMap((find) => check(wholeCluster, () => find(facts))),
@@ -106,7 +106,8 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ...services.flatMap((service) => check(service.id, () => leftVolumeProblems(view, service))),
     ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),
   ]
-  for (const one of deployments) check(one.id, () => (all = withDeployment(facts, one, all)))
+  for (const deployment of deployments)
+    check(deployment.id, () => (all = withDeployment(facts, deployment, all)))
   for (const [key, error] of failures) all = [...all, ...loopProblem(facts, { loop: 'status', key, error })]
   const found = sortCausesFirst(view, all.filter(isInScope))
   const times = new Map(getCluster(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))

@@ -39,7 +39,7 @@ export function listeningProblems(
   const isHeld = isMidUpdate(service)
   const tasks = view.tasks.by('service', id).filter((task) => runsAsDesired(task) && hasDialledPorts(task))
   const faulty = tasks.filter((task) => getPortFault(task) !== undefined)
-  const task = faulty.find((one) => !isHeld || servesAsDesired(one))
+  const task = faulty.find((task) => !isHeld || servesAsDesired(task))
   // A site without a single good task has a problem of its own.
   if (task === undefined || (isSite(spec.Labels) && faulty.length === tasks.length))
     return { problems: [], warnings: [] }

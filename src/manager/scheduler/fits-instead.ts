@@ -43,8 +43,8 @@ export function tasksInTheWay(store: TimedView, task: Task, others: readonly Tas
     const stopping = listStoppingTasks(view, nodeId)
     const fits = (gone: readonly Task[]) => fitsWithout(store, task, nodeId, [...gone, ...stopping])
     if (!fits(there)) continue
-    return there.reduce((needed, one) => {
-      const fewer = needed.filter((other) => other !== one)
+    return there.reduce((needed, task) => {
+      const fewer = needed.filter((other) => other !== task)
       return fits(fewer) ? fewer : needed
     }, there)
   }

@@ -69,7 +69,7 @@ const maxVolumeReasons = 3
  */
 function summarize(rejected: readonly (Filter | undefined)[]): string {
   return filters
-    .map((filter) => ({ filter, count: rejected.filter((one) => one === filter).length }))
+    .map((filter) => ({ filter, count: rejected.filter((rejection) => rejection === filter).length }))
     .filter(({ count }) => count > 0)
     .sort((a, b) => b.count - a.count)
     .map(({ filter, count }) => filter.summary(count === 1 ? '1 node' : `${count} nodes`))

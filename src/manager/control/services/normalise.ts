@@ -173,7 +173,7 @@ function normalisePort(port: PortConfig): PortConfig {
 
 function normaliseMode(mode: ServiceMode): ServiceMode {
   const { Replicated: replicated, ReplicatedJob: job } = mode
-  const given = [replicated, mode.Global, job, mode.GlobalJob].filter((one) => one !== undefined)
+  const given = [replicated, mode.Global, job, mode.GlobalJob].filter((value) => value !== undefined)
   if (given.length > 1) throw badRequest('must specify only one service mode')
   if (mode.Global !== undefined) return { Global: {} }
   if (mode.GlobalJob !== undefined) return { GlobalJob: {} }

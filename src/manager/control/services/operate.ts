@@ -58,7 +58,7 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
   start(tx, services) {
     const all = distinct([
       ...services,
-      ...relatedServices(tx, services, 'dependencies', (one) => one.required),
+      ...relatedServices(tx, services, 'dependencies', (dependency) => dependency.required),
     ])
     const stopped = all.filter(({ isStopped }) => isStopped)
     for (const service of stopped) {
@@ -88,8 +88,10 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
 
 /** Returns the services that get new tasks when these restart: they themselves, and their dependents with `restart`. */
 export function restartedWith(view: View, services: readonly Service[]): readonly Service[] {
-  const dependents = relatedServices(view, services, 'dependents', (one) => one.restart)
-  return distinct([...services, ...dependents]).filter((one) => !one.isStopped && !mustComplete(view, one))
+  const dependents = relatedServices(view, services, 'dependents', (dependency) => dependency.restart)
+  return distinct([...services, ...dependents]).filter(
+    (service) => !service.isStopped && !mustComplete(view, service),
+  )
 }
 
 /** A stop promises that data stays, but no task waits for the node of an anonymous volume (`deployments/operate`). */
@@ -152,7 +154,9 @@ function startInOrder(tx: Tx, services: readonly Service[]): void {
   }
 }
 
-const distinct = (services: readonly Service[]) => [...new Map(services.map((one) => [one.id, one])).values()]
+const distinct = (services: readonly Service[]) => [
+  ...new Map(services.map((service) => [service.id, service])).values(),
+]
 
 const servicesPerTransaction = 200
 

@@ -49,7 +49,9 @@ export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): v
   }
   if (modes.size === 0) return
   const others = new Map(
-    [...modes.keys()].flatMap((key) => tx.services.by('publishedPort', key)).map((one) => [one.id, one]),
+    [...modes.keys()]
+      .flatMap((key) => tx.services.by('publishedPort', key))
+      .map((service) => [service.id, service]),
   )
   if (ownId !== undefined) others.delete(ownId)
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {

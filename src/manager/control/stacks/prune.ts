@@ -79,7 +79,9 @@ export function findNeededResource(
   existing?: Service,
 ): string | undefined {
   const routes = sitePrefixes(old.spec.Labels)
-  const route = sitePrefixes(spec.Labels).find((one) => routes.some((other) => isSamePrefix(one, other)))
+  const route = sitePrefixes(spec.Labels).find((prefix) =>
+    routes.some((other) => isSamePrefix(prefix, other)),
+  )
   if (route !== undefined) return `route ${route.host}${route.path}`
   const [held, shared] = [listClaims(view, old), existing ? listClaims(view, existing) : []]
   return listClaims(view, { spec }).find((claim) => held.includes(claim) && !shared.includes(claim))
@@ -115,7 +117,10 @@ export function pruneForRoom(tx: Tx, deployment: Attempted): void {
 export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
   const { stack, attempt } = deployment
   for (const { id } of tx.services.by('stack', stack))
-    if (attempt.pruned.some((one) => one.id === id) && obstacleToPruning(tx, deployment, id) === undefined)
+    if (
+      attempt.pruned.some((pruned) => pruned.id === id) &&
+      obstacleToPruning(tx, deployment, id) === undefined
+    )
       deleteService(tx, id)
   return attempt.pruned.map((object) => {
     const network = tx.networks.get(object.id)
@@ -144,17 +149,21 @@ export function removeStack(
 }
 
 function* removeObjects({ parts }: ControlContext, tx: Tx, stack: string): Generator<StackChange> {
-  for (const { id, spec } of tx.services.by('stack', stack).toSorted(byText((one) => one.spec.Name))) {
+  for (const { id, spec } of tx.services
+    .by('stack', stack)
+    .toSorted(byText((service) => service.spec.Name))) {
     deleteService(tx, id)
     yield { kind: 'service', name: spec.Name, action: 'remove' }
   }
   forgetRemovedStack(tx, stack)
   const others = [
-    ...tx.networks.by('stack', stack).map((one) => ['network', one, obstacleToRemoval(tx, one)] as const),
+    ...tx.networks
+      .by('stack', stack)
+      .map((network) => ['network', network, obstacleToRemoval(tx, network)] as const),
     ...(['secret', 'config'] as const).flatMap((kind) =>
       tx[`${kind}s`]
         .by('stack', stack)
-        .map((one) => [kind, one, obstacleToFileRemoval(parts, tx, kind, one)] as const),
+        .map((file) => [kind, file, obstacleToFileRemoval(parts, tx, kind, file)] as const),
     ),
   ]
   for (const [kind, { id, spec }, note] of others) {

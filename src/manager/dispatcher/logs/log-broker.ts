@@ -70,11 +70,15 @@ export class LogBroker {
   }
 
   onFrame(nodeId: string, frame: LogFrame): void {
-    this.#each(this.#current(nodeId, frame.subscriptionId), (one) => this.#take(one, nodeId, frame))
+    this.#each(this.#current(nodeId, frame.subscriptionId), (subscription) =>
+      this.#take(subscription, nodeId, frame),
+    )
   }
 
   onEnd(nodeId: string, subscriptionId: string, errors: readonly string[]): void {
-    this.#each(this.#current(nodeId, subscriptionId), (one) => one.nodeEnded(nodeId, errors))
+    this.#each(this.#current(nodeId, subscriptionId), (subscription) =>
+      subscription.nodeEnded(nodeId, errors),
+    )
   }
 
   /** An unexpected error ends only its own subscription, whose reader gets it. */

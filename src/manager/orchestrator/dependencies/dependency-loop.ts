@@ -74,7 +74,9 @@ export function mayWaitForever(view: View, service: Service, nowMs: number): boo
   if (deployment === undefined) return false
   // A stop supersedes a deployment, but leaves its releases in place.
   if (deployment.attempt.state !== 'superseded') return true
-  return listDependencies(view, service, nowMs).some((one) => lacksNamedRelease(view, deployment, one))
+  return listDependencies(view, service, nowMs).some((dependency) =>
+    lacksNamedRelease(view, deployment, dependency),
+  )
 }
 
 function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, required }: Dependency): boolean {
@@ -90,7 +92,7 @@ function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, requi
  * so nothing else would wait for its database.
  */
 function listDependencies(view: View, { dependsOn = [] }: Service, nowMs: number): readonly Dependency[] {
-  const all = new Map(dependsOn.map((one) => [one.dependsOn, one]))
+  const all = new Map(dependsOn.map((dependency) => [dependency.dependsOn, dependency]))
   for (const name of all.keys()) {
     const [other] = view.services.by('name', name.toLowerCase())
     if (other === undefined || serviceState(view, other, nowMs).state !== 'complete') continue

@@ -21,9 +21,9 @@ export function relatedServices(
   const stack = view.services.by('stack', services[0] && getStackName(services[0]))
   const edges = groupBy(
     stack.flatMap(({ dependsOn = [] }) => dependsOn.filter(follows)),
-    (one) => one[from],
+    (dependency) => dependency[from],
   )
-  const next = (name = '') => edges.get(name)?.map((one) => one[to]) ?? []
+  const next = (name = '') => edges.get(name)?.map((edge) => edge[to]) ?? []
   const names = new Set(services.flatMap(({ spec }) => next(spec.Name)))
   for (const name of names) for (const other of next(name)) names.add(other)
   return stack.filter(({ spec }) => names.has(spec.Name))

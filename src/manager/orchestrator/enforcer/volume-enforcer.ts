@@ -53,5 +53,5 @@ export function withUnusedReleased(
 ): readonly VolumePublishStatus[] | undefined {
   const users = new Set(tasks.filter((task) => !isDead(task)).map(({ nodeId }) => nodeId))
   const next = publishStatus.map((status) => (users.has(status.nodeId) ? status : released(status)))
-  return next.every((one, at) => one === publishStatus[at]) ? undefined : next
+  return next.every((status, at) => status === publishStatus[at]) ? undefined : next
 }

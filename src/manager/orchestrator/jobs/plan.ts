@@ -147,7 +147,7 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
     const last = newestTask(tasks)
     const isOver = last !== undefined && (runsOnce || (isFinal(last) && last.requested?.retry !== true))
     if (isOver) return { state: 'given up' }
-    return { state: tasks.some((one) => blocksSuccessor(one, nodeOf)) ? 'running' : 'empty' }
+    return { state: tasks.some((task) => blocksSuccessor(task, nodeOf)) ? 'running' : 'empty' }
   }
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
   const lost = !isDead(task) && task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))

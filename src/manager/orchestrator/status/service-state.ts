@@ -204,7 +204,7 @@ function judge(
 function closedPortText(view: View, { id }: Service): string | undefined {
   const task = view.tasks
     .by('service', id)
-    .find((one) => isActiveTask(one) && one.status.portWait?.kind === 'timed-out' && !isServing(one))
+    .find((task) => isActiveTask(task) && task.status.portWait?.kind === 'timed-out' && !isServing(task))
   if (task === undefined) return undefined
   const reason = waitingReason(task, { nodeOf: (nodeId) => view.nodes.get(nodeId) })
   return `${reason}; if that is intended, give the service a health check`

@@ -22,7 +22,7 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   if (deadlineMs === undefined) return Infinity
   const slot = rollout.stalledSlot
   const task =
-    slot && newestTask(tx.tasks.by('slot', slot.key).filter((one) => getRelease(service, one) === service))
+    slot && newestTask(tx.tasks.by('slot', slot.key).filter((task) => getRelease(service, task) === service))
   if (slot === undefined || task === undefined) return Infinity
   if (tx.clusterMs < slot.sinceMs + deadlineMs) return slot.sinceMs + deadlineMs
 

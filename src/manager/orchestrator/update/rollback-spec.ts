@@ -112,8 +112,9 @@ export function protectionObstacle(
     .sort((a, b) => b.path.length - a.path.length)
   for (const { host, path } of routes.filter((route) => !hasRoute(parseRoutes(earlier.Labels), route))) {
     const heir = longestFirst.find(
-      (one) =>
-        `${path}/`.startsWith(`${one.path}/`) && (matchesHost(one.host, host) || matchesHost(host, one.host)),
+      (prefix) =>
+        `${path}/`.startsWith(`${prefix.path}/`) &&
+        (matchesHost(prefix.host, host) || matchesHost(host, prefix.host)),
     )?.site
     if (heir === undefined) continue
     if (guards.every((guard) => commonGuard(view, guard, current, heir) === getLabelValue(guard, heir)))

@@ -154,7 +154,7 @@ export const constraints: Filter = {
     const failed = requirements.filter((constraint) => !constraintHolds(constraint, node))
     const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
     return [
-      ...failed.filter((one) => !isPin(one)).map((one) => mismatch(one, node)),
+      ...failed.filter((constraint) => !isPin(constraint)).map((constraint) => mismatch(constraint, node)),
       ...(failed.some(isPin) ? pins : []),
     ]
   },
