@@ -198,7 +198,7 @@ function parseSettings(
 /** Reads the settings of a target over HTTP. A cloud instance with a role, or an open server, needs no login. */
 function parseHttpSettings(text: string, allowed: RegExp, login: readonly string[]): string[] {
   const variables = parseSettings(text, [allowed, proxyNames], login)
-  const counts = login.map((name) => variables.filter((one) => one.startsWith(`${name}=`)).length)
+  const counts = login.map((name) => variables.filter((variable) => variable.startsWith(`${name}=`)).length)
   const isUnderstood = text === '' || variables.length > 0
   if (isUnderstood && [0, 1].some((wanted) => counts.every((count) => count === wanted))) return variables
   throw badRequest(`the credentials must set ${login.join(' and ')}, each once`)

@@ -62,6 +62,6 @@ export function provenConfigs(digest: string, files: readonly Buffer[]): readonl
   const byDigest = new Map(files.map((file) => [computeDigest(file), file]))
   const top = byDigest.get(digest)
   if (top === undefined) return []
-  const manifests = [top, ...listManifests(top).flatMap((one) => byDigest.get(one) ?? [])]
+  const manifests = [top, ...listManifests(top).flatMap((digest) => byDigest.get(digest) ?? [])]
   return manifests.flatMap((manifest) => listingShape.parse(manifest)?.config?.digest ?? [])
 }

@@ -32,7 +32,7 @@ export const routes: LabelParser<readonly Route[]> = {
 
 function parseRoute(text: string): Route | undefined {
   const [, host = '', path = '', port, suffix] = routePattern.exec(text) ?? []
-  const scheme = schemes.find((one) => one === suffix)
+  const scheme = schemes.find((scheme) => scheme === suffix)
   const isPlain = !path.split('/').some((part) => part === '.' || part === '..')
   return isName(host.replace(/^\*\.(?=.*\.)/, '')) && isPlain && Number(port) <= lastPort
     ? { host, path, port: Number(port), ...(scheme && { scheme }) }

@@ -133,7 +133,7 @@ export function commonSubnets(first: readonly string[], second: readonly string[
     const covered = other.flatMap((item) => parseIpOrSubnet(item) ?? [])
     return list.filter((item) => {
       const subnet = parseIpOrSubnet(item)
-      return subnet !== undefined && covered.some((one) => isSubnetWithin(one, subnet))
+      return subnet !== undefined && covered.some((range) => isSubnetWithin(range, subnet))
     })
   }
   const [ofFirst, ofSecond] = [within(first, second), within(second, first)]

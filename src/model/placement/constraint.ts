@@ -19,7 +19,7 @@ export function requiredNodes(
   keys: readonly string[] = ['node.id', 'node.hostname'],
 ): readonly string[] {
   return parseStoredConstraints(task?.Placement)
-    .filter((one) => one.operator === '==' && keys.some((key) => hasKey(one, key)))
+    .filter((constraint) => constraint.operator === '==' && keys.some((key) => hasKey(constraint, key)))
     .map(({ value }) => value.toLowerCase())
 }
 

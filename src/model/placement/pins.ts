@@ -48,7 +48,9 @@ export function pinTexts(
 ): readonly string[] {
   return (readValidLabel(labels, pinnedLabel) ?? []).flatMap((cause) => {
     const [operator, reason, remedy] = causes[cause]
-    const nodes = constraints.filter((one) => one.key === 'node.id' && one.operator === operator)
+    const nodes = constraints.filter(
+      (constraint) => constraint.key === 'node.id' && constraint.operator === operator,
+    )
     if (nodes.length === 0) return []
     const where = `${operator === '==' ? 'on' : 'off'} ${nodes.map(({ value }) => hostnameOf(value)).join(', ')}`
     return `skep deploy keeps it ${where}, because ${reason}. ${remedy}`

@@ -33,7 +33,7 @@ export function getRelease(
   { specVersion }: { readonly specVersion?: number | undefined },
 ): Release {
   return (
-    liveReleases(service).find((one) => one.specVersion === specVersion) ??
+    liveReleases(service).find((release) => release.specVersion === specVersion) ??
     getFallbackRelease(service) ??
     service
   )

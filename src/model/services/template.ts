@@ -115,7 +115,9 @@ export function expandContainerSpec(
   return {
     ...spec,
     ...(Env && { Env: within('env failed', () => Env.map((entry) => expandEnv(entry, expandValue))) }),
-    ...(Mounts && { Mounts: within('mounts failed', () => Mounts.map((one) => expandMount(one, expand))) }),
+    ...(Mounts && {
+      Mounts: within('mounts failed', () => Mounts.map((mount) => expandMount(mount, expand))),
+    }),
     ...(Hostname && { Hostname: within('hostname failed', () => expand(Hostname)) }),
   }
 }

@@ -39,12 +39,12 @@ export function effectSentences(effect: ServiceEffect): readonly string[] {
     items.length === 0 ? [] : sentence(items.join(', '))
   const { serviceName, dependents, downtime, interruptedAddresses: addresses } = effect
   // The proxy holds a site's requests until its new task serves.
-  const held = addresses.filter((one) => downtime === 'temporary' && one.includes('://'))
+  const held = addresses.filter((address) => downtime === 'temporary' && address.includes('://'))
   return [
     `${serviceName} ${actionText(effect)}.`,
     about(held, (list) => `Visitors of ${list} wait for it.`),
     about(
-      addresses.filter((one) => !held.includes(one)),
+      addresses.filter((address) => !held.includes(address)),
       (list) => `Unreachable meanwhile: ${list}.`,
     ),
     about(effect.closedAddresses, (list) => `No longer reachable: ${list}.`),

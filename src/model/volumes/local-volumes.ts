@@ -247,7 +247,7 @@ export function getDataId({ Type, Source = '', VolumeOptions }: Mount, replica: 
 
 /** The only definition of "the same data". The refusals of a deployment and the status both use it. */
 export function isSameData(a: DataId, b: DataId): boolean {
-  const isSame = (one: string, other: string) => posix.join(one, '.') === posix.join(other, '.')
+  const isSame = (path: string, other: string) => posix.join(path, '.') === posix.join(other, '.')
   return a.type === b.type && isSame(a.source, b.source) && isSame(a.subpath, b.subpath)
 }
 
