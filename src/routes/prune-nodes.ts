@@ -33,7 +33,7 @@ export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon
     const { view } = await swarm.manager()
     const nodes = (node === '' ? view.nodes.list() : [findNode(view, node)]).filter(({ witness }) => !witness)
     // This node needs no tunnel, and a manager that has only just resumed has no session for one.
-    const targets = nodes.map((one) => (one.id === own?.nodeId ? own : remote(swarm, one)))
+    const targets = nodes.map((node) => (node.id === own?.nodeId ? own : remote(swarm, node)))
     return sendJson(reply, await pruneAll(targets, dryRun))
   })
 }

@@ -50,7 +50,7 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       if (
         view.removedServices
           .unsorted()
-          .some((one) => getStackName(one) === stack && one.version > earlier.version)
+          .some((service) => getStackName(service) === stack && service.version > earlier.version)
       )
         throw deployedAgain(stack)
     }
@@ -76,7 +76,7 @@ export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): 
       changes,
       // `volumes` says what happens to the data.
       effects: result?.effects?.map((effect) => ({ ...effect, keptData: [] })),
-      volumes: volumes.map((one): StackVolume => (withVolumes ? one : { ...one, action: 'leave' })),
+      volumes: volumes.map((volume): StackVolume => (withVolumes ? volume : { ...volume, action: 'leave' })),
       warnings,
       ...(dryRun && withVolumes && { basis: basisOf(toRemove) }),
     })
@@ -122,16 +122,16 @@ async function findVolumes(
   const setAside = { action: 'leave', note: 'it has the files from before a restore or a move' } as const
   const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
     const { name, nodeId, hostname, sizeBytes, lastBackupAt, hasBackupFailed } = volume
-    const fate = fates.get(volume) ?? (own.some((one) => isSetAsideFrom(one.name, name)) && setAside)
+    const fate = fates.get(volume) ?? (own.some((volume) => isSetAsideFrom(volume.name, name)) && setAside)
     return fate
       ? { name, nodeId, hostname, ...fieldGroup({ sizeBytes, lastBackupAt, hasBackupFailed }), ...fate }
       : []
   })
   // A list ages while the user reads it, and the removal of one stack can release a volume of the next.
-  const asListed = (one: StackVolume): StackVolume =>
-    one.action === 'remove' && basis?.includes(basisOf([one])) === false
-      ? { ...one, action: 'leave', note: 'it was not listed for deletion' }
-      : one
+  const asListed = (volume: StackVolume): StackVolume =>
+    volume.action === 'remove' && basis?.includes(basisOf([volume])) === false
+      ? { ...volume, action: 'leave', note: 'it was not listed for deletion' }
+      : volume
   return { volumes: volumes.map(asListed), warnings: listed.warnings }
 }
 

@@ -90,8 +90,8 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         message: state.message,
         ...(state.attempt && toVerdict(state.attempt)),
         ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
-        changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map((one) =>
-          described(view, one),
+        changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map((change) =>
+          described(view, change),
         ),
         stack: toStackSpec(state),
       }
@@ -157,7 +157,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
   const notes = await checkData(context.env, access, view, stack)
   const { volumeNotes } = await import('../manager/data/plan-notes.js')
   const release = { services: stack.services, message: messageText(draft.message) }
-  const shown = changes.map((one) => described(view, one, release))
+  const shown = changes.map((change) => described(view, change, release))
   return {
     basis,
     changes: shown,
@@ -192,7 +192,7 @@ async function deploy(context: RouteContext, request: DeployRequest, draftOf: Dr
     })
     return {
       ...stored,
-      changes: stored.changes.map((one) => described(manager.view, one)),
+      changes: stored.changes.map((change) => described(manager.view, change)),
       warnings: draft.warnings,
     }
   })

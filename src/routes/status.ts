@@ -284,7 +284,7 @@ function summarise(
 ): string {
   const troubled = new Set(problems.flatMap(({ services }) => services))
   const healthy = states.filter(
-    (one) => isSettled(one) && one.state !== 'stopped' && !troubled.has(one.serviceName),
+    (state) => isSettled(state) && state.state !== 'stopped' && !troubled.has(state.serviceName),
   )
   const others = serviceStateNames
     .map((name) => ({ name, count: states.filter(({ state }) => state === name).length }))

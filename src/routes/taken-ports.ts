@@ -91,7 +91,7 @@ function mayBelongToTask(view: View, { id }: Node, stack: string, port: TakenPor
       .some(
         ({ endpoint, serviceAnnotations, spec }) =>
           endpoint?.ports.some(
-            (one) => one.PublishMode === 'host' && publishedText(one) === portText(port),
+            (published) => published.PublishMode === 'host' && publishedText(published) === portText(port),
           ) ||
           (serviceAnnotations.labels[stackLabel] === stack &&
             spec.Networks?.some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')),

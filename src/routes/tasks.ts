@@ -66,7 +66,7 @@ function encoder(view: View): (task: Task) => Buffer {
 function asProgress(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
   const services = new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
   const onTrial = new Set(
-    [...services].filter((one) => awaitsFirstTask(view, one, nowMs)).map(({ id }) => id),
+    [...services].filter((service) => awaitsFirstTask(view, service, nowMs)).map(({ id }) => id),
   )
   return tasks.map((task) =>
     onTrial.has(task.serviceId ?? '') && runsAsDesired(task)

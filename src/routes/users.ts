@@ -161,7 +161,7 @@ function stackContents(
     history: [
       ...some(view.deployments.countBy('stack', stack), 'deployment'),
       ...some(
-        view.removedServices.unsorted().filter((one) => getStackName(one) === stack).length,
+        view.removedServices.unsorted().filter((service) => getStackName(service) === stack).length,
         'removed service',
       ),
       ...some(images.length, 'uploaded image'),

@@ -108,7 +108,7 @@ function namespaceEndpoints(
   held: AssignedTask['networks'],
 ): readonly (readonly [string, ShownEndpoint])[] {
   return Object.entries(endpoints).map(([name, settings]) => {
-    const { network, addresses = [] } = held.find((one) => one.network.spec.Name === name) ?? {}
+    const { network, addresses = [] } = held.find((attachment) => attachment.network.spec.Name === name) ?? {}
     const [IPAddress = '', prefix = 0] = addresses.find((cidr) => !isIpv6(cidr))?.split('/') ?? []
     const [GlobalIPv6Address = '', prefix6 = 0] = addresses.find(isIpv6)?.split('/') ?? []
     const endpoint = {

@@ -39,7 +39,9 @@ export function toDeployment({ stack, number, attempt }: Attempted): DeploymentR
 }
 
 export function stackNames(view: View): readonly string[] {
-  const names = view.services.unsorted().flatMap((one) => (!isOneOff(one.spec) && getStackName(one)) || [])
+  const names = view.services
+    .unsorted()
+    .flatMap((service) => (!isOneOff(service.spec) && getStackName(service)) || [])
   return [...new Set(names)].sort()
 }
 
@@ -47,8 +49,8 @@ export function stackNames(view: View): readonly string[] {
 export function summariseStack({ view, clock }: TimedView, stackName: string) {
   const services = findStack(view, stackName)
   // One service must not end every watch. The status reports its error.
-  const states = services.map((one) =>
-    tryOr(unknownState.state, () => shownState(one, serviceState(view, one, clock.nowMs())).state),
+  const states = services.map((service) =>
+    tryOr(unknownState.state, () => shownState(service, serviceState(view, service, clock.nowMs())).state),
   )
   const worst = serviceStateNames.findLast((state) => states.includes(state) && !isSettled({ state }))
   const last = listDeployments(view, stackName).findLast(isAttempted)

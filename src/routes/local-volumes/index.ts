@@ -39,7 +39,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
     const shown = volumes
       .filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
       // Another stack may have created a granted volume, and options may hold a password.
-      .map((one) => (restriction ? { ...one, stackName: undefined, options: undefined } : one))
+      .map((volume) => (restriction ? { ...volume, stackName: undefined, options: undefined } : volume))
     return sendJson(reply, { volumes: shown, warnings })
   })
   serveWithPlan(app, operations.remove, operations.planRemoval, async (request, reply) => {

@@ -15,7 +15,7 @@ export function specsOfStack(view: View, stack: string): readonly WithName<Servi
   const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
   return [
     ...view.services.by('stack', stack).flatMap(liveReleases),
-    ...removed.filter((one) => getStackName(one) === stack),
+    ...removed.filter((service) => getStackName(service) === stack),
   ].map(({ spec }) => spec)
 }
 
@@ -48,7 +48,7 @@ export function decideVolumeAction(
   if (mounts.length === 0 && (stackName !== stack || !isNamedAfter(stack, name)))
     return leave('the stack no longer declares it')
   if (isConfined && !isNamedAfter(stack, name)) return leave('only an administrator can delete it')
-  const isShared = servicesMounting(view, name).some((one) => getStackName(one) !== stack)
+  const isShared = servicesMounting(view, name).some((service) => getStackName(service) !== stack)
   const hasOtherUsers = users.some((replica) => !isOwn(replica) && !isNamedAfter(stack, replica))
   if (isShared || hasOtherUsers || (stackName ?? stack) !== stack)
     return leave('it is shared outside the stack')
@@ -59,7 +59,7 @@ export function decideVolumeAction(
 export function servicesMounting(view: View, name: string) {
   return view.services
     .unsorted()
-    .filter((one) => liveReleases(one).some(({ spec }) => listMounts(spec, name).length > 0))
+    .filter((service) => liveReleases(service).some(({ spec }) => listMounts(spec, name).length > 0))
 }
 
 /** Returns the mounts that may mean this volume. A template for a slot, a node or a task stands for any text. */

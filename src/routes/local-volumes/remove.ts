@@ -28,8 +28,8 @@ export async function removeVolume(
 ): Promise<NodeVolumeList> {
   const { view } = await access.manager()
   const listed = await listVolumes(access, view)
-  const all = listed.volumes.filter((one) => one.name === name && one.absence !== 'node removed')
-  const volumes = all.filter((one) => nodeId === undefined || one.nodeId === nodeId)
+  const all = listed.volumes.filter((volume) => volume.name === name && volume.absence !== 'node removed')
+  const volumes = all.filter((volume) => nodeId === undefined || volume.nodeId === nodeId)
   if (volumes.length === 0) {
     const text = nodeId === undefined ? `no node has volume ${name}` : `this node has no volume ${name}`
     throw notFound('volume', name, [text, ...listed.warnings].join('; '))

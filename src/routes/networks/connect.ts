@@ -20,7 +20,9 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     try {
       const local = await localNetworks(env, engine)
       const { owner, network } = findNetworkToInspect(local, undefined, ref, '')
-      return local.flatMap((one) => (owner === 'swarm' && one.network.Id === network.Id ? one.engineId : []))
+      return local.flatMap((entry) =>
+        owner === 'swarm' && entry.network.Id === network.Id ? entry.engineId : [],
+      )
     } catch (error) {
       if (error instanceof SwarmError) return []
       throw error

@@ -63,7 +63,7 @@ function patterns(sources: readonly string[], texts: readonly string[]): (text: 
   if (sources.length === 0) return () => true
   const match = () => {
     const expressions = sources.flatMap(compile)
-    return new Set(texts.filter((text) => expressions.some((one) => one.test(text))))
+    return new Set(texts.filter((text) => expressions.some((expression) => expression.test(text))))
   }
   const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
   const matching = isSimple ? match() : inLimitedTime(match)

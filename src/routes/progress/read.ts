@@ -80,8 +80,8 @@ function stackAfter(
       attempt.pruned.some(({ obstacle }) => obstacle) && { outcome: 'troubled' }),
     ...(state === 'failed' && {
       ...(good && { rollbackTo: good.number }),
-      returned: listed((one) => hasUndoneItself(view, one) && !isPaused(one)),
-      released: listed((one) => runsNewRelease(view, deployment, one)),
+      returned: listed((service) => hasUndoneItself(view, service) && !isPaused(service)),
+      released: listed((service) => runsNewRelease(view, deployment, service)),
     }),
     incidents: listIncidents(view, deployment),
   }
@@ -94,13 +94,14 @@ export function readStack(env: Env, manager: CallerManager, name: string, anyRel
   if (anyRelease)
     return { ...summariseStack(manager, name), ...progressOfReplicas(env, manager, name, services) }
   const { attempt } = openDeployment(view, name) ?? {}
-  const holdsBack = attempt?.isHalted && services.some((one) => one.waitsFor !== undefined && !one.isStopped)
+  const holdsBack =
+    attempt?.isHalted && services.some((service) => service.waitsFor !== undefined && !service.isStopped)
   // The culprit comes first, because its failure pauses the other services.
-  const culprits = services.filter((one) => getName(one) === attempt?.cause?.serviceName)
+  const culprits = services.filter((service) => getName(service) === attempt?.cause?.serviceName)
   const verdict =
     attempt && (attempt.state === 'running' || holdsBack)
       ? attempt
-      : pickWorst([...culprits, ...services].map((one) => judgeService(view, one, clock.nowMs())))
+      : pickWorst([...culprits, ...services].map((service) => judgeService(view, service, clock.nowMs())))
   return { ...summariseStack(manager, name), ...buildProgressReport(env, manager, name, verdict, services) }
 }
 
@@ -170,13 +171,14 @@ function progressOfReplicas(
   services: readonly Service[],
 ): ProgressReport {
   const { view, clock } = manager
-  const verdict = pickWorst(services.map((one) => judgeReplicas(view, one, clock.nowMs())))
+  const verdict = pickWorst(services.map((service) => judgeReplicas(view, service, clock.nowMs())))
   const progress = buildProgressReport(env, manager, name, verdict, services)
   if (verdict.state !== 'done' || progress.outcome === 'running') return progress
   // The request was for replicas that serve. It repairs no failed release or backup, so those do not spoil its outcome.
   const started = services.filter(({ isStopped }) => !isStopped).map(getName)
   const problems = progress.problems.filter(
-    (one) => getTraits(one.kind).blocksTraffic && one.services.some((other) => started.includes(other)),
+    (problem) =>
+      getTraits(problem.kind).blocksTraffic && problem.services.some((other) => started.includes(other)),
   )
   return { ...progress, problems, outcome: problems.length === 0 ? 'converged' : 'troubled' }
 }
@@ -208,10 +210,10 @@ function buildProgressReport(
   )
   const names = judged.map(getName)
   // A verdict that needs no monitor period is ahead of the services' own outcomes.
-  const services = progress.services.map((one) =>
-    one.outcome === 'running' && names.includes(one.serviceName)
-      ? { ...one, outcome: toOutcome(state) }
-      : one,
+  const services = progress.services.map((service) =>
+    service.outcome === 'running' && names.includes(service.serviceName)
+      ? { ...service, outcome: toOutcome(state) }
+      : service,
   )
   return { ...progress, services, ...conclude(progress, names, mayBeStarting) }
 }
@@ -228,15 +230,15 @@ export function conclude(
   watched: readonly string[],
   mayBeStarting: boolean,
 ): Pick<ProgressReport, 'outcome' | 'problems' | 'awaited'> {
-  const byName = new Map(services.map((one) => [one.serviceName, one]))
+  const byName = new Map(services.map((service) => [service.serviceName, service]))
   // The leader needs a while to notice the end of an outage.
   const passing = problems.find(
-    (one) =>
-      getTraits(one.kind).deployment === 'waits' ||
-      (one.kind === 'site' && one.services.some((name) => byName.get(name)?.state === 'failing')),
+    (problem) =>
+      getTraits(problem.kind).deployment === 'waits' ||
+      (problem.kind === 'site' && problem.services.some((name) => byName.get(name)?.state === 'failing')),
   )
   if (passing !== undefined && mayBeStarting) return { outcome: 'running', problems, awaited: passing.text }
-  const sites = services.flatMap((one) => (one.state === 'stopped' ? [] : (one.sites ?? [])))
+  const sites = services.flatMap((service) => (service.state === 'stopped' ? [] : (service.sites ?? [])))
   if (sites.some(({ certificate }) => certificate === 'ordering')) return { outcome: 'running', problems }
   // The verdict has seen these services stay up, while the status remembers a failure for a while.
   const hasRecovered = (name: string) => {
@@ -244,7 +246,7 @@ export function conclude(
     return watched.includes(name) && cron === undefined && outcome !== 'failed'
   }
   const left = problems.filter(
-    (one) => getTraits(one.kind).deployment !== 'judges' || !one.services.some(hasRecovered),
+    (problem) => getTraits(problem.kind).deployment !== 'judges' || !problem.services.some(hasRecovered),
   )
   return {
     outcome: left.every(({ kind }) => getTraits(kind).deployment === 'ignores') ? 'converged' : 'troubled',

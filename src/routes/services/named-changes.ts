@@ -24,14 +24,14 @@ export function namedChanges(
 ): readonly SpecChange[] {
   function pickReleaseFields(spec: ServiceSpec) {
     const first = listDeployments(view, getStackName({ spec })).find(({ services }) =>
-      services.some((one) => one.Name === spec.Name && getImage(one) === getImage(spec)),
+      services.some((service) => service.Name === spec.Name && getImage(service) === getImage(spec)),
     )
     return first && { deployment: first.number, ...(first.message && { message: first.message }) }
   }
   const getNetworks = (spec: ServiceSpec) =>
-    spec.TaskTemplate?.Networks?.map((one) => ({
-      ...one,
-      Target: view.networks.get(one.Target)?.spec.Name ?? one.Target,
+    spec.TaskTemplate?.Networks?.map((attachment) => ({
+      ...attachment,
+      Target: view.networks.get(attachment.Target)?.spec.Name ?? attachment.Target,
     }))
 
   return specChanges(before, after).flatMap<SpecChange>((change) => {

@@ -36,7 +36,9 @@ function withExample(operation: Operation, { id, query, headers, body, response 
   const values: Readonly<Record<string, unknown>> = { ...query, ...headers, id }
   return {
     ...operation,
-    ...(parameters && { parameters: parameters.map((one) => withValue(one, values[one.name])) }),
+    ...(parameters && {
+      parameters: parameters.map((parameter) => withValue(parameter, values[parameter.name])),
+    }),
     ...(requestBody && { requestBody: withContent(requestBody, body) }),
     ...(responses && {
       responses: mapValues(responses, (documented, status) =>

@@ -136,7 +136,7 @@ export const skepExamples: Examples = {
     id: 'shop',
     query: { volumes: true },
     response: {
-      changes: shopChanges.map((one) => ({ ...one, action: 'remove' })),
+      changes: shopChanges.map((change) => ({ ...change, action: 'remove' })),
       volumes: [],
       warnings: [],
     },
