@@ -10,7 +10,7 @@ export async function overlapFacts(
   taskId: string,
   signal: AbortSignal,
 ): Promise<OverlapFacts> {
-  const old = managers.find((one) => one.task.id === taskId && isRunning(one))
+  const old = managers.find((manager) => manager.task.id === taskId && isRunning(manager))
   const isServer =
     old !== undefined && (hasDialledPorts(old.task) || ((await old.resolve()?.listensNow?.(signal)) ?? true))
   const running = measurable(managers)

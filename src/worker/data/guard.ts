@@ -350,7 +350,7 @@ export class DataGuard {
       data,
       expected,
     } of this.#data(found)) {
-      const last = known.find((one) => one.index === index)
+      const last = known.find((mount) => mount.index === index)
       if (last !== undefined)
         markers.push({ ...last, marker: await this.#inspector.renew(data, last.marker) })
       // A path that only the engine can see gets no marker, or it would count as missing at the next start.
@@ -370,7 +370,7 @@ export class DataGuard {
         if (!mount.isReadOnly && isDatabaseFolder(mount.target) && (await this.#inspector.isBlank(data)))
           blank.add(mount.index)
     const markers = await this.#markers(found, [])
-    return markers.map((one) => (blank.has(one.index) ? { ...one, init: 'begun' } : one))
+    return markers.map((mount) => (blank.has(mount.index) ? { ...mount, init: 'begun' } : mount))
   }
 
   /**
@@ -391,7 +391,9 @@ export class DataGuard {
     for (const { mount, data } of this.#data(found))
       if ((await this.#inspector.isBlank(data)) === false) written.add(mount.index)
     const markers = await this.#lastMarkers(known)
-    return markers.map((one) => (one.init && written.has(one.index) ? { ...one, init: 'failed' } : one))
+    return markers.map((mount) =>
+      mount.init && written.has(mount.index) ? { ...mount, init: 'failed' } : mount,
+    )
   }
 
   /** Makes a step abortable, because a path on a dead file server can block forever. A failure delays the task. */

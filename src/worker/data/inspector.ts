@@ -250,7 +250,7 @@ export async function inspectPath(
   // Ask the mount table first, because a dead file server blocks every call.
   const fileSystem = findFileSystemType(path, mountInfo)
   if (isNetworkFileSystem(fileSystem)) return offDisk(path, fileSystem)
-  const lacksShare = (one: string) => isNetworkFileSystem(findUnmountedFileSystem(one, mountInfo, fstab))
+  const lacksShare = (path: string) => isNetworkFileSystem(findUnmountedFileSystem(path, mountInfo, fstab))
   let target: string
   try {
     target = await realpath(path)

@@ -645,7 +645,7 @@ export class KernelDataPath implements DataPath {
     // error in the host's namespace affects all networks, so it is always included.
     const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
     const failures = this.failures.filter(
-      (one) => networkId === undefined || [networkId, ...sharedParts].includes(one.networkId),
+      (failure) => networkId === undefined || [networkId, ...sharedParts].includes(failure.networkId),
     )
     return [...failures, ...differences]
   }
@@ -779,7 +779,7 @@ export class KernelDataPath implements DataPath {
       underlay: Underlay,
       ...local: readonly (DataPathNetwork | LocalEndpoint)[]
     ): MeshInput => {
-      const endpoints = local.filter((one) => 'sandbox' in one)
+      const endpoints = local.filter((endpoint) => 'sandbox' in endpoint)
       const { idleTimeouts } = this.#facts
       return { gateway, tables, silent, underlay, networks: this.#networks, endpoints, idleTimeouts }
     },

@@ -43,7 +43,7 @@ function getVolumeSettings(
   volumes: readonly EngineVolume[],
 ): VolumeSettings {
   const { Name, Options = {} } = VolumeOptions?.DriverConfig ?? {}
-  return volumes.find((one) => one.Name === Source) ?? { Driver: Name || 'local', Options }
+  return volumes.find((volume) => volume.Name === Source) ?? { Driver: Name || 'local', Options }
 }
 
 /** Turns the mount of a volume with the option `bind` into a mount of its path. Returns other mounts unchanged. */

@@ -79,8 +79,10 @@ export function isPublished({ networks }: Pick<AssignedTask, 'networks'>): boole
 export function hasEngineRoute(task: Pick<AssignedTask, 'networks'>): boolean {
   const overlays = overlayNetworks(task)
   return task.networks.some(
-    (one) =>
-      !overlays.includes(one) && one.network.spec.Ingress !== true && one.network.spec.Internal !== true,
+    (attachment) =>
+      !overlays.includes(attachment) &&
+      attachment.network.spec.Ingress !== true &&
+      attachment.network.spec.Internal !== true,
   )
 }
 

@@ -198,18 +198,20 @@ const listKeys = ({ id, names }: PulledImage): readonly string[] => [imageKey(id
 function isAssigned(image: PulledImage, tasks: readonly LocalTask[]): boolean {
   const keys = listKeys(image)
   return tasks.some(
-    (one) => !hasEnded(one) && keys.includes(imageKey(one.task.spec.ContainerSpec?.Image ?? '')),
+    (manager) => !hasEnded(manager) && keys.includes(imageKey(manager.task.spec.ContainerSpec?.Image ?? '')),
   )
 }
 
 /** Returns the containers of ended tasks, oldest first. Each slot keeps its last one, whose log says why it ended. */
 function oldEndedContainers(tasks: readonly LocalTask[]): readonly string[] {
   const ended = tasks
-    .filter((one) => hasEnded(one) && one.status.container !== undefined)
+    .filter((manager) => hasEnded(manager) && manager.status.container !== undefined)
     .sort((a, b) => a.status.timestampMs - b.status.timestampMs)
   const slots = groupBy(ended, ({ task }) => `${task.serviceId}.${task.slot}`)
   const latest = new Set(Array.from(slots.values(), (ofSlot) => ofSlot.at(-1)))
-  return ended.flatMap((one) => (latest.has(one) ? [] : (one.status.container?.containerId ?? [])))
+  return ended.flatMap((manager) =>
+    latest.has(manager) ? [] : (manager.status.container?.containerId ?? []),
+  )
 }
 
 /**

@@ -35,7 +35,7 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
   const needed = [...missing, ...changed].sort(byKind)
   const settings = needed.filter((entry) => entry.kind !== 'link')
   const raised = missing.filter(
-    (one) => one.kind === 'link' || one.kind === 'address' || one.kind === 'route',
+    (entry) => entry.kind === 'link' || entry.kind === 'address' || entry.kind === 'route',
   )
   const isGlobal = ({ kind, device }: NetworkEntry) => kind === 'sysctl' && device === undefined
   return {

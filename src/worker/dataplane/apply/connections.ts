@@ -26,7 +26,10 @@ export async function forgetUnaccepted(
   isGone: AddressTest,
 ): Promise<void> {
   const isUnaccepted = ({ protocol, state }: ConntrackEntry) => protocol === 'udp' || state === 'SYN_SENT'
-  const found = await table.connections(name, (one) => isUnaccepted(one) && hasEnd(one, name, isGone))
+  const found = await table.connections(
+    name,
+    (connection) => isUnaccepted(connection) && hasEnd(connection, name, isGone),
+  )
   await table.deleteConnections(name, found)
 }
 
@@ -41,7 +44,10 @@ export async function forgetConnections(
   name: string | undefined,
   isGone: AddressTest,
 ): Promise<readonly ConntrackEntry[]> {
-  const found = await table.connections(name, (one) => one.state !== 'TIME_WAIT' && hasEnd(one, name, isGone))
+  const found = await table.connections(
+    name,
+    (connection) => connection.state !== 'TIME_WAIT' && hasEnd(connection, name, isGone),
+  )
   await table.deleteConnections(name, found)
   return found
 }

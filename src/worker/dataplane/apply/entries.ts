@@ -7,7 +7,7 @@ import { allEntries, type DesiredLink, type DesiredNamespace, type DesiredRoute 
 export type Entries = ReadonlyMap<string, NetworkEntry>
 
 export const indexEntries = (list: readonly NetworkEntry[]): Entries =>
-  new Map(list.map((one) => [getEntryId(one), one]))
+  new Map(list.map((entry) => [getEntryId(entry), entry]))
 
 export const filterEntries = (
   entries: Entries,
@@ -16,7 +16,9 @@ export const filterEntries = (
 
 /** Returns the values of the sysctls, by key. */
 export const indexSysctls = (entries: Entries): ReadonlyMap<string, string> =>
-  new Map([...entries.values()].filter((one) => one.kind === 'sysctl').map(({ key, value }) => [key, value]))
+  new Map(
+    [...entries.values()].filter((entry) => entry.kind === 'sysctl').map(({ key, value }) => [key, value]),
+  )
 
 export function desiredEntries(plan: DesiredNamespace): Entries {
   const { sysctls, addresses, routes, neighbours, forwarding, rules } = allEntries(plan)

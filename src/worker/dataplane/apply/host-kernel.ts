@@ -119,7 +119,7 @@ class HostKernel extends HostPrograms implements Kernel {
     }
   }
 
-  connections(namespace: string | undefined, matches: (one: ConntrackEntry) => boolean) {
+  connections(namespace: string | undefined, matches: (connection: ConntrackEntry) => boolean) {
     return this.#withConntrack(namespace, 'list connections', async (socket) => {
       // A dump searches the table of all namespaces, even if this one has no entry.
       const [count] = libc.inNamespace(getPath(namespace), () =>

@@ -60,7 +60,7 @@ export class Iptables {
         const present = await this.#read(program)
         if (present === undefined) return []
         const ours = [...desired, ...userJumps(present, desired)].filter(
-          (one) => one.family === family && hasChains(present, one),
+          (rule) => rule.family === family && hasChains(present, rule),
         )
         return [{ program, present, ...compare(present, ours) }]
       }),

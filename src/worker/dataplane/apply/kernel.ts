@@ -33,7 +33,7 @@ export interface Kernel extends Programs {
   /** Lists the conntrack entries that match. */
   connections(
     namespace: string | undefined,
-    matches: (one: ConntrackEntry) => boolean,
+    matches: (connection: ConntrackEntry) => boolean,
   ): Promise<readonly ConntrackEntry[]>
   /** Deletes conntrack entries, unless they are gone already. */
   deleteConnections(namespace: string | undefined, connections: readonly ConntrackEntry[]): Promise<void>

@@ -51,7 +51,11 @@ export class StaleConnections {
     const isUnheld = use === undefined || this.#isSwept ? undefined : matchUnused(use)
     if (dirty.length === 0 && isUnheld === undefined) return
     const isDirty = isOneOf(dirty)
-    await resetConnections(this.#kernel, this.#name, (one) => isDirty(one) || isUnheld?.(one) === true)
+    await resetConnections(
+      this.#kernel,
+      this.#name,
+      (connection) => isDirty(connection) || isUnheld?.(connection) === true,
+    )
     for (const address of dirty) this.#dirty.delete(address)
     this.#isSwept ||= use !== undefined
   }

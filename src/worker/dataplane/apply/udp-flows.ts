@@ -70,6 +70,6 @@ function leadsTo(destinations: readonly UdpDestination[]): (flow: ConntrackEntry
 }
 
 function without<T>(all: readonly T[], others: readonly T[]): readonly T[] {
-  const known = new Set(others.map((one) => JSON.stringify(one)))
-  return all.filter((one) => !known.has(JSON.stringify(one)))
+  const known = new Set(others.map((target) => JSON.stringify(target)))
+  return all.filter((target) => !known.has(JSON.stringify(target)))
 }

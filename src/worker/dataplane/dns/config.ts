@@ -98,8 +98,8 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
 /** Builds a container's entry from its endpoints and their networks. The first endpoint is the cache's key. */
 const sandboxOf = memoize(
   (first: LocalEndpoint, ...more: readonly (LocalEndpoint | DataPathNetwork)[]): DnsSandbox => {
-    const endpoints = [first, ...more.filter((one) => 'sandbox' in one)]
-    const networks = more.filter((one) => 'vxlanId' in one).sort(bySearchOrder)
+    const endpoints = [first, ...more.filter((item) => 'sandbox' in item)]
+    const networks = more.filter((item) => 'vxlanId' in item).sort(bySearchOrder)
     return {
       path: first.sandbox,
       taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
@@ -141,6 +141,8 @@ export function buildZone(table: NetworkTable, started?: ReadonlySet<string>): Z
   if (ahead.size === 0) return zone
   return {
     ...zone,
-    endpoints: zone.endpoints.map((one) => (ahead.has(one.id) ? { ...one, phase: 'started' } : one)),
+    endpoints: zone.endpoints.map((endpoint) =>
+      ahead.has(endpoint.id) ? { ...endpoint, phase: 'started' } : endpoint,
+    ),
   }
 }

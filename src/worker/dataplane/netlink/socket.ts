@@ -123,7 +123,9 @@ export class NetlinkSocket {
   async requestInPool(
     requests: readonly NetlinkRequest[],
   ): Promise<readonly (SystemCallError | NetlinkMessage | undefined)[]> {
-    const encoded = requests.map((one, at) => encodeMessage({ ...one, flags: one.flags | NLM_F_REQUEST }, at))
+    const encoded = requests.map((request, at) =>
+      encodeMessage({ ...request, flags: request.flags | NLM_F_REQUEST }, at),
+    )
     if (encoded.length === 0) return []
     await this.#inPool(() => promisify(write)(this.#fd, Buffer.concat(encoded)))
     const { messages, isOverrun } = this.receive()

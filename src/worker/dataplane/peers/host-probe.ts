@@ -96,7 +96,7 @@ export class ProbeResponder {
       nftChain('sk_in', [
         // Runs before Skep's other rules, which drop datagrams from nodes that share no network with this one.
         'type filter hook input priority -10; policy accept;',
-        ...ports.flatMap((one) => answerRules({ nodeId, port: one })),
+        ...ports.flatMap((probePort) => answerRules({ nodeId, port: probePort })),
       ]),
     ]
     if (encryption === 'preparing-off')

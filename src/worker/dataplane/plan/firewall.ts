@@ -36,7 +36,7 @@ export function gatewayFirewall(
     nftSet('sk_internal', 'ifname', isolated),
     ...families.map(({ ip, name, type }) =>
       nftSet(name('sk_targets'), `${type} . inet_proto . inet_service`, [
-        ...new Set(targets.flatMap((one) => one[ip])),
+        ...new Set(targets.flatMap((target) => target[ip])),
       ]),
     ),
     nftChain('sk_guard-addresses', [

@@ -33,7 +33,7 @@ export function meshRules(gateway: Gateway, mesh: Mesh | undefined, ports: reado
       nftMap(
         name('sk_here'),
         `${type} : ${type}`,
-        here.flatMap((one) => one[ip]),
+        here.flatMap((target) => target[ip]),
       ),
     ),
     entriesMap(serves && mesh !== undefined ? mesh.peers : []),

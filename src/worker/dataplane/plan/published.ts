@@ -130,7 +130,8 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
     const listAddresses = (some: readonly DataPathEndpoint[]) =>
       serviceTargets(input, localByTask, ingress.network, service, some)
     const ports = servicePorts(service, listAddresses(endpoints).join(' '), input.router)
-    if (endpoints.every((one) => one.ports === undefined && one.publishOptions === undefined)) return ports
+    if (endpoints.every((endpoint) => endpoint.ports === undefined && endpoint.publishOptions === undefined))
+      return ports
     return ports.map((port) => {
       const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
       const ownPorts = takers.flatMap((endpoint) =>

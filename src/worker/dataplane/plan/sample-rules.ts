@@ -48,7 +48,7 @@ export function sampleRules(features: Pick<OverlayInput, 'ipv6' | 'idleTimeouts'
 }
 
 const byId = <T extends { readonly id: string }>(all: readonly T[]) =>
-  new Map(all.map((one) => [one.id, one]))
+  new Map(all.map((rule) => [rule.id, rule]))
 
 const addresses = (last: number) => [`10.0.0.${last}`, `fd00::${last}`]
 

@@ -126,8 +126,8 @@ export class PortHolder {
       if (claim.protocol !== 'sctp') await this.#holdIpv4(reservation, interfaces)
       // Otherwise any user of the host could take over a port's clients.
       const { problems } = reservation
-      reservation.takenByOthers = (saved[key] ?? []).filter((one) =>
-        one === any4 ? problems.size > 0 : problems.has(one),
+      reservation.takenByOthers = (saved[key] ?? []).filter((address) =>
+        address === any4 ? problems.size > 0 : problems.has(address),
       )
       if (reservation.takenByOthers.length > 0) problems.clear()
     }

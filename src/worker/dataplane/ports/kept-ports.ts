@@ -55,7 +55,7 @@ export class KeptPorts {
 
   /** Whether Skep must not bind the port at this address. */
   has(claim: HostPortClaim, address: string): boolean {
-    return this.#findRecord(claim)?.addresses.some((one) => addressesOverlap(one, address)) === true
+    return this.#findRecord(claim)?.addresses.some((kept) => addressesOverlap(kept, address)) === true
   }
 
   /**
@@ -80,7 +80,7 @@ export class KeptPorts {
 
   #note(claim: HostPortClaim, programs: readonly TakenPort[], nowMs: number): void {
     const port = portText(claim)
-    const addresses = programs.filter((one) => portText(one) === port).map(({ address }) => address)
+    const addresses = programs.filter((listener) => portText(listener) === port).map(({ address }) => address)
     const known = this.#findRecord(claim)
     if (known !== undefined && addresses.length === 0) {
       const sinceMs = this.#freeSinceMs.get(known) ?? nowMs

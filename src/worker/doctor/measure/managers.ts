@@ -103,7 +103,7 @@ function arrives(env: Env, { host, port }: Address, size: number): Promise<boole
 
 function findDevice(address: string): string {
   const found = Object.entries(networkInterfaces()).find(([, addresses = []]) =>
-    addresses.some((one) => one.address === address),
+    addresses.some((assigned) => assigned.address === address),
   )
   return found?.[0] ?? 'lo'
 }

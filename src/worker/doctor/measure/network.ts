@@ -16,11 +16,11 @@ export async function portHolder(
   { host, port }: Address,
 ): Promise<PortState['holder']> {
   return (await hostListeners(programs)).find(
-    (one) =>
-      one.protocol === protocol &&
-      one.port === port &&
-      one.pid !== 0 &&
-      addressesOverlap(one.address, host === '::' ? '*' : host),
+    (listener) =>
+      listener.protocol === protocol &&
+      listener.port === port &&
+      listener.pid !== 0 &&
+      addressesOverlap(listener.address, host === '::' ? '*' : host),
   )
 }
 

@@ -80,9 +80,9 @@ export class NetworkExaminer {
       ({ isAnsweredForHost }) => isAnsweredForHost !== false,
     )
     if (this.#failedGoals === failed) this.#failedGoals = failedGoals(results)
-    return results.flatMap((one) => {
-      const { result, measured } = toVerdict(one)
-      const { nodeId } = one.probe
+    return results.flatMap((probe) => {
+      const { result, measured } = toVerdict(probe)
+      const { nodeId } = probe.probe
       return result === 'fail' ? { text: measured, ...(nodeId !== undefined && { peerId: nodeId }) } : []
     })
   }
@@ -102,7 +102,7 @@ export class NetworkExaminer {
 
 /** Returns no goal while another node is unreachable: that explains why its services fail, and is not this node's fault. */
 function failedGoals(results: readonly PathProbeResult[]): readonly ProbeGoal[] {
-  const goals = results.filter((one) => toVerdict(one).result === 'fail').map(({ probe }) => probe.goal)
+  const goals = results.filter((probe) => toVerdict(probe).result === 'fail').map(({ probe }) => probe.goal)
   return goals.includes('node') ? [] : goals
 }
 
@@ -156,7 +156,7 @@ export class FaultWatch {
     const found = await this.#find().catch((error: unknown): readonly DataPathFault[] => [
       { text: `cannot examine the network: ${errorText(error)}` },
     ])
-    this.#faults = found.filter(({ peerId }) => this.#suspects.some((one) => one.peerId === peerId))
+    this.#faults = found.filter(({ peerId }) => this.#suspects.some((suspect) => suspect.peerId === peerId))
     this.#suspects = found
     this.#searchAfter(found.length > this.#faults.length ? confirmMs : faultSearchMs)
   }

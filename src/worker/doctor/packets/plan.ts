@@ -50,10 +50,10 @@ export function nodeProbes(topology: ProbeTopology, limit = Infinity): readonly 
   }))
   return peers.flatMap(({ id, index, addr }) => {
     const inNetwork = (isEncrypted: boolean): readonly PathProbe[] => {
-      const one = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
-      const addresses = one?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
+      const common = shared.find(({ network, byNode }) => network.encrypted === isEncrypted && byNode.has(id))
+      const addresses = common?.byNode.get(id)?.flatMap((endpoint) => endpoint.addresses) ?? []
       const details = { nodeId: id, ...describePath(isEncrypted) }
-      return nodeProbe(`${addr} in network ${one?.network.name}`, one?.namespace, addresses, details)
+      return nodeProbe(`${addr} in network ${common?.network.name}`, common?.namespace, addresses, details)
     }
     const probes: PathProbe[] = []
     if (hasTunnels(tables.encryption)) {
@@ -115,7 +115,9 @@ export function portProbes(
   const ingress = ingressTable(tables)
   if (ingress === undefined || namespace === undefined) return []
   // While releases differ, a port may have no task, or be closed at this address.
-  const differing = [...ingress.endpoints.values()].filter((one) => one.ports ?? one.publishOptions)
+  const differing = [...ingress.endpoints.values()].filter(
+    (endpoint) => endpoint.ports ?? endpoint.publishOptions,
+  )
   const mixed = new Set(differing.map(({ serviceId }) => serviceId))
   return runningServices(ingress)
     .filter(({ id }) => !mixed.has(id))
@@ -129,7 +131,8 @@ export function portProbes(
     }))
 }
 
-const serving = (endpoints: NetworkTable['endpoints']) => [...endpoints.values()].filter((one) => one.serving)
+const serving = (endpoints: NetworkTable['endpoints']) =>
+  [...endpoints.values()].filter((endpoint) => endpoint.serving)
 
 function runningServices({ endpoints, services }: NetworkTable): readonly DataPathService[] {
   const ids = new Set(serving(endpoints).map(({ serviceId }) => serviceId))

@@ -103,7 +103,8 @@ export class Prober {
     const [first] = probe.packets
     try {
       const answers = await Promise.all(probe.packets.map((packet) => this.#send(packet)))
-      const { outcome, bytes = 0 } = answers.find((one) => one.outcome === 'answered') ?? answers[0] ?? {}
+      const { outcome, bytes = 0 } =
+        answers.find((response) => response.outcome === 'answered') ?? answers[0] ?? {}
       if (outcome === 'answered') return { probe, outcome, bytes }
       if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
       // The full size goes along, or a path that has just come up would look narrow (`contract/prober`).

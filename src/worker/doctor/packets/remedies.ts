@@ -20,8 +20,8 @@ export function suggestRemedy(end: PacketEnd, rule: DroppingRule): string {
   const packetMatches = buildPacketMatches(end)
   const managed = ufwCommand(end, rule, packetMatches[0]) ?? firewalldCommand(end, rule)
   if (managed !== undefined) return `If they should pass: \`${managed}\``
-  const commands = packetMatches.map((one) =>
-    (rule.program === 'nft' ? nftCommand : iptablesCommand)(rule, one),
+  const commands = packetMatches.map((match) =>
+    (rule.program === 'nft' ? nftCommand : iptablesCommand)(rule, match),
   )
   return `If they should pass: \`${commands.join(' && ')}\`. Add this to the firewall’s own configuration too`
 }

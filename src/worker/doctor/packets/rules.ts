@@ -54,11 +54,13 @@ export function legacyRule(
 ): Omit<DroppingRule, 'program'> | undefined {
   const old = new Map(droppingRules(before).map(({ key, bytes }) => [key, bytes]))
   const risen = droppingRules(after)
-    .map((one) => ({ ...one, bytes: one.bytes - (old.get(one.key) ?? 0) }))
+    .map((counter) => ({ ...counter, bytes: counter.bytes - (old.get(counter.key) ?? 0) }))
     .filter(
-      (one) => one.bytes >= bytes && (one.rule.text !== undefined || one.rule.chain === hook.toUpperCase()),
+      (counter) =>
+        counter.bytes >= bytes &&
+        (counter.rule.text !== undefined || counter.rule.chain === hook.toUpperCase()),
     )
-  return (risen.find((one) => one.bytes % bytes === 0) ?? risen[0])?.rule
+  return (risen.find((counter) => counter.bytes % bytes === 0) ?? risen[0])?.rule
 }
 
 /** Returns the rules and policies that drop packets, each with the bytes that it has counted. */

@@ -87,7 +87,9 @@ async function watchPorts(
     const sockets = listeningSockets(sandbox, isLate || !ports.every(isTcp))
     const check = checkPorts(ports, sockets, { isHealthy, isLate })
     // Keep the redirects of a server that has closed its socket, because it may only be reloading.
-    const isNew = check.redirects.some((one) => !installed.some((other) => isDeepStrictEqual(one, other)))
+    const isNew = check.redirects.some(
+      (redirect) => !installed.some((other) => isDeepStrictEqual(redirect, other)),
+    )
     const fault = isNew ? install(sandbox, check.redirects) : undefined
     onCheck(fault === undefined ? check : { isReady: false, fault }, sockets)
     if (isNew && fault === undefined) installed = check.redirects

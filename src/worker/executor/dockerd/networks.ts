@@ -498,7 +498,7 @@ export class EngineNetworks implements Attacher {
     const onDataPath = new Map(
       networks
         .filter(({ Driver }) => Driver === dataPathDriver.name)
-        .map((one) => [getSwarmNetworkId(one), one.Name]),
+        .map((network) => [getSwarmNetworkId(network), network.Name]),
     )
     // The engine cannot tell its plugin about a network that a prune removes while skepd is away.
     for (const { id } of this.#dataPath?.networks() ?? [])
@@ -561,10 +561,14 @@ function findBackingNetwork(
  * task joins it through an engine network of its own.
  */
 const listNeededNetworks = (task: AssignedTask): readonly NeededNetwork[] => [
-  ...overlayNetworks(task).map((one) =>
-    one.network.id === proxyNetwork.id
-      ? { ...one, privateName: `${proxyNetwork.name}.${task.id}`, isUnlisted: one === unlistedNetwork(task) }
-      : one,
+  ...overlayNetworks(task).map((attachment) =>
+    attachment.network.id === proxyNetwork.id
+      ? {
+          ...attachment,
+          privateName: `${proxyNetwork.name}.${task.id}`,
+          isUnlisted: attachment === unlistedNetwork(task),
+        }
+      : attachment,
   ),
   ...task.networks.filter(isNodeLocal),
 ]

@@ -47,7 +47,10 @@ export async function stopAfterRequests(env: Env, site: SiteStop, signal: AbortS
     if (open.length === 0 || waitedMs >= 1000 * stopTimeoutSeconds(task)) return false
     if (site.isServed()) return true
     const streams = await proxied.streamsAmong(open)
-    return open.some((one) => !streams.has(one) && Math.max(one.peerSilentMs, waitedMs) < longestRequestMs)
+    return open.some(
+      (connection) =>
+        !streams.has(connection) && Math.max(connection.peerSilentMs, waitedMs) < longestRequestMs,
+    )
   }
   async function resetStreams(): Promise<void> {
     if (!site.isServed()) proxied.reset(await proxied.streamsAmong(proxied.list()))

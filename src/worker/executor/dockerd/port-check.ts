@@ -70,8 +70,11 @@ export function awaitedPorts(
   dialled: readonly DialledPort[],
   mainPort: number | undefined,
 ): readonly DialledPort[] {
-  const isMain = (one: DialledPort) => isTcp(one) && parsePortNumber(one.port) === mainPort
-  return dialled.map((one) => (isMain(one) ? { ...one, isRequired: true } : one))
+  const isMain = (dialledPort: DialledPort) =>
+    isTcp(dialledPort) && parsePortNumber(dialledPort.port) === mainPort
+  return dialled.map((dialledPort) =>
+    isMain(dialledPort) ? { ...dialledPort, isRequired: true } : dialledPort,
+  )
 }
 
 /**

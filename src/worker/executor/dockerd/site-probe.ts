@@ -83,7 +83,7 @@ async function requestStatus(
   signal: AbortSignal,
 ): Promise<number | undefined> {
   const server = listeningSockets(sandbox, false).find(
-    (one) => one.port === `tcp/${route.port}` && !isOnLoopback(one),
+    (socket) => socket.port === `tcp/${route.port}` && !isOnLoopback(socket),
   )
   if (server === undefined) return undefined
   const address = isWildcard(server.address) || isIpv6(server.address) ? '127.0.0.1' : server.address
