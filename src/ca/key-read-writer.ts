@@ -85,7 +85,7 @@ export class KeyReadWriter {
     const file = parseKeyFile(keyText, unlockKey)
     if ('locked' in file) return { state: file.locked === 'keyNeeded' ? 'locked' : 'wrongKey' }
     const usedKey = keyText.includes('ENCRYPTED') ? unlockKey : undefined
-    const pem = [certificatePem, pendingPem].find((one) => one !== undefined && belongsTo(one, file.key))
+    const pem = [certificatePem, pendingPem].find((pem) => pem !== undefined && belongsTo(pem, file.key))
     if (pem === undefined) throw new Error(`certificate and key in ${folder} do not belong together`)
     if (pem !== certificatePem) {
       await files.rename(pendingCertificate, certificate)

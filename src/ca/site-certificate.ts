@@ -23,7 +23,7 @@ export function parseSiteCertificate(pem: string): SiteCertificate {
   if (!publicKeyDer(key).equals(publicKeyDer(publicKey)))
     throw badRequest('the key does not belong to the first certificate')
   return {
-    chainPem: chain.map((one) => one.pem).join(''),
+    chainPem: chain.map((certificate) => certificate.pem).join(''),
     keyPem: privateKeyPem(key),
     names: [...new Set([...dnsNames, subject.commonName ?? []].flat().map((name) => name.toLowerCase()))],
     notBeforeMs,

@@ -106,7 +106,7 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
     config.metrics === undefined
       ? undefined
       : new (await import('./metrics/index.js')).Metrics(
-          await loadAll(invocation.features.map((one) => one.metrics)),
+          await loadAll(invocation.features.map((feature) => feature.metrics)),
         )
   const env = systemEnv(createLog(config.logLevel, config.logFormat), metrics?.measure)
   exitOnErrors(env)

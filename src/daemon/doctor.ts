@@ -144,7 +144,7 @@ async function readQuorum(env: Env, node: Node): Promise<Facts['quorum']> {
   return {
     ...countManagers(manager),
     hasLeader,
-    silent: managers.filter((one) => !reachable.includes(one)).map(({ name }) => name),
+    silent: managers.filter((manager) => !reachable.includes(manager)).map(({ name }) => name),
     lags: new Map(reachable.flatMap(({ name, lag }) => (lag === undefined ? [] : [[name, lag] as const]))),
   }
 }
@@ -159,5 +159,5 @@ function backupTimes(env: Env, node: Node): Facts['backup'] {
 
 function openListeners({ listeners, tls, allowsInsecureTcp }: DoctorTarget['config']): readonly string[] {
   if (tls?.clientCa !== undefined || !allowsInsecureTcp) return []
-  return listeners.filter((one) => one.kind === 'tcp').map(formatAddress)
+  return listeners.filter((listener) => listener.kind === 'tcp').map(formatAddress)
 }

@@ -43,7 +43,7 @@ const switches = [
 ] as const
 
 const knownFlags: readonly KnownFlag[] = [
-  ...switches.map((one): KnownFlag => ({ ...one, isSwitch: true, spec: one.flag })),
+  ...switches.map((option): KnownFlag => ({ ...option, isSwitch: true, spec: option.flag })),
   ...optionSpecs.map((spec: OptionSpec) => ({ ...spec, isSwitch: spec.type === 'boolean', spec })),
   ...[...engineFlags, ...refusedFlags].map(({ flag, short, isSwitch = false, configKey = flag }) => ({
     flag,
@@ -75,7 +75,7 @@ function collectOptions(flags: readonly GivenFlag<KnownFlag>[]): RawOptions {
   const engine: EngineSetting[] = []
   for (const { spec: known, value } of flags) {
     const { flag, spec } = known
-    const refused = refusedFlags.find((one) => one.flag === flag)
+    const refused = refusedFlags.find((refused) => refused.flag === flag)
     if (refused !== undefined) throw new OptionError(`--${flag} is not supported: ${refused.why}`)
     if (typeof spec === 'string') continue
     else if (!('type' in spec)) engine.push({ ...spec, value })

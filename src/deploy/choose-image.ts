@@ -147,7 +147,7 @@ export function withEnginesImage(
 ): ServiceSpec | undefined {
   const tag = getImage(spec)
   const digests = listDigests(tag, { RepoDigests })
-  const digest = digests.find((one) => 'digest' in registry && one === registry.digest) ?? digests[0]
+  const digest = digests.find((digest) => 'digest' in registry && digest === registry.digest) ?? digests[0]
   return digest === undefined ? undefined : withImage(spec, `${tag}@${digest}`, [])
 }
 

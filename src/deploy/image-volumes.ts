@@ -137,7 +137,7 @@ export async function keepVolumes(
   const isMounted = (path: string) =>
     path === 'all' ||
     mountAt(kept, path) !== undefined ||
-    ('paths' in found && found.paths.some((one) => getMountTarget({ Target: one }) === path))
+    ('paths' in found && found.paths.some((declared) => getMountTarget({ Target: declared }) === path))
   const warnings =
     'failure' in found
       ? [

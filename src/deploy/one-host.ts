@@ -158,6 +158,6 @@ export function isDiscoverable({ TaskTemplate: task }: ServiceSpec): boolean {
   const { Labels = {}, Env = [] } = task?.ContainerSpec ?? {}
   return (
     Object.keys(Labels).some((name) => name !== stackLabel) ||
-    Env.some((one) => one.startsWith('VIRTUAL_HOST='))
+    Env.some((variable) => variable.startsWith('VIRTUAL_HOST='))
   )
 }

@@ -15,7 +15,7 @@ export function proxyWarnings(
   deployed: readonly ServiceSpec[],
   networkNames: ReadonlyMap<string, string>,
 ): readonly string[] {
-  const others = deployed.filter((spec) => !own.some((one) => inOneStack(one, spec)))
+  const others = deployed.filter((spec) => !own.some((ownSpec) => inOneStack(ownSpec, spec)))
   const all = [...own, ...others]
   const listNetworks = ({ TaskTemplate: task }: ServiceSpec) =>
     (task?.Networks ?? []).map(({ Target = '' }) => networkNames.get(Target) ?? Target)

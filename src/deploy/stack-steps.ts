@@ -20,7 +20,7 @@ export const checkExternalObjects: DeployStep = async (_, { api, project, isDepl
   if (!isDeployer) return checkExternals(api, project)
   const stack = project.model.name
   const { grants = [] } =
-    (await call(api, 'GET /skep/v1/grants')).stacks.find((one) => one.stackName === stack) ?? {}
+    (await call(api, 'GET /skep/v1/grants')).stacks.find((access) => access.stackName === stack) ?? {}
   return checkExternals(
     api,
     project,

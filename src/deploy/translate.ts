@@ -88,7 +88,7 @@ export async function translate(job: TranslationJob, ask: Ask): Promise<Translat
 function withoutSecrets(sent: Buffer): string {
   const model = tryParseJson(sent) as { readonly secrets?: Readonly<Record<string, object | null>> | null }
   const secrets = Object.entries(model.secrets ?? {}).map(
-    ([key, one]) => [key, { ...one, content: undefined }] as const,
+    ([key, file]) => [key, { ...file, content: undefined }] as const,
   )
   const sections = Object.fromEntries(Object.entries(model).filter(([key]) => !key.startsWith('x-')))
   return JSON.stringify({ ...sections, ...(model.secrets && { secrets: Object.fromEntries(secrets) }) })

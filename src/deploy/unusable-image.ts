@@ -79,7 +79,7 @@ function whyOtherPlatform(
   if (
     !wanted ||
     offered.length === 0 ||
-    offered.some((one) => normalArchitecture(one) === normalArchitecture(wanted))
+    offered.some((architecture) => normalArchitecture(architecture) === normalArchitecture(wanted))
   )
     return undefined
   return `${image} has no variant for ${wanted}, only for ${offered.join(', ')}. Build it for that architecture, or change \`platform\``

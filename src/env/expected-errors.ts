@@ -11,7 +11,7 @@ export function hasErrno(error: unknown, ...codes: readonly string[]): boolean {
 /** Returns a handler for `Promise.catch` that answers the expected errors with undefined. */
 export function ignoring(...expected: readonly Expected[]): (error: unknown) => undefined {
   return (error) => {
-    if (!expected.some((one) => (typeof one === 'string' ? hasErrno(error, one) : error instanceof one)))
+    if (!expected.some((kind) => (typeof kind === 'string' ? hasErrno(error, kind) : error instanceof kind)))
       throw error
   }
 }

@@ -37,7 +37,7 @@ export const systemWeb: Web = {
   async resolveAddresses(name) {
     const resolver = new Resolver(resolverLimits)
     const lookups = [resolver.resolve4(name), resolver.resolve6(name)]
-    const records = await Promise.all(lookups.map((one) => one.catch(ignoring('ENODATA', 'ENOTFOUND'))))
+    const records = await Promise.all(lookups.map((lookup) => lookup.catch(ignoring('ENODATA', 'ENOTFOUND'))))
     return records.flatMap((addresses) => addresses ?? [])
   },
 
@@ -67,6 +67,6 @@ export const systemWeb: Web = {
 /** Unwraps Node.js's `AbortError` and `AggregateError`, whose own messages do not say what has failed. */
 function withReason(error: Error): Error {
   if (error instanceof AggregateError)
-    return new Error(error.errors.map((one) => asError(one).message).join(', '), { cause: error })
+    return new Error(error.errors.map((cause) => asError(cause).message).join(', '), { cause: error })
   return error.name === 'AbortError' ? asError(error.cause) : error
 }

@@ -158,7 +158,7 @@ async function hasJoined(order: Order, host: PlannedHost, skepd: DockerApi, show
   show("joining Skep's swarm")
   // The coordinator's skepd cannot be queried until its `start-skep` step has bootstrapped the swarm.
   const { hosts, coordinatorId } = order.plan
-  if (!hosts.some((one) => one.nodeId === coordinatorId && order.hasDone('start-skep', one))) return false
+  if (!hosts.some((host) => host.nodeId === coordinatorId && order.hasDone('start-skep', host))) return false
   const { Spec, Status, ManagerStatus } = await readNode(skepd, host.nodeId)
   return Status.State === 'ready' && (Spec.Role !== 'manager' || ManagerStatus?.Reachability === 'reachable')
 }

@@ -43,9 +43,11 @@ export function addAuditRecord(env: Env, tx: Tx, { name: user, from }: ApiCaller
     const recent = tx.audit.by('log', log).filter(({ createdAtMs }) => createdAtMs > tx.nowMs - mergeMs)
     const findSame = () =>
       recent.find(
-        (one) =>
-          (['action', 'result', 'reason', 'stack'] as const).every((field) => one[field] === entry[field]) &&
-          (one.from === from || one.action === furtherRefusals.action),
+        (record) =>
+          (['action', 'result', 'reason', 'stack'] as const).every(
+            (field) => record[field] === entry[field],
+          ) &&
+          (record.from === from || record.action === furtherRefusals.action),
       )
     if (findSame() === undefined && recent.length >= maxDistinctRefusals)
       entry = { ...entry, ...furtherRefusals }

@@ -152,7 +152,7 @@ class IndexBucket<T> {
   add(row: Row<T>): void {
     if (this.#many === undefined && this.#few.length >= maxFew) {
       this.#many = new SortedRows()
-      for (const one of this.#few) this.#many.add(one)
+      for (const member of this.#few) this.#many.add(member)
       this.#few = []
     }
     const at = lowerBound(this.#few, row.id)

@@ -77,7 +77,9 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
  * Skep both delete these volumes along with a task's container, but not while another container mounts them.
  */
 export async function holdVolumes(engine: DockerApi, planId: string): Promise<void> {
-  const owners = (await taskContainers(engine)).filter((one) => listAnonymousVolumes(one).length > 0)
+  const owners = (await taskContainers(engine)).filter(
+    (container) => listAnonymousVolumes(container).length > 0,
+  )
   const [first] = owners
   if (first === undefined) return
   const Mounts = owners.flatMap(listAnonymousVolumes).map(({ name }, at) => ({

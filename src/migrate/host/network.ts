@@ -73,7 +73,7 @@ export async function faultsAfterSwitch({ skepd, settings }: HostContext): Promi
 async function readNetwork(dockerd: DockerApi, ref: string) {
   const network = await tolerating([404], dockerd.get(`/networks/${ref}?verbose=true`, networkShape))
   // Docker also lists its load balancers, under names that are no container IDs.
-  const id = Object.keys(network?.Containers ?? {}).find((one) => /^[0-9a-f]{64}$/.test(one))
+  const id = Object.keys(network?.Containers ?? {}).find((id) => /^[0-9a-f]{64}$/.test(id))
   const container = id && (await tolerating([404], dockerd.get(`/containers/${id}/json`, containerShape)))
   return { ...network, namespace: container ? container.NetworkSettings.SandboxKey : undefined }
 }

@@ -246,7 +246,7 @@ export async function checkStandalone(
     ]
   const connected = listEndpoints(inspected).filter(({ endpoint }) => endpoint.EndpointID)
   return Object.keys(networks)
-    .filter((network) => !connected.some((one) => one.network === network))
+    .filter((network) => !connected.some((endpoint) => endpoint.network === network))
     .map(
       (network) =>
         `container ${name} lacks a network: run ${inline(argv('docker network connect', network, name))}`,

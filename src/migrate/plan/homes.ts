@@ -236,7 +236,7 @@ export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTa
     if (home === undefined) return []
     // Without slots in its mounts, a replica can use the volumes of any other. But no node's volumes may stay unused.
     const isUnused = (id: string) =>
-      !tasks.some((one) => one.ServiceID === ServiceID && one.NodeID === id && isDesired(one))
+      !tasks.some((task) => task.ServiceID === ServiceID && task.NodeID === id && isDesired(task))
     const nodeId =
       home.nodeIds[home.slots.length > 0 ? home.slots.indexOf(Slot) : isSpread(home) ? Slot - 1 : 0]
     if (nodeId === NodeID || (home.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))

@@ -79,7 +79,8 @@ function ofNode(node: ApiNode, inventory: Inventory | undefined, needsWireGuard:
     ]
   if (inventory === undefined) return []
   const settings = 'in /etc/skep/skepd.json there, and restart skepd'
-  const sorted = (resources: readonly object[] = []) => resources.map((one) => JSON.stringify(one)).sort()
+  const sorted = (resources: readonly object[] = []) =>
+    resources.map((resource) => JSON.stringify(resource)).sort()
   return [
     ...obstacleIf(
       inventory.phase !== 'docker',

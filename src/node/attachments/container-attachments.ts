@@ -102,9 +102,9 @@ export class ContainerAttachments {
       return await this.#run(noContainer, async (reconciler) => {
         const prepared: PreparedNetwork[] = []
         for (const { network } of endpoints.requests) {
-          const one = await reconciler.prepare(network, [], [])
-          if (one === undefined) return undefined
-          prepared.push(one)
+          const other = await reconciler.prepare(network, [], [])
+          if (other === undefined) return undefined
+          prepared.push(other)
         }
         return create(podmanBody(body, endpoints, prepared))
       })

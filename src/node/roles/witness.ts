@@ -67,7 +67,7 @@ export class WitnessRole {
         const before = managers.remotes.managers
         membership.onSession(session)
         if (before !== managers.remotes.managers)
-          this.#server.recheck(new Set(before.flatMap((one) => one.nodeId ?? [])))
+          this.#server.recheck(new Set(before.flatMap((member) => member.nodeId ?? [])))
       },
       onOpen: () => {
         options.onSession()

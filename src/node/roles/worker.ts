@@ -49,7 +49,10 @@ export class WorkerRole {
       env,
       managers: membership.managers,
       stopping: this.#stopping.signal,
-      sink: { add: (one) => this.agent.sink.add(one), delete: (one) => this.agent.sink.delete(one) },
+      sink: {
+        add: (failure) => this.agent.sink.add(failure),
+        delete: (failure) => this.agent.sink.delete(failure),
+      },
       tasks: () => this.agent.tasks,
       requireUnused: (...args) => this.agent.requireUnused(...args),
     }
