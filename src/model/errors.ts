@@ -25,6 +25,8 @@ export const errorReasons = [
   'member-removed',
   'packs-lost',
   'port-in-use',
+  // The precondition of a request, such as `basis`, no longer holds.
+  'outdated',
   // The `field` or `parameter` of a request does not match its schema.
   'missing',
   'unknown',
@@ -173,4 +175,11 @@ export function hasCode(error: unknown, code: ErrorCode): error is SwarmError {
 /** Whether `error` is a `SwarmError` with this reason. */
 export function hasReason(error: unknown, reason: ErrorReason): boolean {
   return error instanceof SwarmError && error.details.reason === reason
+}
+
+/** The refusal of a request whose precondition no longer holds. @param parameter the one that has the precondition. */
+export function outdatedError(kind: string, name: string, parameter: string, since: string): SwarmError {
+  return new SwarmError('Aborted', `${kind} ${name} has changed since ${since}`, {
+    details: { reason: 'outdated', kind, name, parameter },
+  })
 }

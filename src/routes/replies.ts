@@ -7,11 +7,13 @@ interface Schema extends Structure {
   readonly patternProperties?: Readonly<Record<string, Schema>>
 }
 
-/** The structure of each route's reply. The bundler computes this value, so that no client loads the routes' schemas. */
+/** The structure of each route's reply, or of one line of it. The bundler computes this value, so that no client loads the routes' schemas. */
 export const replies: Readonly<Record<string, Structure>> = Object.fromEntries(
   operations.flatMap(({ route, responses }) => {
-    const [response] = Object.values<string | { readonly schema: object }>(responses)
-    return typeof response === 'object' ? [[route, getStructure(response.schema)]] : []
+    const [response] = Object.values<string | { readonly schema: object; readonly itemSchema?: object }>(
+      responses,
+    )
+    return typeof response === 'object' ? [[route, getStructure(response.itemSchema ?? response.schema)]] : []
   }),
 )
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { stackNotFound } from '../manager/control/lookup.js'
 import { blocksSuccessor } from '../manager/orchestrator/slot.js'
-import { SwarmError } from '../model/errors.js'
+import { SwarmError, outdatedError } from '../model/errors.js'
 import { fieldGroup } from '../model/field-group.js'
 import { stackLabel, getStackName } from '../model/stacks/stack.js'
 import { TaskState } from '../model/tasks/task-state.js'
@@ -17,71 +17,113 @@ import { deleteCopies } from './local-volumes/remove.js'
 import { awaitOutcome, type WaitingRequest } from './progress/wait.js'
 import { writeOnce } from './repeats.js'
 import { lifecycleOperations, type StackVolume } from './schema/lifecycle.js'
-import { serveWithPlan } from './serve.js'
+import type { StackChange } from '../manager/control/interface.js'
+import { serve } from './serve.js'
 
-const maxListed = 1000
+/** A URL has room for the hashes of this many volumes. */
+const maxVolumesInBasis = 1000
+
+/** The precondition of a removal. Its text is these hashes, joined by dots. */
+interface Basis {
+  /** The leader checks this one, in the transaction that removes the objects. */
+  readonly objects: string
+  /** One for each copy of a volume that the plan deletes, so that a repeat can delete those that are left. */
+  readonly volumes: readonly string[]
+}
+
+interface VolumeQuery {
+  readonly keepVolumes: readonly string[]
+  readonly skipSizes: boolean
+}
 
 /** Removes a stack, and then its volumes. A repeat finds the volumes that are left, because the nodes list them. */
 export function stackRemovalRoute(app: FastifyInstance, context: RouteContext): void {
-  const { remove, planRemoval } = lifecycleOperations
-  serveWithPlan(app, remove, planRemoval, async (request, reply) => {
+  serve(app, lifecycleOperations.planRemoval, async ({ access, params: { id: stack }, query }, reply) => {
+    const { volumes: withVolumes, keepVolumes } = query
+    const { view, control } = await access.manager()
+    const owner = describeOwner(access, view, stack)
     const {
-      access,
-      params: { id: stack },
-      query: { volumes: withVolumes, wait, basis },
-    } = request
-    const dryRun = request.definition.isReadOnly === true
+      basis,
+      changes,
+      effects = [],
+    } = await control.removeStack({ name: stack, dryRun: true, withVolumes })
+    const listed = await findVolumes(access, owner, { keepVolumes, skipSizes: !withVolumes })
+    if (changes.length + listed.volumes.length === 0) throw stackNotFound(stack)
+    const volumes = listed.volumes.map((volume): StackVolume =>
+      withVolumes ? volume : { ...volume, action: 'leave' },
+    )
+    return sendJson(reply, {
+      basis: [basis, ...volumes.filter(isToRemove).slice(0, maxVolumesInBasis).map(hashVolume)].join('.'),
+      changes: changes.map(describeChange),
+      // `volumes` says what happens to the data.
+      effects: effects.map((effect) => ({ ...effect, keptData: [] })),
+      volumes,
+      warnings: listed.warnings,
+    })
+  })
+
+  serve(app, lifecycleOperations.remove, async (request, reply) => {
+    const { access, params, query } = request
+    const { volumes: withVolumes, keepVolumes, wait } = query
+    const stack = params.id
+    const basis = query.basis === undefined ? undefined : parseBasis(query.basis)
     const { view } = await access.manager()
-    const owner = { stack, specs: specsOfStack(view, stack), isConfined: access.restriction !== undefined }
-    const findData = async () =>
-      dryRun || withVolumes ? findVolumes(access, owner, basis, !withVolumes) : { volumes: [], warnings: [] }
+    const owner = describeOwner(access, view, stack)
+    const findData = async (skipSizes: boolean) =>
+      withVolumes ? findVolumes(access, owner, { keepVolumes, skipSizes }) : { volumes: [], warnings: [] }
+
     const { result, earlier } = await writeOnce(request, async ({ control }) => {
       // The write stores the key, so it must not happen for a request that ends with 404.
-      if (access.key !== undefined && view.services.countBy('stack', stack) === 0) {
+      const mayBeMissing = access.key !== undefined && view.services.countBy('stack', stack) === 0
+      if (mayBeMissing || (withVolumes && basis !== undefined)) {
         const preview = await control.removeStack({ name: stack, dryRun: true, withVolumes })
-        if (preview.changes.length + (await findData()).volumes.length === 0) throw stackNotFound(stack)
+        const { volumes } = await findData(true)
+        if (preview.changes.length + volumes.length === 0) throw stackNotFound(stack)
+        const toCheck = volumes.filter(isToRemove).slice(0, maxVolumesInBasis)
+        if (!toCheck.every((volume) => isPlanned(basis, volume)))
+          throw outdatedError('stack', stack, 'basis', 'the plan was made, and has another volume to delete')
       }
-      return control.removeStack({ name: stack, dryRun, withVolumes })
+      return control.removeStack({ name: stack, dryRun: false, withVolumes, basis: basis?.objects })
     })
     if (earlier !== undefined && withVolumes) {
       // A repeated request skips `Control`, so check access here. It must not delete the data of a newer stack with
       // this name.
       access.restriction?.mustDeploy(stack)
-      if (
-        view.removedServices
-          .unsorted()
-          .some((service) => getStackName(service) === stack && service.version > earlier.version)
-      )
+      const removed = view.removedServices.unsorted()
+      if (removed.some((service) => getStackName(service) === stack && service.version > earlier.version))
         throw deployedAgain(stack)
     }
-    const changes = (result?.changes ?? []).map(({ kind, name, action, note }) => ({
-      kind,
-      name,
-      action,
-      note,
-      changes: [],
-    }))
-    if (!dryRun && (wait || withVolumes)) await awaitTasks(context, request, stack)
-    const { volumes, warnings } = await findData()
+    const changes = (result?.changes ?? []).map(describeChange)
+    if (wait || withVolumes) await awaitTasks(context, request, stack)
+
+    const listed = await findData(false)
     // With a key, a simultaneous repeat may have deleted the volumes already.
-    if (access.key === undefined && changes.length + volumes.length === 0) throw stackNotFound(stack)
-    const toRemove = volumes.filter(({ action }) => action === 'remove')
-    if (withVolumes && !dryRun) {
-      const left = await deleteCopies(access, toRemove, `the removal of stack ${stack}`, (now) =>
+    if (access.key === undefined && changes.length + listed.volumes.length === 0) throw stackNotFound(stack)
+    // A volume may have appeared while the tasks were stopping, when it was too late to refuse the request.
+    const volumes = listed.volumes.map((volume): StackVolume => {
+      if (!isToRemove(volume) || isPlanned(basis, volume)) return volume
+      return { ...volume, action: 'leave', note: 'it was not listed for deletion' }
+    })
+    if (withVolumes) {
+      const purpose = `the removal of stack ${stack}`
+      const left = await deleteCopies(access, volumes.filter(isToRemove), purpose, (now) =>
         mustBeRemoved(now, stack),
       )
       if (left !== undefined) throw unfinished(stack, left)
     }
-    return sendJson(reply, {
-      changes,
-      // `volumes` says what happens to the data.
-      effects: result?.effects?.map((effect) => ({ ...effect, keptData: [] })),
-      volumes: volumes.map((volume): StackVolume => (withVolumes ? volume : { ...volume, action: 'leave' })),
-      warnings,
-      ...(dryRun && withVolumes && { basis: basisOf(toRemove) }),
-    })
+    return sendJson(reply, { changes, volumes, warnings: listed.warnings })
   })
 }
+
+function describeOwner(access: RequestAccess, view: View, stack: string): VolumeOwner {
+  return { stack, specs: specsOfStack(view, stack), isConfined: access.restriction !== undefined }
+}
+
+function describeChange({ kind, name, action, note }: StackChange) {
+  return { kind, name, action, note, changes: [] }
+}
+
+const isToRemove = ({ action }: StackVolume) => action === 'remove'
 
 async function awaitTasks(
   context: RouteContext,
@@ -109,8 +151,7 @@ async function awaitTasks(
 async function findVolumes(
   access: RequestAccess,
   owner: VolumeOwner,
-  basis: string | undefined,
-  skipSizes: boolean,
+  { keepVolumes, skipSizes }: VolumeQuery,
 ) {
   const { wholeView } = await access.manager()
   const listed = await listVolumes(access, wholeView, { skipSizes })
@@ -127,22 +168,24 @@ async function findVolumes(
       ? { name, nodeId, hostname, ...fieldGroup({ sizeBytes, lastBackupAt, hasBackupFailed }), ...fate }
       : []
   })
-  // A list ages while the user reads it, and the removal of one stack can release a volume of the next.
-  const asListed = (volume: StackVolume): StackVolume =>
-    volume.action === 'remove' && basis?.includes(basisOf([volume])) === false
-      ? { ...volume, action: 'leave', note: 'it was not listed for deletion' }
+  const applyKeepVolumes = (volume: StackVolume): StackVolume =>
+    isToRemove(volume) && keepVolumes.includes(volume.name)
+      ? { ...volume, action: 'leave', note: 'the request keeps it' }
       : volume
-  return { volumes: volumes.map(asListed), warnings: listed.warnings }
+  return { volumes: volumes.map(applyKeepVolumes), warnings: listed.warnings }
 }
 
-/** Returns `.HASH.HASH.`, with a short hash of each copy. A URL has room for `maxListed`, so further ones stay. */
-function basisOf(volumes: readonly StackVolume[]): string {
-  const hashes = volumes
-    .slice(0, maxListed)
-    .map(({ nodeId, name }) =>
-      createHash('sha256').update(`${nodeId} ${name}`).digest('base64url').slice(0, 7),
-    )
-  return `.${hashes.join('.')}.`
+function parseBasis(text: string): Basis {
+  const [objects = '', ...volumes] = text.split('.')
+  return { objects, volumes }
+}
+
+function isPlanned(basis: Basis | undefined, volume: StackVolume): boolean {
+  return basis === undefined || basis.volumes.includes(hashVolume(volume))
+}
+
+function hashVolume({ nodeId, name }: StackVolume): string {
+  return createHash('sha256').update(`${nodeId} ${name}`).digest('base64url').slice(0, 7)
 }
 
 function mustBeRemoved(view: View, name: string): void {

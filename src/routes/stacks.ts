@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import { isHostCaller } from '../model/access/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
-import { lastWorkingDeployment, stackHistory, type StackState } from '../manager/control/stack-history.js'
+import { lastWorkingDeployment, stackHistory, type StackState, findDeployment, getDeploymentId } from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import type { Dependency } from '../model/stacks/dependencies.js'
 import { badRequest, notFound, SwarmError } from '../model/errors.js'
@@ -57,6 +57,7 @@ interface WantedStack {
   /** Applies if the request has none. */
   readonly message?: string | undefined
   readonly rollbackTo?: number
+  readonly rollbackFrom?: string
   /** See `Deployment.model`. */
   readonly model?: string | undefined
 }
@@ -64,51 +65,27 @@ type Drafter = (view: View) => WantedStack | Promise<WantedStack>
 
 /** Skep's own routes that deploy a stack as a whole. */
 export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
-  serve(app, operations.history, async ({ access, params, query }, reply) => {
+  serve(app, operations.history, (request, reply) => sendHistory(request, reply, { withSpecs: false }))
+
+  serve(app, operations.specsHistory, async (request, reply) => {
+    const { access, params, query } = request
     const { view } = await access.manager()
-    const history = stackHistory(view, params.id)
-    if (history.length === 0) {
-      const removed = query.includeRemoved ? view.removedStacks.get(params.id) : undefined
-      if (removed === undefined) throw stackNotFound(params.id)
-      return sendJson(reply, {
-        stackName: params.id,
-        deployments: [],
-        removed: { sources: removed.sources, deployedAt: formatTime(removed.deployedAtUnixMs) },
-      })
-    }
-    // Each deployment may have a megabyte of specs, which must not pile up for a client that does not read.
-    const encode = ([at, state]: readonly [number, StackState]) => {
-      // A viewer's specs lack their values, so different ones may look alike.
-      const twin = history
-        .slice(0, at)
-        .findLast(({ services }) => isDeepStrictEqual(services, state.services))
-      const deployment = {
-        deployment: state.number,
-        current: at === history.length - 1,
-        setAt: formatTime(state.setAtMs),
-        author: state.author,
-        message: state.message,
-        ...(state.attempt && toVerdict(state.attempt)),
-        ...(twin && access.role !== 'view' && { returnsTo: twin.number }),
-        changes: serviceChanges(history[at - 1]?.services ?? [], state.services).map((change) =>
-          described(view, change),
-        ),
-        stack: toStackSpec(state),
-      }
-      return Buffer.from(stringifyExact(deployment))
-    }
-    const rest = { stackName: params.id, rollbackTo: lastWorkingDeployment(view, params.id) }
-    const head = `${JSON.stringify(rest).slice(0, -1)},"deployments":[`
-    return sendList(reply, [...history.entries()].reverse(), encode, [head, ']}\n'])
+    const removed = query.includeRemoved ? view.removedStacks.get(params.id) : undefined
+    if (removed === undefined || stackHistory(view, params.id).length > 0)
+      return sendHistory(request, reply, { withSpecs: true })
+    return sendJson(reply, {
+      stackName: params.id,
+      deployments: [],
+      removed: { sources: removed.sources, deployedAt: formatTime(removed.deployedAtUnixMs) },
+    })
   })
 
   serve(app, operations.model, async ({ access, params: { id: name }, query }, reply) => {
-    const { number, model } = findInHistory((await access.manager()).view, name, query.deployment)
-    if (model === undefined) {
-      const text = `deployment ${number} of ${name} has no Compose model: the history of the stack has its specs`
-      throw notFound('stack', name, text)
-    }
-    return sendJson(reply, { deployment: number, model: JSON.parse(model) as Record<string, unknown> })
+    const found = findInHistory((await access.manager()).view, name, 'deployment', query.deployment)
+    const deploymentId = getDeploymentId(found)
+    if (found.model === undefined)
+      throw notFound('stack', name, `deployment ${deploymentId} was not made from a Compose model`)
+    return sendJson(reply, { deploymentId, model: JSON.parse(found.model) as Record<string, unknown> })
   })
 
   serve(app, operations.logs, (request, reply) =>
@@ -143,6 +120,38 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, operations.rollback, async (request, reply) =>
     sendJson(reply, await deploy(context, request, (view) => earlierStack(view, request))),
   )
+}
+
+async function sendHistory(
+  { access, params: { id: stackName } }: StackRequest,
+  reply: FastifyReply,
+  { withSpecs }: { readonly withSpecs: boolean },
+): Promise<FastifyReply | void> {
+  const { view } = await access.manager()
+  const history = stackHistory(view, stackName)
+  if (history.length === 0) throw stackNotFound(stackName)
+  // Each deployment may have a megabyte of specs, which must not pile up for a client that does not read.
+  const encode = ([at, state]: readonly [number, StackState]) => {
+    // A viewer's specs lack their values, so different ones may look alike.
+    const twin = history.slice(0, at).findLast(({ services }) => isDeepStrictEqual(services, state.services))
+    const changes = serviceChanges(history[at - 1]?.services ?? [], state.services)
+    const deployment = {
+      ...toVerdict(state),
+      current: at === history.length - 1,
+      setAt: formatTime(state.setAtMs),
+      author: state.author,
+      message: state.message,
+      returnsTo: twin && access.role !== 'view' ? getDeploymentId(twin) : undefined,
+      changes: changes.map((change) => described(view, change)),
+      stack: withSpecs ? toStackSpec(state) : undefined,
+    }
+    return Buffer.from(stringifyExact(deployment))
+  }
+  const workingNumber = lastWorkingDeployment(view, stackName)
+  const working = history.find(({ number }) => number === workingNumber)
+  const rest = { stackName, rollbackTo: working && getDeploymentId(working) }
+  const head = `${JSON.stringify(rest).slice(0, -1)},"deployments":[`
+  return sendList(reply, [...history.entries()].reverse(), encode, [head, ']}\n'])
 }
 
 async function plan(context: RouteContext, request: StackRequest, draftOf: Drafter) {
@@ -237,21 +246,19 @@ async function withModel<R extends RequestOf<typeof operations.plan | typeof ope
   }
 }
 
-/** @throws {SwarmError} NotFound if the history lacks the stack or the deployment. */
-function findInHistory(view: View, name: string, wanted: number | undefined): StackState {
+/**
+ * Finds the deployment that a parameter names, by default the latest.
+ * @throws {SwarmError} NotFound if the history lacks the stack or the deployment.
+ */
+function findInHistory(view: View, name: string, parameter: string, id: string | undefined): StackState {
   const history = stackHistory(view, name)
   if (history.length === 0) throw stackNotFound(name)
-  const found =
-    wanted === undefined
-      ? (history.findLast(({ attempt }) => attempt) ?? history.at(-1))
-      : history.find(({ number }) => number === wanted)
-  if (found === undefined) {
-    const known = history
-      .map(({ number }) => number)
-      .reverse()
-      .join(', ')
-    throw new SwarmError('NotFound', `stack ${name} has no deployment ${wanted}: it has ${known}`, {
-      details: { kind: 'stack', name, parameter: 'deployment' },
+  const latest = history.findLast(({ attempt }) => attempt) ?? history.at(-1)
+  const found = id === undefined ? latest : findDeployment(view, id)
+  if (found?.stack !== name) {
+    const known = history.map(getDeploymentId).reverse().join(', ')
+    throw new SwarmError('NotFound', `stack ${name} has no deployment ${id}: it has ${known}`, {
+      details: { kind: 'stack', name, parameter },
     })
   }
   return found
@@ -261,7 +268,7 @@ function earlierStack(
   view: View,
   { params, query }: RequestOf<typeof operations.planRollback | typeof operations.rollback>,
 ): WantedStack {
-  const found = findInHistory(view, params.id, query.deployment)
+  const found = findInHistory(view, params.id, 'to', query.to)
   return {
     stack: toStackSpec(found),
     model: found.model,
@@ -269,6 +276,7 @@ function earlierStack(
     leaveData: query.leaveData,
     message: found.message,
     rollbackTo: found.number,
+    rollbackFrom: query.from,
   }
 }
 
@@ -337,9 +345,9 @@ async function buildDeployArguments(
   context: RouteContext,
   { access, params }: StackRequest,
   { control, view, wholeView }: CallerManager,
-  { stack, prune, leaveData, rollbackTo }: WantedStack,
+  { stack, prune, leaveData, rollbackTo, rollbackFrom }: WantedStack,
 ) {
-  const args = { name: params.id, stack, prune, leaveData, rollbackTo }
+  const args = { name: params.id, stack, prune, leaveData, rollbackTo, rollbackFrom }
   if (access.restriction !== undefined) await control.deployStack({ ...args, dryRun: true })
   checkPortsCanAnswer(view, args.stack.services)
   await checkPortsAreFree(context.env, access, wholeView, args.name, args.stack.services)

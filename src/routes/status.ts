@@ -215,7 +215,7 @@ function describe(view: View, service: Service, state: ServiceState) {
     ...identify(view, service),
     ...state,
     ...(hasHealthCheck({ spec: service.spec.TaskTemplate ?? {} }) && { hasHealthCheck: true }),
-    ...(verdict !== undefined && { verdict }),
+    ...(verdict !== undefined && { canary: verdict }),
     ...(last !== undefined && {
       lastChange: {
         revision: last.number,

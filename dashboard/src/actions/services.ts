@@ -113,15 +113,17 @@ function withContainer(
   }
 }
 
-export function rollBack(service: Service, revision: number): Action {
+/** @param from the revision that the page shows as current. The daemon refuses if the service has changed since. */
+export function rollBack(service: Service, from: number | undefined, revision: number): Action {
+  const request = { id: service.ID, query: { revision, from } }
   const name = serviceName(service)
   return {
     title: `Go back to revision ${revision} of ${name}`,
     verb: 'Roll back',
-    preview: () => call('POST /skep/v1/services/{id}/rollback/plan', { id: service.ID, query: { revision } }),
+    preview: () => call('POST /skep/v1/services/{id}/rollback/plan', request),
     command: () => argv('skep rollback', name, { '--to': String(revision) }),
     run: async () => {
-      await call('POST /skep/v1/services/{id}/rollback', { id: service.ID, query: { revision } })
+      await call('POST /skep/v1/services/{id}/rollback', request)
       refreshStatus()
     },
     done: `${name} goes back to revision ${revision}.`,

@@ -7,13 +7,15 @@ import { callerText } from '../model/users.js'
 import type { Action } from '../parts/dialog.js'
 import { bytes } from '../model/format.js'
 
-/** The daemon refuses the rollback if the stack has changed since its preview. */
-export function rollBackStack(name: string, { deployment, status }: Deployment): Action {
+/** The daemon refuses the rollback if the stack has changed since the page showed `latest`, or since the preview. */
+export function rollBackStack(name: string, latest: Deployment, target: Deployment): Action {
+  const { number: deployment, status } = target
+  const ends = { from: latest.deploymentId, to: target.deploymentId }
   return {
     title: `Roll ${name} back to deployment ${deployment}`,
     verb: 'Roll back',
     preview: async () => {
-      const plan = await call('POST /skep/v1/stacks/{id}/rollback/plan', { id: name, query: { deployment } })
+      const plan = await call('POST /skep/v1/stacks/{id}/rollback/plan', { id: name, query: ends })
       const objects = plan.changes.filter(({ action }) => action !== 'keep')
       if (objects.every(({ action }) => action === 'leave'))
         return { refusal: `${name} already runs as in this deployment.` }
@@ -31,7 +33,7 @@ export function rollBackStack(name: string, { deployment, status }: Deployment):
     },
     command: () => argv('skep rollback', name, { '--to': String(deployment) }),
     run: (_, { basis = '' }) => {
-      const query = { deployment, basis, author: `${callerText(user.name)} (dashboard)` }
+      const query = { ...ends, basis, author: `${callerText(user.name)} (dashboard)` }
       return call('POST /skep/v1/stacks/{id}/rollback', { id: name, query })
     },
     done: `${name} goes back to deployment ${deployment}.`,
@@ -47,13 +49,10 @@ export function removeStack(name: string, whenDone: () => void): Action {
     isDangerous: true,
     preview: async (values) => {
       const request = { id: name, query: { volumes: Boolean(values['volumes']) } }
-      const {
-        changes,
-        effects = [],
-        volumes,
-        warnings,
-        basis,
-      } = await call('POST /skep/v1/stacks/{id}/remove/plan', request)
+      const { changes, effects, volumes, warnings, basis } = await call(
+        'POST /skep/v1/stacks/{id}/remove/plan',
+        request,
+      )
       const texts = (wanted: 'remove' | 'leave', fate: string) =>
         volumes
           .filter(({ action }) => action === wanted)
@@ -64,7 +63,7 @@ export function removeStack(name: string, whenDone: () => void): Action {
             return `${volume.name} on ${hostname}${size} ${fate}${detail ? `: ${detail}` : ''}.`
           })
       return {
-        ...(basis && { basis }),
+        basis,
         objects: changes,
         effects,
         notes: ['The history of its deployments is deleted.', ...texts('leave', 'stays')],

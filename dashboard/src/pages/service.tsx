@@ -177,7 +177,9 @@ function History({ service, revisions }: HistoryProps) {
   return (
     <Timeline
       moments={timeline([...revisions.map(momentOfRevision), ...(events.data ?? [])])}
-      onRollBack={mayAct ? ({ revision }) => ask(rollBack(service, revision)) : undefined}
+      onRollBack={
+        mayAct ? ({ revision }) => ask(rollBack(service, revisions[0]?.revision, revision)) : undefined
+      }
     />
   )
 }

@@ -22,12 +22,16 @@ const results = {
   converged: ['done', 'deployed'],
   failed: ['fail', 'failed'],
   superseded: ['off', 'replaced'],
+  untracked: ['off', 'changed'],
 } as const
 
-/** Changes of single services get no verdict. */
-const describeResult = ({ status }: Deployment) => (status ? results[status] : (['off', 'changed'] as const))
-const formatTitle = ({ deployment, message, returnsTo }: Deployment) =>
-  message || (returnsTo === undefined ? `Deployment ${deployment}` : `Rollback to #${returnsTo}`)
+function describeDeployment(
+  { number, message, returnsTo }: Deployment,
+  history: readonly Deployment[],
+): string {
+  const earlier = history.find(({ deploymentId }) => deploymentId === returnsTo)
+  return message || (earlier === undefined ? `Deployment ${number}` : `Rollback to #${earlier.number}`)
+}
 
 function useHistory(stack: string) {
   const services = servicesByStack.value.get(stack) ?? []
@@ -42,13 +46,14 @@ function useHistory(stack: string) {
 
 export function LatestDeployment({ stack }: StackProps) {
   const { data, error } = useHistory(stack)
-  const latest = data?.deployments[0]
+  const history = data?.deployments ?? []
+  const [latest] = history
   if (latest === undefined) return <span class="message error">{error}</span>
-  const [mark, result] = describeResult(latest)
+  const [mark, result] = results[latest.status]
   return (
     <>
       <MarkIcon mark={mark} title={result} />
-      <span class="message">{formatTitle(latest)}</span>
+      <span class="message">{describeDeployment(latest, history)}</span>
       <Ago time={latest.setAt} />
     </>
   )
@@ -63,10 +68,10 @@ export function Deployments({ stack }: StackProps) {
           {(shown) => (
             <ol class="card deployments">
               {shown.map((deployment) => (
-                <li key={deployment.deployment}>
+                <li key={deployment.number}>
                   <details>
-                    <Summary {...deployment} />
-                    <Details stack={stack} of={deployment} isOldest={deployment === deployments.at(-1)} />
+                    <Summary of={deployment} history={deployments} />
+                    <Details stack={stack} of={deployment} history={deployments} />
                   </details>
                 </li>
               ))}
@@ -78,33 +83,37 @@ export function Deployments({ stack }: StackProps) {
   )
 }
 
-function Summary(of: Deployment) {
-  const { deployment, setAt, startedAt, endedAt, author } = of
-  const [mark, result] = describeResult(of)
+interface EntryProps {
+  readonly of: Deployment
+  /** The newest first. */
+  readonly history: readonly Deployment[]
+}
+
+function Summary({ of, history }: EntryProps) {
+  const { number, setAt, startedAt, endedAt, author } = of
+  const [mark, result] = results[of.status]
   return (
     <summary>
-      <span class="quiet">#{deployment}</span>
+      <span class="quiet">#{number}</span>
       <State mark={mark}>{result}</State>
       <span class="message" title={of.message}>
-        {formatTitle(of)}
+        {describeDeployment(of, history)}
       </span>
       <span class="about">
         <span class="message">{author}</span>
         <Ago time={setAt} />
-        <span>{startedAt && endedAt && `took ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`}</span>
+        <span>{endedAt && `took ${duration(Date.parse(endedAt) - Date.parse(startedAt))}`}</span>
       </span>
     </summary>
   )
 }
 
-function Details({
-  stack,
-  of,
-  isOldest,
-}: StackProps & { readonly of: Deployment; readonly isOldest: boolean }) {
-  const { deployment, current, cause, changes } = of
+function Details({ stack, of, history }: StackProps & EntryProps) {
+  const { number, current, cause, changes } = of
+  const [latest = of] = history
   // Once the deployment before it is forgotten, all services of the oldest one look new.
-  const known = isOldest && deployment > 1 ? [] : changes.filter((change) => !isBookkeeping(change.changes))
+  const known =
+    of === history.at(-1) && number > 1 ? [] : changes.filter((change) => !isBookkeeping(change.changes))
   return (
     <div>
       {cause && <p class="error">{causeSentence(cause)}</p>}
@@ -113,7 +122,9 @@ function Details({
         {(objects) => <ObjectChanges objects={objects} stack={stack} />}
       </First>
       {isViewer && <p class="quiet">Viewers do not see that a variable has a new value.</p>}
-      {!current && mayAct && <ActionButton action={rollBackStack(stack, of)}>Roll back to this</ActionButton>}
+      {!current && mayAct && (
+        <ActionButton action={rollBackStack(stack, latest, of)}>Roll back to this</ActionButton>
+      )}
     </div>
   )
 }

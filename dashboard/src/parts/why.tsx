@@ -55,7 +55,7 @@ function LatestChange({ service, revisions }: Pick<WhyProps, 'service' | 'revisi
       <span>The last change was {ago(current.setAt, now.value)}:</span>
       <Changes changes={current.changes} most={5} />
       {mayAct && (
-        <button type="button" onClick={() => ask(rollBack(service, previous.revision))}>
+        <button type="button" onClick={() => ask(rollBack(service, current.revision, previous.revision))}>
           Go back to revision {previous.revision}
         </button>
       )}

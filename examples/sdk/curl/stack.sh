@@ -22,8 +22,8 @@ show '"\(.deploymentId): \(.status)"'
 status=$(show .status)
 if [ "$status" = failed ]; then
   show '.cause | "\(.serviceName): \(.text)"'
-  if good=$(show .stack.rollbackTo); then
-    skep -X POST "$stack/rollback?deployment=$good&wait=true"
+  if good=$(show .rollbackTo); then
+    skep -X POST "$stack/rollback?from=$(show .deploymentId)&to=$good&wait=true"
     show '"rollback: \(.status)"'
   fi
 fi

@@ -38,7 +38,7 @@ deployment = call(stack_deploy, body=model, wait=True)
 print(f"{deployment.deployment_id}: {deployment.status}")
 if deployment.status == "failed":
     print(f"{deployment.cause.service_name}: {deployment.cause.text}")
-    if deployment.stack and deployment.stack.rollback_to:
-        rollback = call(stack_rollback, deployment=deployment.stack.rollback_to, wait=True)
+    if deployment.rollback_to:
+        rollback = call(stack_rollback, from_=deployment.deployment_id, to=deployment.rollback_to, wait=True)
         print(f"rollback: {rollback.status}")
 sys.exit(deployment.status != "converged")

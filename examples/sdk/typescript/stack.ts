@@ -27,8 +27,8 @@ if (file === '--remove') {
   if (error) throw new Error(error.message)
   console.log(`${data.deploymentId}: ${data.status}`)
   if (data.cause) console.log(`${data.cause.serviceName}: ${data.cause.text}`)
-  if (data.stack?.rollbackTo) {
-    const query = { deployment: data.stack.rollbackTo, wait: true }
+  if (data.rollbackTo) {
+    const query = { from: data.deploymentId, to: data.rollbackTo, wait: true }
     const rollback = await skep.POST('/skep/v1/stacks/{id}/rollback', { params: { path, query } })
     if (rollback.error) throw new Error(rollback.error.message)
     console.log(`rollback: ${rollback.data.status}`)

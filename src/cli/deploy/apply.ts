@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { hostname, userInfo } from 'node:os'
-import type { DeploymentResponse, DeployPlan, StackHistory } from '../../routes/schema/types.js'
+import type { DeploymentResponse, DeployPlan } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import type { Stack } from '../../compose/stack/stack.js'
 import type { Stage } from '../../model/stacks/deployment.js'
@@ -20,6 +20,7 @@ import { type DeployTimeout, isInterruption, newRetries, OutOfTime } from './tim
 import { registryHeaders } from './registry-headers.js'
 import { briefPlan, hasChanges, planText } from './text.js'
 import { newNotes } from '../../compose/service-note.js'
+import type { Deployments } from './history.js'
 
 /**
  * How many times to try applying a deployment plan. If the swarm is reachable but every attempt fails with a server
@@ -84,14 +85,14 @@ export function specCalls(
 
 export function rollbackCalls(
   api: DaemonClient,
-  { stackName: id, deployments }: StackHistory,
-  deployment: number,
+  id: string,
+  { from, to }: Readonly<Record<'from' | 'to', Deployments[number]>>,
   leaveData: readonly string[] = [],
 ): StackCalls {
-  const query = { deployment, leaveData }
+  const query = { from: from.deploymentId, to: to.deploymentId, leaveData }
   const request = () => ({ id, query, signal: AbortSignal.timeout(responseTimeoutMs) })
   return {
-    services: deployments.find((entry) => entry.deployment === deployment)?.stack.services ?? [],
+    services: to.stack.services,
     isRollback: true,
     plan: () => call(api, 'POST /skep/v1/stacks/{id}/rollback/plan', request()),
     apply: (more, headers) =>

@@ -103,12 +103,13 @@ function findSources({ model, inactive }: Project, deployments: Deployments, { s
 
   const found = []
   // Changes of single services keep the sources, but do not say when those were deployed.
-  const runs = deployments.filter(({ status }) => status !== undefined)
-  const undoneAfter = deployments[0]?.returnsTo ?? Infinity
-  for (const { deployment, stack, status, startedAt, setAt } of runs) {
+  const runs = deployments.filter(({ status }) => status !== 'untracked')
+  const returnedTo = deployments.find(({ deploymentId }) => deploymentId === deployments[0]?.returnsTo)
+  const undoneAfter = returnedTo?.number ?? Infinity
+  for (const { number, stack, status, startedAt } of runs) {
     // Nothing is left of a failed deployment whose services have all returned.
-    if (status === 'failed' && deployment > undoneAfter) continue
-    const deployedAtMs = parseTime(startedAt ?? setAt) ?? 0
+    if (status === 'failed' && number > undoneAfter) continue
+    const deployedAtMs = parseTime(startedAt) ?? 0
     for (const source of stack.sources ?? [])
       if (source.serviceNames.some((name) => affected.has(name))) found.push({ source, deployedAtMs })
     // After a failed deployment, services may run as the one before it has left them.

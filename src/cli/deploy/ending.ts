@@ -152,7 +152,11 @@ function stoppedServices(services: Report['services']): readonly string[] {
 }
 
 /** Returns the next step of the problem that the failure has left, so that `skep status` gives the same remedy. */
-function nextStepLines(name: string, cause: Cause, { problems, services }: Report): readonly string[] {
+function nextStepLines(
+  name: string,
+  cause: Cause,
+  { problems, services, number }: Report,
+): readonly string[] {
   if (stoppedServices(services).includes(cause.serviceName))
     return [`${cause.serviceName} stays stopped. Correct the cause, and deploy again`]
   const problem = problems.find(
@@ -163,6 +167,16 @@ function nextStepLines(name: string, cause: Cause, { problems, services }: Repor
   if (problem === undefined) return [`For its present state, run ${inline(argv('skep status', name))}`]
   // The ending indents all its lines.
   return pickNextStep(problem.remedies)
+    .map((step) => bindRollback(step, number))
     .flatMap(formatRemedy)
     .map((line) => line.slice(2))
+}
+
+/** Names the failed deployment in a rollback command, because the user may run it after a colleague has deployed. */
+function bindRollback<T extends { readonly command?: readonly string[] }>(
+  step: T,
+  failed: number | undefined,
+): T {
+  if (failed === undefined || step.command?.[1] !== 'rollback') return step
+  return { ...step, command: [...step.command, '--from', String(failed)] }
 }

@@ -1,11 +1,11 @@
 import { tolerating, withMarkedLineBreaks, type DaemonClient } from '../../client/daemon-client.js'
 import { readLines } from '../../client/multiplexed.js'
 import { stages, type Stage } from '../../model/stacks/deployment.js'
-import type { DeploymentResponse } from '../../routes/schema/types.js'
 import { call, open, checkReply } from '../../routes/call.js'
 import { readTimeoutMs } from '../../deploy/tasks.js'
 import type { DeployTimeout } from './timeout.js'
 import { quietMs, type Report, type ServiceDisplay } from './progress.js'
+import type { DeploymentProgress } from '../../routes/schema/progress.js'
 
 type Api = Pick<DaemonClient, 'json' | 'open'>
 
@@ -88,8 +88,8 @@ export async function follow(
   } finally {
     clearTimeout(pendingCheck)
   }
-  const canaries = report.services.flatMap(({ serviceName, verdict }) =>
-    verdict !== undefined && updated.has(serviceName) ? `${serviceName}: canary ${verdict}` : [],
+  const canaries = report.services.flatMap(({ serviceName, canary }) =>
+    canary !== undefined && updated.has(serviceName) ? `${serviceName}: canary ${canary}` : [],
   )
   return { followed, report, canaries, outcome: isOver() ? getOutcome(report) : 'late' }
 }
@@ -116,19 +116,22 @@ async function* reports(
     yield await call(api, `GET /skep/v1/${replicasOf ?? 'service'}s/{id}`, { id, query, signal })
     return
   }
-  const { body } = await open(api, 'GET /skep/v1/deployments/{id}/watch', {
+  const { body } = await open(api, 'GET /skep/v1/deployments/{id}/progress', {
     id: deploymentId,
     query: { timeoutSeconds },
     signal,
   })
   for await (const line of readLines(body))
     yield toReport(
-      checkReply('GET /skep/v1/deployments/{id}', withMarkedLineBreaks<unknown>(JSON.parse(line.toString()))),
+      checkReply(
+        'GET /skep/v1/deployments/{id}/progress',
+        withMarkedLineBreaks<unknown>(JSON.parse(line.toString())),
+      ),
     )
 }
 
 /** The status decides. The stack only adds whether a success still waits for something, or needs a person. */
-function toReport({ stack, ...deployment }: DeploymentResponse): Report {
+function toReport({ stack, ...deployment }: DeploymentProgress): Report {
   const { status } = deployment
   const outcome = status === 'running' || status === 'converged' ? (stack?.outcome ?? status) : 'failed'
   return { ...removed, ...stack, ...deployment, outcome }

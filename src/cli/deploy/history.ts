@@ -1,18 +1,18 @@
 import { tolerating } from '../../client/daemon-client.js'
 import { call, type Api } from '../../routes/call.js'
-import type { StackHistory } from '../../routes/schema/types.js'
+import type { SpecsHistory } from '../../routes/schema/types.js'
 
 /** The newest first. */
-export type Deployments = StackHistory['deployments']
+export type Deployments = SpecsHistory['deployments']
 
-export type KnownDeployments = Pick<StackHistory, 'deployments' | 'removed'>
+export type KnownDeployments = Pick<SpecsHistory, 'deployments' | 'removed'>
 
 /** Like `fetchDeployments`, but also finds the files of a stack that was removed. */
 export async function fetchHistory(api: Api, id: string): Promise<KnownDeployments> {
-  const request = call(api, 'GET /skep/v1/stacks/{id}/history', { id, query: { includeRemoved: true } })
+  const request = call(api, 'GET /skep/v1/stacks/{id}/specs', { id, query: { includeRemoved: true } })
   return (await tolerating([404], request)) ?? { deployments: [] }
 }
 
 export async function fetchDeployments(api: Api, id: string): Promise<Deployments> {
-  return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id })))?.deployments ?? []
+  return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/specs', { id })))?.deployments ?? []
 }

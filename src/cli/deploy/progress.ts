@@ -1,6 +1,5 @@
 import type { Env } from '../../env/env.js'
-import type { ProgressReport } from '../../routes/schema/progress.js'
-import type { DeploymentResponse } from '../../routes/schema/types.js'
+import type { DeploymentProgress, ProgressReport } from '../../routes/schema/progress.js'
 import type { Output, Span } from '../output.js'
 import {
   frameMs,
@@ -16,7 +15,7 @@ import { stateWord } from '../status/text.js'
 import { timeText } from '../times.js'
 
 /** The progress of a deployment, a stack or a service. */
-export type Report = ProgressReport & Partial<DeploymentResponse & DeploymentResponse['stack']>
+export type Report = ProgressReport & Partial<DeploymentProgress & DeploymentProgress['stack']>
 
 /** One service's line in the display. It has a spinner until it has a mark. */
 interface Row {

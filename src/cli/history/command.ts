@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
+import { tolerating } from '../../client/daemon-client.js'
 import type { StackHistory } from '../../routes/schema/types.js'
 import { call } from '../../routes/call.js'
 import { changeRows } from '../deploy/text.js'
@@ -28,34 +28,26 @@ was changed. The values of environment variables are not shown. Without a name, 
     const wanted = given ?? stackHere()
     const api = connect()
 
-    const stack = await findStackHistory(api, wanted)
-    if (stack !== undefined) return printAs(format, stack, stackHistoryText(stack))
+    const stack = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id: wanted }))
+    if (stack !== undefined) {
+      mustMeanStack(wanted)
+      return printAs(format, stack, stackHistoryText(stack))
+    }
     const history = await call(api, 'GET /skep/v1/services/{id}/history', {
       id: await findService(api, wanted),
     })
     printAs(format, history, historyText(history))
   })
 
-/** Fetches a stack's history. Returns undefined if the stack does not exist. @throws as `mustMeanStack`. */
-export async function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory | undefined> {
-  const history = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/history', { id: name }))
-  if (history !== undefined) mustMeanStack(name)
-  return history
-}
-
 /** Formats a stack's history as a table, with one line per service change. */
 function stackHistoryText({ deployments }: StackHistory): string {
-  const rows = deployments.flatMap(
-    ({ deployment, current, status = 'converged', setAt, author, message, changes }) => {
-      // Omit the object type column, because every row of the history is a service.
-      const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [
-        `${sign} ${name}`,
-        what,
-      ])
-      const [first = [], ...more] = message === undefined ? lines : [['message:', message], ...lines]
-      const number = `${deployment}${current ? ' (now)' : ''}${status === 'converged' ? '' : ` ${status}`}`
-      return [[number, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
-    },
-  )
+  const rows = deployments.flatMap(({ number, current, status, setAt, author, message, changes }) => {
+    // Omit the object type column, because every row of the history is a service.
+    const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
+    const [first = [], ...more] = message === undefined ? lines : [['message:', message], ...lines]
+    const verdict = status === 'converged' || status === 'untracked' ? '' : ` ${status}`
+    const title = `${number}${current ? ' (now)' : ''}${verdict}`
+    return [[title, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
+  })
   return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
 }

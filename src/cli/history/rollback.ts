@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import type { DaemonClient } from '../../client/daemon-client.js'
+import { type DaemonClient, tolerating } from '../../client/daemon-client.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { call } from '../../routes/call.js'
@@ -8,10 +8,10 @@ import { applyStack, defaultTimeout, exitCodes, followService, rollbackCalls } f
 import { effectLines } from '../deploy/text.js'
 import { awaitDaemon, RetryingClient } from '../deploy/timeout.js'
 import { formatOption, hostOption, leaveDataOption, nonEmpty, printAs, wholeNumber } from '../flags.js'
-import { findService, listServices, stackHere } from '../names/index.js'
+import { findService, listServices, stackHere, mustMeanStack } from '../names/index.js'
 import { fullMount, listNamedObjects } from '../names/resolve.js'
-import { findStackHistory } from './command.js'
 import { getTarget } from '../target.js'
+import type { SpecsHistory } from '../../routes/schema/types.js'
 
 export const rollbackCommand = new Command('rollback')
   .summary('Return a stack to its last working deployment')
@@ -24,6 +24,7 @@ A single service needs --to. The command waits for the services, and has the exi
   )
   .argument('[SERVICE|STACK]', '', nonEmpty)
   .option('--to <N>', "The deployment or revision to go back to, as 'skep history' lists it", wholeNumber(1))
+  .option('--from <N>', 'The deployment or revision to undo. Refuse if there is a newer one', wholeNumber(1))
   .addOption(leaveDataOption())
   .option('--dry-run', 'Only show what would change; exit with 10 if anything would', false)
   .option(
@@ -36,29 +37,30 @@ A single service needs --to. The command waits for the services, and has the exi
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the plan of --dry-run as the API returns it'))
   .action(async (given, values) => {
-    const { to, format } = values
+    const { from, to, format } = values
     const wanted = given ?? stackHere()
     const api = new RetryingClient(getTarget().endpoint)
     await awaitDaemon(api, parseDurationMs(values.timeout))
     const remedy = `choose a number from ${inline(argv('skep history', wanted))}, and add --to N`
 
-    const stack = await findStackHistory(api, wanted)
-    if (stack !== undefined) {
-      const number = to ?? stack.rollbackTo
+    const history = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/specs', { id: wanted }))
+    if (history !== undefined) {
+      mustMeanStack(wanted)
+      const working = history.deployments.find(({ deploymentId }) => deploymentId === history.rollbackTo)
+      const number = to ?? working?.number
       if (number === undefined) throw new Error(`no earlier deployment of ${wanted} has worked: ${remedy}`)
-      const { current } = stack.deployments.find(({ deployment }) => deployment === number) ?? {}
-      if (current)
+      const ends = { from: findDeployment(history, from), to: findDeployment(history, number) }
+      if (ends.to.current)
         console.error(`${wanted} is at deployment ${number} already. To go further back, ${remedy}`)
-      else if (current === false && format === 'text')
-        console.log(`${wanted} goes back to deployment ${number}`)
+      else if (format === 'text') console.log(`${wanted} goes back to deployment ${number}`)
       const leaveData = await fullMounts(api, wanted, values.leaveData)
-      process.exitCode = await applyStack(api, wanted, rollbackCalls(api, stack, number, leaveData), values)
+      process.exitCode = await applyStack(api, wanted, rollbackCalls(api, wanted, ends, leaveData), values)
       return
     }
     const name = await findService(api, wanted)
     if (to === undefined) throw new Error(`${name} is a single service: ${remedy}`)
     const leaveData = await fullMounts(api, name, values.leaveData)
-    const query = { revision: to, leaveData }
+    const query = { revision: to, from, leaveData }
     if (values.dryRun) {
       const plan = await call(api, 'POST /skep/v1/services/{id}/rollback/plan', { id: name, query })
       printAs(format, plan, [...changeTexts(plan.changes), ...effectLines(plan.effects)].join('\n'))
@@ -69,6 +71,14 @@ A single service needs --to. The command waits for the services, and has the exi
     printAs(format, response, `service ${name} goes back to revision ${to}`)
     if (!values.detach) process.exitCode = await followService(api, name, values)
   })
+
+/** Finds a deployment by its number, by default the newest. @throws {Error} if the history lacks it. */
+function findDeployment({ stackName, deployments }: SpecsHistory, wanted: number | undefined) {
+  const found = deployments.find(({ number }) => wanted === undefined || number === wanted)
+  if (found !== undefined) return found
+  const known = deployments.map(({ number }) => number).join(', ')
+  throw new Error(`stack ${stackName} has no deployment ${wanted}: it has ${known}`)
+}
 
 /** Gives the values of `--leave-data` their full names. `scope` is the stack or service that goes back. */
 async function fullMounts(api: DaemonClient, scope: string, mounts: readonly string[] | undefined) {

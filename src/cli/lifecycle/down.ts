@@ -3,6 +3,7 @@ import { type DaemonClient, DaemonError, filtersQuery, tolerating } from '../../
 import { containersShape } from '../../client/responses.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { describeLastBackup } from '../../model/backups/backup-text.js'
+import { hasReason } from '../../model/errors.js'
 import { dataTargets } from '../../model/volumes/service-data.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { byteText } from '../../model/text/units.js'
@@ -29,7 +30,8 @@ import { newId } from '../../env/id.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
 
-type Removal = AnswerOf<'DELETE /skep/v1/stacks/{id}'>
+type Removal = Omit<RemovalPlan, 'basis' | 'effects'> & Partial<RemovalPlan>
+type RemovalPlan = AnswerOf<'POST /skep/v1/stacks/{id}/remove/plan'>
 
 const cleanupTimeoutMs = 30_000
 
@@ -122,8 +124,15 @@ async function remove(
   for (const { kind, name: id, removal } of await dependentsFirst(api, toRemove)) {
     console.log(`Waiting for the containers of ${id} to stop.`)
     await stopFirst(api, { kind, name: id }, timeout)
-    if (kind === 'service') await call(api, 'DELETE /services/{id}', { id })
-    else await removeStack(api, id, volumes, removal)
+    try {
+      if (kind === 'service') await call(api, 'DELETE /services/{id}', { id })
+      else await removeStack(api, id, volumes, removal)
+    } catch (error) {
+      if (!hasReason(error, 'outdated')) throw error
+      console.error(`! ${id} has changed since it was listed. It is stopped, and now has:`)
+      await remove(api, [{ kind, name: id }], { volumes, timeout, dryRun, consent })
+      continue
+    }
     await awaitCleanup(api, { kind, name: id })
     console.log(`Removed ${kind} ${id}.`)
   }
@@ -181,10 +190,15 @@ async function volumesHere(
 }
 
 async function removeStack(api: Api, id: string, volumes: boolean, listed: Removal): Promise<void> {
-  const { basis } = listed
+  // The removal of another stack may have released a volume that was listed as staying.
+  const staying = volumes ? listed.volumes.filter(({ action }) => action === 'leave') : []
+  const keepVolumes = staying
+    .map(({ name }) => name)
+    .filter((name) => !listed.volumes.some((volume) => volume.name === name && volume.action === 'remove'))
+  const query = { volumes, keepVolumes, basis: listed.basis }
   const headers = { 'Idempotency-Key': newId(env) }
   const done = await waiting((wait) =>
-    call(api, 'DELETE /skep/v1/stacks/{id}', { id, headers, query: { volumes, basis, ...wait } }),
+    call(api, 'DELETE /skep/v1/stacks/{id}', { id, headers, query: { ...query, ...wait } }),
   )
   for (const { action, name, nodeId, hostname, note } of done.volumes)
     if (

@@ -146,7 +146,7 @@ async function mustBeCurrent(
   const isLike = (spec?: ServiceSpec) => (other: ServiceSpec) =>
     isDeepStrictEqual(summarizeRelease(spec), summarizeRelease(other))
   const firstWith = (spec?: ServiceSpec) =>
-    deployments.findLast(({ stack }) => stack.services.some(isLike(spec)))?.deployment
+    deployments.findLast(({ stack }) => stack.services.some(isLike(spec)))?.number
   const { files, envFiles } = locateHere()
   // Somebody who has set the tag back since means the older release.
   const isOlder =

@@ -148,6 +148,8 @@ export interface Control {
   rollbackService(args: {
     readonly id: string
     readonly revision: number
+    /** The call fails with Aborted unless the service is still at this revision. */
+    readonly from?: number | undefined
     readonly leaveData?: readonly string[]
     readonly dryRun?: boolean
   }): Promise<Preview & Pick<Service, 'spec'>>
@@ -285,7 +287,7 @@ export interface Control {
    * - NotFound if a network, config or secret is missing.
    * - FailedPrecondition if the settings of an existing network or volume would change, or a service would lose
    *   data that `leaveData` does not name.
-   * - Aborted if `basis` no longer matches the plan's fingerprint.
+   * - Aborted if `basis` no longer matches the plan's fingerprint, or `rollbackFrom` is no longer the latest.
    */
   deployStack(args: {
     readonly name: string
@@ -306,6 +308,8 @@ export interface Control {
     readonly model?: string | undefined
     /** The number of the deployment that `stack` comes from. Sites then keep their current protection. */
     readonly rollbackTo?: number | undefined
+    /** The ID of the deployment that a rollback undoes. */
+    readonly rollbackFrom?: string | undefined
     /** Runs all checks and returns the plan, but changes nothing. */
     readonly dryRun: boolean
     /** The fingerprint (`StackPlan.basis`) from an earlier dry run. The call fails if it no longer matches. */
@@ -313,13 +317,17 @@ export interface Control {
   }): Promise<StackPlan>
   /** Like `operateService`, for all services of a stack but its one-off tasks. A restart skips its jobs. */
   operateStack(args: Operation & { readonly name: string }): Promise<Preview>
-  /** Removes the objects and the history of a stack, except objects that others use. Docker has no such call. */
+  /**
+   * Removes the objects and the history of a stack, except objects that others use. Docker has no such call.
+   * @throws {SwarmError} Aborted if the stack has changed since the dry run that returned `basis`.
+   */
   removeStack(args: {
     readonly name: string
     readonly dryRun: boolean
     /** For the audit log: the caller goes on to delete the volumes on the nodes. */
     readonly withVolumes: boolean
-  }): Promise<Pick<StackPlan, 'changes' | 'effects'>>
+    readonly basis?: string | undefined
+  }): Promise<Pick<StackPlan, 'basis' | 'changes' | 'effects'>>
   /**
    * Starts moving a local volume to the node `to`. Other volumes that the same tasks mount move with it. Nodes are
    * given by ID or hostname. Docker has no such call.

@@ -8,21 +8,11 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
-import {
-  listAttempts,
-  deployedServices,
-  listDeployments,
-  isAttempted,
-  openDeployment,
-  runningDeployment,
-  storeVerdict,
-  withNames,
-  workingDeployments,
-  type Attempted,
-} from '../policy/deployments.js'
+import { listAttempts, deployedServices, listDeployments, isAttempted, openDeployment, runningDeployment, storeVerdict, withNames, workingDeployments, type Attempted, findAttempt } from '../policy/deployments.js'
 import { currentRevision } from '../policy/revisions.js'
 import type { Tx, View } from '../../store/store.js'
 import type { StackChange } from './interface.js'
+import { outdatedError } from '../../model/errors.js'
 
 /** Number of deployments kept per stack, and of earlier runs kept per deployment. */
 const deploymentLimit = 10
@@ -45,14 +35,50 @@ export function stackHistory(view: View, stack: string): readonly StackState[] {
   return [...listDeployments(view, stack), ...(changed === undefined ? [] : [changed])]
 }
 
+/** Returns the ID by which the API names an entry of the history: that of its last run, if it has one. */
+export function getDeploymentId(state: StackState): string {
+  return state.attempt?.id ?? buildUntrackedId(state)
+}
+
+/** Includes the time, because further changes of single services keep the entry's number. */
+function buildUntrackedId({ stack, number, setAtMs }: StackState): string {
+  return `${stack}.${number}.${Math.round(setAtMs).toString(36)}`
+}
+
+/** Finds the entry of a history that an ID names. Its `attempt` is the run with that ID, or absent if it is untracked. */
+export function findDeployment(view: View, id: string): StackState | undefined {
+  const attempted = findAttempt(view, id)
+  if (attempted !== undefined) return attempted
+  const stack = id.split('.').slice(0, -2).join('.')
+  const found = stackHistory(view, stack).find((state) => buildUntrackedId(state) === id)
+  if (found === undefined) return undefined
+  const { attempt: _laterRun, ...untracked } = found
+  return untracked
+}
+
+/** Returns the entry for what a user has last asked of a stack. */
+function findLastRequested(view: View, stack: string): StackState | undefined {
+  const last = listDeployments(view, stack).at(-1)
+  return last && !hasUsersChange(view, last) ? last : stackHistory(view, stack).at(-1)
+}
+
+/**
+ * Checks that nobody has deployed a stack or updated one of its services since the deployment `id`.
+ * @throws {SwarmError} Aborted.
+ */
+export function checkIsLatest(view: View, stack: string, id: string): void {
+  const latest = [findLastRequested(view, stack), stackHistory(view, stack).at(-1)]
+  if (latest.some((state) => state !== undefined && getDeploymentId(state) === id)) return
+  const since = `deployment ${id}, and a rollback would undo that change too: check its history first`
+  throw outdatedError('stack', stack, 'from', since)
+}
+
 /**
  * Returns the number of the last working deployment before the stack's current state. After a rollback, that is the
  * rollback itself: a repeated command must not bring back the release that the first one has undone.
  */
 export function lastWorkingDeployment(view: View, stack: string): number | undefined {
-  const last = listDeployments(view, stack).at(-1)
-  const current = last && !hasUsersChange(view, last) ? last : stackHistory(view, stack).at(-1)
-  const { number: now = 0, attempt } = current ?? {}
+  const { number: now = 0, attempt } = findLastRequested(view, stack) ?? {}
   if (attempt?.isRollback) return now
   return workingDeployments(view, stack).findLast(({ number }) => number < now)?.number
 }

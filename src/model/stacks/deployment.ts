@@ -1,5 +1,8 @@
-/** A deployment is `superseded` if another one, or a change of one of its services, came before its verdict. */
-export const deploymentStatuses = ['running', 'converged', 'failed', 'superseded'] as const
+/**
+ * A deployment is `superseded` if another one, or a change of one of its services, came before its verdict. It is
+ * `untracked` if the services were changed one by one, so that it has no `Attempt`.
+ */
+export const deploymentStatuses = ['running', 'converged', 'failed', 'superseded', 'untracked'] as const
 
 /** How services are doing now. Unlike a deployment's status, this reflects certificates and open problems. */
 export const outcomes = ['running', 'converged', 'troubled', 'failed'] as const

@@ -1,23 +1,22 @@
 import { tryOr } from '../../env/expected-errors.js'
 import { findStack } from '../../manager/control/lookup.js'
-import {
-  isSettled,
-  serviceState,
-  serviceStateNames,
-  shownState,
-  unknownState,
-} from '../../manager/orchestrator/status/service-state.js'
-import { listDeployments, isAttempted, type Attempted } from '../../manager/policy/deployments.js'
-import type { Attempt } from '../../model/stacks/deployment.js'
+import { isSettled, serviceState, serviceStateNames, shownState, unknownState } from '../../manager/orchestrator/status/service-state.js'
+import { listDeployments, isAttempted } from '../../manager/policy/deployments.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { formatTime } from '../../model/text/time.js'
 import type { TimedView, View } from '../../store/store.js'
 import type { DeploymentResponse } from '../schema/types.js'
+import { getDeploymentId, type StackState } from '../../manager/control/stack-history.js'
 
-export function toVerdict({ id, state, cause, startedAtUnixMs, durationMs }: Attempt) {
+export function toVerdict(entry: StackState) {
+  const { number, attempt } = entry
+  const identity = { deploymentId: getDeploymentId(entry), number }
+  if (attempt === undefined)
+    return { ...identity, status: 'untracked', startedAt: formatTime(entry.setAtMs) } as const
+  const { state, cause, startedAtUnixMs, durationMs } = attempt
   return {
-    deploymentId: id,
+    ...identity,
     status: state === 'done' ? 'converged' : state,
     ...(cause && { cause }),
     startedAt: formatTime(startedAtUnixMs),
@@ -26,12 +25,11 @@ export function toVerdict({ id, state, cause, startedAtUnixMs, durationMs }: Att
 }
 
 /** Returns the stored part of a deployment. */
-export function toDeployment({ stack, number, attempt }: Attempted): DeploymentResponse {
-  const { author, message, pruned } = attempt
+export function toDeployment(entry: StackState): Omit<DeploymentResponse, 'rollbackTo' | 'services'> {
+  const { author, message, pruned = [] } = entry.attempt ?? {}
   return {
-    ...toVerdict(attempt),
-    stackName: stack,
-    deployment: number,
+    ...toVerdict(entry),
+    stackName: entry.stack,
     ...(author !== undefined && { author }),
     ...(message !== undefined && { message }),
     pruned: pruned.map(({ id: _id, ...object }) => object),

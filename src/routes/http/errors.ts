@@ -16,7 +16,7 @@ const statusOf: Partial<Record<ErrorCode, number>> = {
   PermissionDenied: 403,
   NotFound: 404,
   AlreadyExists: 409,
-  // `Aborted` means that a stack's deployment plan is out of date. Docker's API has no equivalent.
+  // `Aborted` means that a precondition no longer holds. Docker's API has no equivalent.
   Aborted: 409,
   ResourceExhausted: 429,
   Unimplemented: 501,

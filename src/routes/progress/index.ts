@@ -1,4 +1,4 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import { SwarmError } from '../../model/errors.js'
 import type { CallerManager } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
@@ -9,7 +9,7 @@ import { ResponseStream } from '../http/stream.js'
 import { writeOnce } from '../repeats.js'
 import { lifecycleOperations, serviceActions } from '../schema/lifecycle.js'
 import { deploymentOperations, type ProgressReport } from '../schema/progress.js'
-import { serve } from '../serve.js'
+import { serve, type RequestOf } from '../serve.js'
 import { awaitOutcome, type WaitingRequest } from './wait.js'
 
 const loadReaders = () => import('./read.js')
@@ -17,18 +17,26 @@ const loadReaders = () => import('./read.js')
 async function readRouted(context: RouteContext, manager: CallerManager, id: string) {
   const { readDeployment, untilRouted } = await loadReaders()
   const deployment = readDeployment(context.env, manager, id)
-  await untilRouted(context, manager, deployment.stack, deployment.reached)
+  const { status, services = [] } = deployment
+  if (status === 'converged') await untilRouted(context, manager, { outcome: status, services })
   return deployment
 }
 
-/** Reads a deployment, after its outcome if the request has `wait`. @throws as `awaitOutcome`. */
+async function readRoutedProgress(context: RouteContext, manager: CallerManager, id: string) {
+  const { readDeploymentProgress, untilRouted } = await loadReaders()
+  const progress = readDeploymentProgress(context.env, manager, id)
+  await untilRouted(context, manager, progress.stack, progress.reached)
+  return progress
+}
+
+/** Reads a deployment, after its verdict if the request has `wait`. @throws as `awaitOutcome`. */
 export function awaitDeployment(context: RouteContext, request: WaitingRequest, id: string) {
   return awaitOutcome(context, request, (manager) => readRouted(context, manager, id))
 }
 
 /** The routes that read deployments, stacks and services, and that stop, start and restart the last two. */
 export function progressRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { env, closing } = context
+  const { env } = context
   type Request = WaitingRequest & { readonly params: { readonly id: string } }
   type Readers = Awaited<ReturnType<typeof loadReaders>>
   const awaitProgress = <T extends ProgressReport>(
@@ -90,27 +98,41 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
     sendJson(reply, await awaitDeployment(context, request, request.params.id)),
   )
 
-  serve(app, deploymentOperations.watch, async (request, reply) => {
-    const { access, socket, params, query } = request
-    let stream: ResponseStream | undefined
-    let sent = { line: '', atMs: 0 }
-    try {
-      await awaitOutcome(context, { access, socket, query: { ...query, wait: true } }, async (manager) => {
-        const deployment = await readRouted(context, manager, params.id)
-        const line = `${stringifyExact(deployment)}\n`
-        stream ??= new ResponseStream(request, reply, 'application/jsonl', closing)
-        if (line !== sent.line || env.monotonicMs() - sent.atMs >= heartbeatMs) {
-          await stream.write(line)
-          sent = { line, atMs: env.monotonicMs() }
-        }
-        return deployment
-      })
-    } catch (error) {
-      // The last line says `running`, so the client asks again, and then gets this error.
-      if (stream === undefined || !(error instanceof SwarmError)) throw error
-    } finally {
-      stream?.end()
-    }
-    return reply
-  })
+  serve(app, deploymentOperations.watch, (request, reply) =>
+    streamDeployment(context, request, reply, readRouted),
+  )
+  serve(app, deploymentOperations.watchProgress, (request, reply) =>
+    streamDeployment(context, request, reply, readRoutedProgress),
+  )
+}
+
+/** Sends a line whenever the result of `read` changes, until that is no longer running. */
+async function streamDeployment(
+  context: RouteContext,
+  request: RequestOf<(typeof deploymentOperations)['watch' | 'watchProgress']>,
+  reply: FastifyReply,
+  read: typeof readRouted | typeof readRoutedProgress,
+): Promise<FastifyReply> {
+  const { env, closing } = context
+  const { access, socket, params, query } = request
+  let stream: ResponseStream | undefined
+  let sent = { line: '', atMs: 0 }
+  try {
+    await awaitOutcome(context, { access, socket, query: { ...query, wait: true } }, async (manager) => {
+      const deployment = await read(context, manager, params.id)
+      const line = `${stringifyExact(deployment)}\n`
+      stream ??= new ResponseStream(request, reply, 'application/jsonl', closing)
+      if (line !== sent.line || env.monotonicMs() - sent.atMs >= heartbeatMs) {
+        await stream.write(line)
+        sent = { line, atMs: env.monotonicMs() }
+      }
+      return deployment
+    })
+  } catch (error) {
+    // The last line says `running`, so the client asks again, and then gets this error.
+    if (stream === undefined || !(error instanceof SwarmError)) throw error
+  } finally {
+    stream?.end()
+  }
+  return reply
 }

@@ -10,14 +10,7 @@ import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
-import {
-  deployedServices,
-  listDeployments,
-  findAttempt,
-  openDeployment,
-  rollbackTarget,
-  type Attempted,
-} from '../../manager/policy/deployments.js'
+import { deployedServices, listDeployments, findAttempt, openDeployment, rollbackTarget, type Attempted } from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { toOutcome, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
 import { notFound } from '../../model/errors.js'
@@ -31,17 +24,32 @@ import { runsAsDesired } from '../../model/tasks/task-predicates.js'
 import type { CallerManager } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { summariseStack, toDeployment } from '../convert/deployment.js'
-import type { ProgressReport } from '../schema/progress.js'
+import type { ProgressReport, DeploymentProgress } from '../schema/progress.js'
 import type { DeploymentResponse } from '../schema/types.js'
 import { describeServices, problemFacts, getScope } from '../status.js'
+import { findDeployment, getDeploymentId } from '../../manager/control/stack-history.js'
 
 type Verdict = Pick<Attempt, 'state' | 'cause'> & Partial<Pick<Attempt, 'startedAtMs'>>
 
 /** @throws {SwarmError} NotFound. */
 export function readDeployment(env: Env, manager: CallerManager, id: string): DeploymentResponse {
   const { view } = manager
+  const { reached: _reached, stack, ...deployment } = readDeploymentProgress(env, manager, id)
+  if (stack === undefined) return deployment
+  const open = openDeployment(view, deployment.stackName)
+  const good = open?.attempt.state === 'failed' ? rollbackTarget(view, open) : undefined
+  return { ...deployment, ...(good && { rollbackTo: getDeploymentId(good) }), services: stack.services }
+}
+
+/** @throws {SwarmError} NotFound. */
+export function readDeploymentProgress(env: Env, manager: CallerManager, id: string): DeploymentProgress {
+  const { view } = manager
   const found = findAttempt(view, id)
-  if (found === undefined) throw notFound('deployment', id)
+  if (found === undefined) {
+    const untracked = findDeployment(view, id)
+    if (untracked === undefined) throw notFound('deployment', id)
+    return toDeployment(untracked)
+  }
   const reached =
     found.attempt.state === 'running' &&
     stages.findLast((stage) => judgeDeployment(view, found, manager.clock.nowMs(), stage).state === 'done')
@@ -58,28 +66,19 @@ function stackAfter(
   env: Env,
   manager: CallerManager,
   deployment: Attempted,
-): NonNullable<DeploymentResponse['stack']> {
+): NonNullable<DeploymentProgress['stack']> {
   const { view } = manager
   const { stack, attempt } = deployment
   const state = attempt.isRepaired ? 'done' : attempt.state
   const deployed = deployedServices(view, deployment)
   const verdict = { state, startedAtMs: attempt.startedAtMs }
-  const progress = buildProgressReport(
-    env,
-    manager,
-    stack,
-    verdict,
-    view.services.by('stack', stack),
-    deployed,
-  )
+  const progress = buildProgressReport(env, manager, stack, verdict, view.services.by('stack', stack), deployed)
   const listed = (test: (service: Service) => boolean) => deployed.filter(test).map(getName).sort()
-  const good = rollbackTarget(view, deployment)
   return {
     ...progress,
     ...(progress.outcome === 'converged' &&
       attempt.pruned.some(({ obstacle }) => obstacle) && { outcome: 'troubled' }),
     ...(state === 'failed' && {
-      ...(good && { rollbackTo: good.number }),
       returned: listed((service) => hasUndoneItself(view, service) && !isPaused(service)),
       released: listed((service) => runsNewRelease(view, deployment, service)),
     }),
@@ -149,7 +148,7 @@ const routingTimeoutMs = 5000
 export async function untilRouted(
   { env, backend }: RouteContext,
   { view }: CallerManager,
-  report: ProgressReport | undefined,
+  report: Pick<ProgressReport, 'outcome' | 'services'> | undefined,
   reached: Stage = 'started',
 ): Promise<void> {
   if (report === undefined || (report.outcome !== 'converged' && reached === 'started')) return

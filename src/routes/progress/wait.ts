@@ -5,8 +5,7 @@ import type { CallerManager, RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { keepAlive } from '../http/response.js'
 import { defaultTimeoutSeconds } from '../schema/deployments.js'
-import type { ProgressReport } from '../schema/progress.js'
-import type { DeploymentResponse } from '../schema/types.js'
+import type { DeploymentProgress, ProgressReport } from '../schema/progress.js'
 
 /** The outcome also changes as time passes, without any commit. */
 const recheckMs = 500
@@ -21,11 +20,13 @@ export interface WaitingRequest {
   readonly response?: ServerResponse | undefined
 }
 
-type Reading = Pick<ProgressReport, 'outcome'> | DeploymentResponse
+type Reading = Pick<ProgressReport, 'outcome'> | Pick<DeploymentProgress, 'status' | 'stack'>
 
-/** A running deployment is the latest, so it has `stack`. That may still wait for a certificate after the verdict. */
-const isRunning = (reading: Reading) =>
-  ('outcome' in reading ? reading : reading.stack)?.outcome === 'running'
+function isRunning(reading: Reading): boolean {
+  if ('outcome' in reading) return reading.outcome === 'running'
+  // After the verdict, the stack may still wait for a certificate.
+  return reading.status === 'running' || reading.stack?.outcome === 'running'
+}
 
 /**
  * Reads the swarm after each commit, until the outcome is not `running`, or the request's time is up. It waits

@@ -1,7 +1,5 @@
-import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
-import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { userRoles } from '../../model/access/access.js'
-import { deploymentStatuses, outcomes, stages } from '../../model/stacks/deployment.js'
+import { deploymentStatuses, outcomes } from '../../model/stacks/deployment.js'
 import { rotationSteps } from '../../model/cluster/key-rotation.js'
 import { componentName } from '../../model/spec/index.js'
 import { labelMarkdown } from '../../model/labels/markdown.js'
@@ -19,13 +17,10 @@ const formats: Readonly<Record<string, string>> = { int: 'int64', uint32: 'int64
 
 /** The enums that several fields have. Without a name, a generated client would get one type for each field. */
 const sharedEnums = [
-  ['DeploymentStage', stages, 'How far a deployment has come.'],
   ['DeploymentStatus', deploymentStatuses, 'The verdict on a deployment.'],
   ['NetworkScope', networkScopes, 'Where a network exists.'],
   ['Outcome', outcomes, 'Whether services do what was asked.'],
-  ['ProblemKind', problemKinds, 'The kind of a problem.'],
   ['RotationStep', rotationSteps, 'A step of the rotation of keys.'],
-  ['ServiceStateName', serviceStateNames, 'How a service is doing.'],
   ['TaskState', taskStates, 'A state in the life of a task.'],
   ['UserRole', userRoles, 'What a user may do.'],
 ] as const
@@ -74,7 +69,9 @@ class Hoist {
   }
 
   #fields(value: object): unknown {
-    const fields = Object.entries(withKnownValues(value)).filter(([name]) => !ownAnnotations.has(name))
+    const fields = Object.entries(withOpenValues(withKnownValues(value))).filter(
+      ([name]) => !ownAnnotations.has(name),
+    )
     return Object.fromEntries(fields.map(([name, field]) => [name, this.#field(name, field)]))
   }
 
@@ -94,13 +91,17 @@ const labelScopes = new Map<string, LabelScope>([
   ['ContainerSpec', 'container'],
 ])
 
+/** Replaces Markdown links with their texts, because the daemon does not serve the pages behind them. */
+export function removeLinks(markdown: string): string {
+  return markdown.replaceAll(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+}
+
 /** Lists Skep's labels in the description of a spec's `Labels`. */
 function withLabels(name: string, struct: Json): Json {
   const scope = labelScopes.get(name)
   if (scope === undefined) return struct
   const properties = struct.properties as { readonly Labels: { readonly description: string } }
-  // The pages behind the links are not served with the document.
-  const table = labelMarkdown(scope).replaceAll(/\[([^\]]+)\]\([^)]+\)/g, '$1')
+  const table = removeLinks(labelMarkdown(scope))
   const description = `${properties.Labels.description} These labels are settings of Skep:\n\n${table}`
   return { ...struct, properties: { ...properties, Labels: { ...properties.Labels, description } } }
 }
@@ -115,6 +116,15 @@ function withKnownValues(schema: object): object {
   const words = schema.examples.map((word) => `\`${String(word)}\``)
   if (words.every((word) => description.includes(word))) return schema
   return { ...schema, description: `${description} One of ${words.join(', ')}.`.trimStart() }
+}
+
+/** Tells the readers of an `openEnum` which values exist today, and that others may follow. */
+function withOpenValues(schema: object): object {
+  const { description = '', 'x-extensible-enum': values } = schema as Json & { readonly description?: string }
+  if (!Array.isArray(values)) return schema
+  const words = values.map((word) => `\`${String(word)}\``)
+  const known = words.every((word) => description.includes(word)) ? '' : `Known values: ${words.join(', ')}. `
+  return { ...schema, description: `${description}\n\n${known}A later release may add values.` }
 }
 
 function isStruct(value: object): value is object & { readonly title: string } {

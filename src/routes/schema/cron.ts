@@ -2,7 +2,7 @@ import { runResults } from '../../model/services/cron.js'
 import { flag, int64, text, type Spec } from '../../model/spec/schema.js'
 import { serviceId } from './objects.js'
 import { operation } from './operation.js'
-import { oneOf, optional, responseStruct, time } from './response.js'
+import { openEnum, optional, responseStruct, time } from './response.js'
 
 const iteration = int64('Number of the run, and `JobIteration` of its tasks.')
 const startedAt = time('When the run started.')
@@ -15,7 +15,7 @@ const EndedRunSchema = responseStruct(
     iteration,
     startedAt,
     endedAt: time('When the run ended.'),
-    result: oneOf(runResults, 'How the run ended. `replaced`: a newer run stopped it.'),
+    result: openEnum(runResults, 'How the run ended. `replaced`: a newer run stopped it.'),
     exitCode: optional(int64('0, or the exit code of the container that failed. Absent if there is none.')),
     error: optional(text('Why the run did not succeed.')),
   },
@@ -47,6 +47,7 @@ export const cronOperations = {
     route: 'POST /skep/v1/services/{id}/run',
     role: 'deploy',
     id: 'ServiceRun',
+    stability: 'experimental',
     summary: 'Run a cron job now',
     description:
       'Starts a run of a job with the label `skep.cron`. `GET /skep/v1/status` shows its result. During another run, the ' +

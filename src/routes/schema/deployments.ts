@@ -1,12 +1,12 @@
 import { Type } from 'typebox'
 import { causeKinds, deploymentStatuses, outcomes } from '../../model/stacks/deployment.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
-import { oneOf, optional, responseStruct, time } from './response.js'
+import { oneOf, openEnum, optional, responseStruct, time } from './response.js'
 
 export const CauseSchema = responseStruct(
   'DeploymentCause',
   {
-    kind: oneOf(
+    kind: openEnum(
       causeKinds,
       '`crashed`: its process failed. `job-failed`: the same for a job, such as a migration. ' +
         '`exiting`: it exits with 0, but is not meant to end. `start-failed`: its container could not start. ' +
@@ -31,25 +31,38 @@ export const CauseSchema = responseStruct(
 
 export const deploymentId = example(
   'shop.3.k3v9q1xw7m2c',
-  text('ID of the deployment, for `DeploymentInspect`. It never names another one.'),
+  text('ID of the deployment. It is opaque, and never names another one.'),
+)
+
+export const deploymentNumber = int64(
+  'Position in the history of the stack, for people. Deploying an unchanged stack repeats it. Requests take `deploymentId`.',
 )
 
 export const verdictFields = {
   deploymentId,
+  number: deploymentNumber,
   status: oneOf(
     deploymentStatuses,
     '`running`: the leader has no verdict yet. The others are final. `converged`: all services worked. ' +
-      '`failed`: see `cause`. `superseded`: another deployment, or a change of one of its services, came first.',
+      '`failed`: see `cause`. `superseded`: another deployment, or a change of one of its services, came first. ' +
+      '`untracked`: the services were changed one by one, as by `docker stack deploy`, so there is no verdict.',
   ),
   cause: optional(CauseSchema),
   startedAt: time('When the stack was stored.'),
-  endedAt: optional(time('When `status` became final.')),
+  endedAt: optional(time('When the leader gave its verdict.')),
 }
 
 export const outcome = oneOf(
   outcomes,
   '`running`: it is too early to tell. `converged`: the services do what was asked. ' +
     '`troubled`: they do, but a problem needs a person. `failed`: they do not; see `cause`.',
+)
+
+export const planBasis = text(
+  'Identifies the state that this plan is based on. Pass it to the write as `basis`.',
+)
+export const basisArgument = text(
+  'The `basis` from the plan of this request. If the stack has changed since, the request gets 409 and changes nothing.',
 )
 
 export const defaultTimeoutSeconds = 600
@@ -61,7 +74,7 @@ export const timeoutSeconds = Type.Integer({
 })
 export const waitArguments = {
   wait: flag(
-    'Responds when `status` and `outcome` are no longer `running`, or the time is up. The HTTP status is 200 even for a failure. Meanwhile, spaces keep the connection open.',
+    'Responds when the `status` of a deployment, or else `outcome`, is no longer `running`, or the time is up. The HTTP status is 200 even for a failure. Meanwhile, spaces keep the connection open.',
   ),
   timeoutSeconds,
 }

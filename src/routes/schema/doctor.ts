@@ -39,6 +39,7 @@ export const doctorOperation = operation({
   role: 'admin',
   tag: 'Status',
   id: 'Doctor',
+  stability: 'experimental',
   summary: 'Check nodes for faults',
   description:
     'Examines the engine, the disk, the network and the swarm membership of this node. With `all`, a manager asks every node. A node that does not answer has a finding that says so.',
@@ -76,8 +77,8 @@ export const NetworkDiffSchema = responseStruct(
 export const networkDiffOperation = operation({
   route: 'GET /skep/v1/network/diff',
   role: 'admin',
-  tag: 'Status',
   id: 'NetworkDiff',
+  stability: 'internal',
   summary: 'Find faults in the networks of this node',
   description:
     'Compares interfaces, routes and packet filters of this host with what the networks of the swarm need. The daemon repairs differences by itself within seconds.',

@@ -4,15 +4,8 @@ import { mapValues } from '../../env/own.js'
 import { errorCodes, errorReasons } from '../../model/errors.js'
 import { list, text, texts } from '../../model/spec/schema.js'
 import { tarBody } from './engine/operation.js'
-import {
-  bytesType,
-  linesType,
-  isOwnWrite,
-  keyHeader,
-  type Operation,
-  type ResponseSpec,
-} from './operation.js'
-import { responseStruct, oneOf, optional } from './response.js'
+import { bytesType, linesType, isOwnWrite, keyHeader, type Operation, type ResponseSpec } from './operation.js'
+import { responseStruct, optional, openEnum } from './response.js'
 import { isOwnPath, splitRoute } from './route-name.js'
 import { tags } from './tags.js'
 
@@ -30,7 +23,7 @@ const RemedySchema = responseStruct(
 const ErrorDetailsSchema = responseStruct(
   'ErrorDetails',
   {
-    reason: optional(oneOf(errorReasons, 'Tells this failure from others with the same status.')),
+    reason: optional(openEnum(errorReasons, 'Tells this failure from others with the same status.')),
     kind: optional(text('The kind of the object that was refused, such as `service`.')),
     name: optional(text('The name of that object.')),
     field: optional(
@@ -50,7 +43,7 @@ const ErrorResponseSchema = responseStruct(
   {
     message: text('What went wrong and, where possible, how to solve it.'),
     code: optional(
-      oneOf(errorCodes, 'The kind of failure, as gRPC names it. Every error below `/skep` has it.'),
+      openEnum(errorCodes, 'The kind of failure, as gRPC names it. Every error below `/skep` has it.'),
     ),
     details: optional(ErrorDetailsSchema),
   },
@@ -62,7 +55,7 @@ const errorTexts: Readonly<Record<number, string>> = {
   401: 'The credential of the user is missing, removed or expired. Or a key, token or password is wrong.',
   403: 'The role of the user does not allow this, or the operation is not allowed for this object.',
   404: 'The object does not exist.',
-  409: 'The object already exists, is in use, or is not in the required state. Or the request is a repeat.',
+  409: 'The object already exists, is in use, or is not in the required state. Or the request is a repeat, or its precondition no longer holds.',
   413: 'The body is too large.',
   429: 'A viewer or deployer has sent too many requests. `Retry-After` has the seconds to wait.',
   500: "The operation failed. On Docker's routes, also: the swarm has no leader.",
@@ -92,9 +85,11 @@ export function documentedSchema(op: Operation): FastifySchema & { readonly 'x-s
   }
   return {
     'x-skep-role': op.role === 'discover' ? 'view' : op.role,
+    ...(op.stability !== undefined && { 'x-stability': op.stability }),
     operationId: op.id,
-    tags: [op.tag ?? getTag(op.id)],
-    summary: op.summary,
+    tags: [op.stability === 'internal' ? 'Internal' : (op.tag ?? getTag(op.id))],
+    // Generated clients drop extensions, but keep the summary.
+    summary: (op.stability ?? 'stable') === 'stable' ? op.summary : `${op.summary} (${op.stability})`,
     ...(op.description !== undefined && { description: op.description }),
     ...(op.route.includes('{id}') && {
       params: Type.Object({ id: text(op.idText ?? describeOperationId(op)) }),

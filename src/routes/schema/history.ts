@@ -2,7 +2,8 @@ import { Type } from 'typebox'
 import { downtimes } from '../../model/stacks/effects.js'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, text, texts } from '../../model/spec/schema.js'
-import { nullable, objectResponse, oneOf, optional, responseStruct, time } from './response.js'
+import { nullable, objectResponse, oneOf, openEnum, optional, responseStruct, time } from './response.js'
+import { deploymentId, deploymentNumber } from './deployments.js'
 import { serviceId } from './objects.js'
 import { operation } from './operation.js'
 
@@ -14,7 +15,7 @@ const ServiceEffectSchema = responseStruct(
     restarted: int64('Running replicas that get a new task.'),
     stopped: int64('Running replicas that get no new task.'),
     runsAgain: flag('The service is meant to end, like a migration, and runs once more.'),
-    downtime: oneOf(
+    downtime: openEnum(
       downtimes,
       'Whether the change leaves no replica running. `temporary`: until a new task is ready. `if-memory-is-short`: the same, but only if a node lacks the memory to run the old and the new task together.',
     ),
@@ -39,10 +40,11 @@ export const effects = list(
 const ImageReleaseSchema = responseStruct(
   'ImageRelease',
   {
-    deployment: optional(int64('Number of the deployment. Absent for the one that is being planned.')),
+    deploymentId: optional(deploymentId),
+    number: optional(deploymentNumber),
     message: optional(example('3f2c1ab Add a cart', text('Its message.'))),
   },
-  'The first deployment in the history of a stack that gave a service this image.',
+  'The first deployment in the history of a stack that gave a service this image. One that is being planned has only `message`.',
 )
 
 export const SpecChangeSchema = responseStruct(
@@ -108,6 +110,10 @@ export const leaveData = texts(
 )
 
 const revision = Type.Integer({ minimum: 1, description: '`revision` from the history of the service.' })
+const from = Type.Integer({
+  minimum: 1,
+  description: 'The revision to undo. If the service no longer has it, the request gets 409.',
+})
 
 const planning = {
   role: 'deploy',
@@ -125,6 +131,7 @@ export const historyOperations = {
     ...planning,
     route: 'POST /skep/v1/services/{id}/plan',
     id: 'ServicePlan',
+    stability: 'experimental',
     summary: 'Preview the update of a service',
     description: 'Makes all checks of `ServiceUpdate`, and changes nothing.',
     body: ServiceSpecSchema,
@@ -134,15 +141,18 @@ export const historyOperations = {
     ...planning,
     route: 'POST /skep/v1/services/{id}/rollback/plan',
     id: 'ServiceRollbackPlan',
+    stability: 'experimental',
     summary: 'Preview the rollback of a service',
     description: 'Makes all checks of `ServiceRollback`, and changes nothing.',
-    query: { revision, leaveData },
+    query: { revision, from, leaveData },
     required: ['revision'],
+    errors: [409, 501],
   }),
   history: operation({
     route: 'GET /skep/v1/services/{id}/history',
     role: 'view',
     id: 'ServiceHistory',
+    stability: 'experimental',
     summary: 'List the revisions of a service',
     description: 'Shows when and why the spec of a service changed, and what changed.',
     responses: { 200: { description: 'The revisions.', schema: ServiceHistorySchema } },
@@ -151,10 +161,12 @@ export const historyOperations = {
     route: 'POST /skep/v1/services/{id}/rollback',
     role: 'deploy',
     id: 'ServiceRollback',
+    stability: 'experimental',
     summary: 'Roll back a service to any revision',
     description:
       'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision. `ServiceProgress` waits for the outcome.',
-    query: { revision, leaveData },
+    query: { revision, from, leaveData },
+    errors: [409],
     repeats: 'answered',
     required: ['revision'],
     responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },

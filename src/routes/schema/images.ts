@@ -16,6 +16,7 @@ export const storeImageOperation = operation({
   route: 'POST /skep/v1/images/store',
   role: 'admin',
   id: 'ImageStore',
+  stability: 'internal',
   repeats: 'unchecked',
   summary: "Store an image of this manager's engine for a deployment",
   description:
@@ -39,6 +40,7 @@ export const uploadImageOperation = operation({
   role: 'deploy',
   takesArchive: true,
   id: 'ImageUpload',
+  stability: 'internal',
   repeats: 'unchecked',
   summary: 'Upload a built image for a stack',
   description:

@@ -27,9 +27,13 @@ export type QueryOf<O, Query = Declared<O>> = O extends { readonly route: `${str
     ? { readonly [Name in keyof Query]?: string }
     : Readonly<Record<string, string | undefined>>
 
-type JsonIn<Response> = Response extends { readonly schema: infer S } ? ValueOf<S> : undefined
+type JsonIn<Response> = Response extends { readonly itemSchema: infer Line }
+  ? ValueOf<Line>
+  : Response extends { readonly schema: infer S }
+    ? ValueOf<S>
+    : undefined
 
-/** The body of a success. */
+/** The body of a success, or one line of a stream. */
 export type ResponseOf<O> = O extends { readonly responses: infer All } ? JsonIn<All[keyof All]> : unknown
 
 /** `T` before `JSON.stringify`, which leaves out the members that are undefined. */

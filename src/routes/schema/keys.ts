@@ -53,6 +53,7 @@ export const keyOperations = {
     role: 'admin',
     tag: 'Access',
     id: 'KeyList',
+    stability: 'experimental',
     summary: 'List the keys that the managers hold',
     description: 'It also shows the progress of their rotation.',
     responses: { 200: { description: 'The keys.', schema: KeyListSchema } },
@@ -60,8 +61,8 @@ export const keyOperations = {
   rotate: operation({
     route: 'POST /skep/v1/keys/rotate',
     role: 'admin',
-    tag: 'Access',
     id: 'KeyRotate',
+    stability: 'internal',
     summary: 'Run one step of a rotation of the keys',
     description:
       'A step that is done changes nothing. The step `swarm` replaces the unlock key, and ends the credentials of all users. So users cannot call this.',

@@ -2,19 +2,19 @@
 import Type from 'typebox'
 import type { ServiceAction } from '../../manager/control/interface.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
-import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
-import { deploymentId, timeoutSeconds, waitArguments } from './deployments.js'
+import { example, flag, int64, list, text, type Spec, texts } from '../../model/spec/schema.js'
+import { deploymentId, timeoutSeconds, waitArguments, basisArgument, planBasis } from './deployments.js'
 import { nodeRef } from './objects.js'
 import { operation, definePlan } from './operation.js'
 import { message, progressFields, ProgressSchema, stackName } from './progress.js'
-import { objectResponse, oneOf, optional, responseStruct } from './response.js'
+import { objectResponse, optional, responseStruct, openEnum } from './response.js'
 import { stackChanges } from './stacks.js'
 import { effects } from './history.js'
 import { backupFields } from './local-volumes.js'
 
 const summaryFields = {
   stackName,
-  state: oneOf(
+  state: openEnum(
     serviceStateNames,
     '`stopped` if all services are, `converged` if all are settled, or else the worst state.',
   ),
@@ -22,7 +22,7 @@ const summaryFields = {
   deploymentId: optional(deploymentId),
   message: optional(message),
 }
-const summary = 'A stack, with its latest deployment. One from `docker stack deploy` has none.'
+const summary = 'A stack, with its latest deployment. An `untracked` one does not count here.'
 export const StackSummarySchema = responseStruct('StackSummary', summaryFields, summary)
 
 const StackVolumeSchema = responseStruct(
@@ -32,7 +32,7 @@ const StackVolumeSchema = responseStruct(
     ...nodeRef,
     sizeBytes: optional(int64('Size of its files, if the request has `volumes`.')),
     ...backupFields,
-    action: oneOf(['remove', 'leave'], 'What happens to it.'),
+    action: openEnum(['remove', 'leave'], 'What happens to it.'),
     note: optional(text('Why it stays even with `volumes`.')),
   },
   'Data of a stack on one node.',
@@ -70,6 +70,7 @@ function actionOperations<const A extends ServiceAction>(
     ...shared,
     route: `POST /skep/v1/stacks/{id}/${action}`,
     id: `Stack${verb}`,
+    stability: 'stable',
     summary: `${verb} a stack`,
     responses: stackResponse,
   })
@@ -77,6 +78,7 @@ function actionOperations<const A extends ServiceAction>(
     ...shared,
     route: `POST /skep/v1/services/{id}/${action}`,
     id: `Service${verb}`,
+    stability: 'experimental',
     summary: `${verb} a service`,
     responses: serviceResponse,
   })
@@ -117,10 +119,17 @@ export const serviceActions = [
   ),
 ] as const
 
+const removalFields = {
+  changes: stackChanges,
+  volumes: list(StackVolumeSchema, 'Its data. Only in a plan, or with `volumes`.'),
+  warnings: list(text('A sentence.'), 'The nodes that could not be asked for their volumes.'),
+}
+
 const remove = operation({
   route: 'DELETE /skep/v1/stacks/{id}',
   role: 'deploy',
   id: 'StackDelete',
+  stability: 'stable',
   summary: 'Remove a stack',
   description:
     'Removes its services, networks, secrets, configs and history in one transaction, except what others use. After 503, some containers or volumes may be left: send the request again.',
@@ -128,21 +137,16 @@ const remove = operation({
     volumes: flag(
       'Also deletes its volumes on all nodes, even if the stack was removed earlier. External volumes, host paths and backups stay. Implies `wait`.',
     ),
-    basis: text('`basis` of a plan. A volume then stays unless that plan has listed it for deletion.'),
+    keepVolumes: texts('Names of volumes that stay even with `volumes`.'),
+    basis: basisArgument,
     wait: flag('Responds when its tasks have ended.'),
     timeoutSeconds,
   },
   repeats: 'answered',
   responses: objectResponse(
     'StackRemoval',
-    {
-      changes: stackChanges,
-      effects: optional(effects),
-      volumes: list(StackVolumeSchema, 'Its data. Only in a plan, or with `volumes`.'),
-      warnings: list(text('A sentence.'), 'The nodes that could not be asked for their volumes.'),
-      basis: optional(text('Identifies the volumes to delete. Only in a plan with `volumes`.')),
-    },
-    'What the removal of a stack deletes, and what it leaves.',
+    removalFields,
+    'What the removal of a stack has deleted and left.',
   ),
   errors: [409],
 })
@@ -152,6 +156,7 @@ export const lifecycleOperations = {
     route: 'GET /skep/v1/stacks',
     role: 'view',
     id: 'StackList',
+    stability: 'stable',
     summary: 'List stacks',
     description: 'Includes the stacks of `docker stack deploy`, and stopped ones.',
     responses: objectResponse(
@@ -164,6 +169,7 @@ export const lifecycleOperations = {
     route: 'GET /skep/v1/stacks/{id}',
     role: 'view',
     id: 'StackInspect',
+    stability: 'stable',
     query: inspectArguments,
     summary: 'Get a stack, or wait for its services',
     description:
@@ -174,6 +180,7 @@ export const lifecycleOperations = {
     route: 'GET /skep/v1/services/{id}',
     role: 'view',
     id: 'ServiceProgress',
+    stability: 'experimental',
     query: inspectArguments,
     summary: 'Get the state of a service, or wait for it',
     description: 'Use this after `ServiceCreate` or `ServiceUpdate`, which respond before any task runs.',
@@ -182,6 +189,11 @@ export const lifecycleOperations = {
   remove,
   planRemoval: {
     ...definePlan('POST /skep/v1/stacks/{id}/remove/plan', 'Preview the removal of a stack', remove),
-    query: { volumes: remove.query.volumes },
+    query: { volumes: remove.query.volumes, keepVolumes: remove.query.keepVolumes },
+    responses: objectResponse(
+      'StackRemovalPlan',
+      { basis: planBasis, ...removalFields, effects },
+      'What the removal of a stack would delete and leave.',
+    ),
   },
 }

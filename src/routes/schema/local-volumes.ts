@@ -126,6 +126,7 @@ const remove = operation({
   role: 'admin',
   tag: 'Data',
   id: 'NodeVolumeDelete',
+  stability: 'experimental',
   repeats: 'unchecked',
   summary: 'Delete a volume on its nodes',
   description:
@@ -143,6 +144,7 @@ export const localVolumeOperations = {
     role: 'view',
     tag: 'Data',
     id: 'NodeVolumeList',
+    stability: 'experimental',
     summary: 'List the volumes of all nodes',
     description: 'Asks every node for its volumes and their sizes, and adds what the swarm has recorded.',
     query: { skipSizes: flag('Leaves out the sizes, which take long to measure.') },
@@ -159,6 +161,7 @@ export const localVolumeOperations = {
     role: 'admin',
     tag: 'Data',
     id: 'NodeVolumeUse',
+    stability: 'experimental',
     summary: 'Name the right copy of a volume',
     description:
       'Accepts the files on one node as they are, and replaces the tasks that use another copy. No files are copied or deleted.',
@@ -176,6 +179,7 @@ export const localVolumeOperations = {
     role: 'admin',
     tag: 'Data',
     id: 'NodeVolumeForget',
+    stability: 'experimental',
     summary: 'Let tasks start without their data',
     description: 'Gives up a copy of a volume. Its tasks then start empty. No files are deleted.',
     query: {
@@ -193,6 +197,7 @@ export const localVolumeOperations = {
     role: 'admin',
     tag: 'Data',
     id: 'VolumeMoveCreate',
+    stability: 'experimental',
     summary: 'Move a volume to another node',
     description:
       'The leader stops the volume’s tasks, copies and verifies the files, and starts the tasks on the target. The source keeps its copy. While the move runs, the same request returns it again.',
@@ -211,6 +216,7 @@ export const localVolumeOperations = {
     role: 'admin',
     tag: 'Data',
     id: 'VolumeMoveInspect',
+    stability: 'experimental',
     summary: 'Get the progress of a move',
     description: 'The swarm also keeps the latest moves that have ended.',
     responses: { 200: theMove },
@@ -220,6 +226,7 @@ export const localVolumeOperations = {
     role: 'admin',
     tag: 'Data',
     id: 'VolumeMoveCancel',
+    stability: 'experimental',
     summary: 'Cancel a move',
     description: 'The tasks start again on the source. This also works while source or target is down.',
     responses: { 200: theMove },

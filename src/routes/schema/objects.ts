@@ -26,7 +26,7 @@ import {
   uint32,
   uint64,
 } from '../../model/spec/schema.js'
-import { responseStruct, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, nullable, oneOf, openEnum, optional, time } from './response.js'
 import { taskFailures } from '../../model/tasks/task-failure.js'
 import { updateStates } from '../../model/services/update-state.js'
 
@@ -193,7 +193,7 @@ export const TaskStatusSchema = responseStruct(
       ),
     ),
     Failure: optional(
-      oneOf(
+      openEnum(
         taskFailures,
         'Only in Skep. Set if the node could not get the `image`, if the engine could not `start` the process, if the container ran out of `memory`, or if it was `lost` in a reboot or removed. An `unhealthy` task has failed its health check. In a deployed stack, it may still be starting.',
       ),

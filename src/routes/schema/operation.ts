@@ -27,12 +27,17 @@ export interface RouteDefinition {
   readonly takesArchive?: true
 }
 
+/** What a release promises about an operation below `/skep`. See docs/reference/api-conventions.md. */
+export type Stability = 'stable' | 'experimental' | 'internal'
+
 /** A route of the OpenAPI document. Its handler and its clients take their types from it. */
 export interface Operation extends RouteDefinition {
-  /** By default, the tag with which `id` begins. */
+  /** By default, the tag with which `id` begins. Internal operations have their own. */
   readonly tag?: Tag
   /** Name of the function in generated clients, and of the example in `examples/`. */
   readonly id: string
+  /** Required below `/skep`. Docker's routes follow Docker's versions instead. */
+  readonly stability?: Stability
   /** A one-line summary. */
   readonly summary: string
   readonly description?: string
@@ -68,14 +73,18 @@ export type ResponseSpec =
     }
 
 /** The response of a stream with one JSON object per line. */
-export const jsonLinesResponse = (itemSchema: TSchema, description: string) => ({
+export const jsonLinesResponse = <S extends TSchema>(itemSchema: S, description: string) => ({
   200: { description, schema: Type.String({ format: 'binary' }), itemSchema, mediaTypes: [linesType] },
 })
 
 /** Defines a route, and keeps the exact types of its parts. */
 export const operation = <const O extends Operation>(
-  definition: O & Record<Exclude<keyof O, keyof Operation>, never>,
+  definition: O & Record<Exclude<keyof O, keyof Operation>, never> & StabilityIfOwn<O['route']>,
 ): O => definition
+
+type StabilityIfOwn<Route> = Route extends `${string} /skep/${string}`
+  ? { readonly stability: Stability }
+  : unknown
 
 /** Defines the preview of a write, with its parameters and its response. */
 export function definePlan<const O extends Operation, const R extends `POST /${string}/plan`>(

@@ -6,8 +6,8 @@ import { operation } from './operation.js'
 const compare = operation({
   route: 'GET /skep/v1/paths/compare',
   role: 'admin',
-  tag: 'Stack',
   id: 'PathCompare',
+  stability: 'internal',
   summary: 'Check whether this node has a file of the client',
   description:
     'A bind mount shows the files of the client only if the client runs on the node. `skep deploy` asks this before it ties a service to the node.',
@@ -46,8 +46,8 @@ const NodePathsSchema = responseStruct(
 const find = operation({
   route: 'GET /skep/v1/paths',
   role: 'admin',
-  tag: 'Stack',
   id: 'PathFind',
+  stability: 'internal',
   summary: 'Ask all nodes which paths they have',
   description: '`skep deploy` keeps a service away from the nodes that lack a path that it reads.',
   query: {

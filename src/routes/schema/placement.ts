@@ -121,6 +121,7 @@ const rebalance = operation({
   role: 'admin',
   tag: 'Placement',
   id: 'Rebalance',
+  stability: 'experimental',
   summary: 'Spread tasks evenly over the nodes',
   description:
     'Moves tasks of replicated services to less loaded nodes, a few at a time. The new task starts before the old one stops.',
@@ -139,6 +140,7 @@ export const placementOperations = {
     role: 'view',
     tag: 'Placement',
     id: 'TaskExplain',
+    stability: 'experimental',
     summary: 'Explain why a task does not run, or runs on its node',
     description: 'Checks for each node whether it can run the task now.',
     responses: { 200: { description: 'The explanation.', schema: TaskExplanationSchema } },
@@ -210,6 +212,7 @@ export const drainPlanOperation = operation({
   isReadOnly: true,
   tag: 'Placement',
   id: 'NodeDrainPlan',
+  stability: 'experimental',
   summary: 'Predict what a drain does',
   description:
     'Says for each task of the node whether it moves or waits, and which data it leaves. Changes no object and no data.',

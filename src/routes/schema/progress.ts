@@ -1,8 +1,8 @@
 import { stages } from '../../model/stacks/deployment.js'
-import { example, int64, list, text, type Spec } from '../../model/spec/schema.js'
+import { example, list, text, type Spec } from '../../model/spec/schema.js'
 import { CauseSchema, outcome, timeoutSeconds, verdictFields, waitArguments } from './deployments.js'
 import { jsonLinesResponse, operation } from './operation.js'
-import { oneOf, optional, responseStruct } from './response.js'
+import { oneOf, optional, responseStruct, openEnum } from './response.js'
 import { ProblemSchema, ServiceStateSchema } from './status.js'
 
 export const progressFields = {
@@ -24,7 +24,7 @@ export type ProgressReport = Spec<typeof ProgressSchema>
 const PrunedSchema = responseStruct(
   'PrunedObject',
   {
-    kind: oneOf(['service', 'network'], 'Kind of object.'),
+    kind: openEnum(['service', 'network'], 'Kind of object.'),
     name: text('Name of the object.'),
     obstacle: optional(text('Why it has stayed all the same.')),
   },
@@ -52,35 +52,52 @@ const DeployedStackSchema = responseStruct(
   'DeployedStack',
   {
     ...stackFields,
-    rollbackTo: optional(int64('While the failure lasts: the number of the last deployment that worked.')),
     returned: optional(list(text('A name.'), 'After a failure: the services that went back by themselves.')),
     released: optional(
       list(text('A name.'), 'After a failure: the services that have run their new release, and keep it.'),
     ),
     incidents: list(IncidentSchema, 'What the tasks that still exist show of the deployment.'),
   },
-  'How the stack is doing now. Only its latest deployment has this, and `SwarmWatch` leaves it out.',
+  'How the stack is doing now. Only its latest deployment has this.',
 )
+
+const deploymentFields = {
+  ...verdictFields,
+  stackName,
+  author: optional(example('alice@laptop', text('Who deployed it.'))),
+  message: optional(message),
+  pruned: list(PrunedSchema, 'The objects that `prune` removes last.'),
+}
 
 export const DeploymentSchema = responseStruct(
   'Deployment',
   {
-    ...verdictFields,
-    stackName,
-    deployment: int64('Its number in the history. Deploying an unchanged stack repeats the number.'),
-    author: optional(example('alice@laptop', text('Who deployed it.'))),
-    message: optional(message),
+    ...deploymentFields,
+    rollbackTo: optional(
+      text('While its failure lasts: ID of the last deployment that worked, for `to` of `StackRollback`.'),
+    ),
+    services: optional(
+      list(ServiceStateSchema, "The stack's services as they are now. Only the latest deployment has them."),
+    ),
+  },
+  'A deployment of a stack. Once `status` is final, only `rollbackTo` and `services` change. `SwarmWatch` leaves those two out.',
+)
+
+const DeploymentProgressSchema = responseStruct(
+  'DeploymentProgress',
+  {
+    ...deploymentFields,
     reached: optional(
       oneOf(
         stages,
         'While it is running, how far all replicas have come: `started`, `serving`, or `watched` for their monitor period.',
       ),
     ),
-    pruned: list(PrunedSchema, 'The objects that `prune` removes last.'),
     stack: optional(DeployedStackSchema),
   },
-  'A deployment of a stack. Once `status` is final, only `stack` changes.',
+  'A deployment, with all that `skep deploy` shows of it.',
 )
+export type DeploymentProgress = Spec<typeof DeploymentProgressSchema>
 
 export const deploymentOperations = {
   inspect: operation({
@@ -88,6 +105,7 @@ export const deploymentOperations = {
     role: 'view',
     tag: 'Stack',
     id: 'DeploymentInspect',
+    stability: 'stable',
     summary: 'Get a deployment, or wait for its verdict',
     description: 'The swarm forgets a deployment when it leaves the history, or its stack is removed.',
     query: waitArguments,
@@ -98,10 +116,21 @@ export const deploymentOperations = {
     role: 'view',
     tag: 'Stack',
     id: 'DeploymentWatch',
+    stability: 'stable',
     summary: 'Follow the progress of a deployment',
     description:
-      'Sends the deployment whenever it changes, and every few seconds, until `status` and `stack.outcome` are no longer `running`. If the stream ends earlier, ask again.',
+      'Sends the deployment whenever it changes, and every few seconds, until `status` is no longer `running`. If the stream ends earlier, ask again.',
     query: { timeoutSeconds },
     responses: jsonLinesResponse(DeploymentSchema, 'One `Deployment` per line.'),
+  }),
+  watchProgress: operation({
+    route: 'GET /skep/v1/deployments/{id}/progress',
+    role: 'view',
+    id: 'DeploymentProgressWatch',
+    stability: 'internal',
+    summary: 'Follow a deployment and its stack',
+    description: 'Like `DeploymentWatch`, until `stack.outcome` is no longer `running`.',
+    query: { timeoutSeconds },
+    responses: jsonLinesResponse(DeploymentProgressSchema, 'One `DeploymentProgress` per line.'),
   }),
 }

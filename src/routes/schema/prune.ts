@@ -46,6 +46,7 @@ const prune = operation({
   role: 'admin',
   tag: 'Node',
   id: 'Prune',
+  stability: 'experimental',
   repeats: 'unchecked',
   summary: 'Remove the images that no service needs',
   description:

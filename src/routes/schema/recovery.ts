@@ -80,6 +80,7 @@ export const recoveryOperations = {
     role: 'admin',
     tag: 'Backup',
     id: 'SwarmRecover',
+    stability: 'experimental',
     repeats: 'unchecked',
     summary: 'Recover a swarm that has lost its managers',
     description:
@@ -92,6 +93,7 @@ export const recoveryOperations = {
     role: 'admin',
     tag: 'Backup',
     id: 'SwarmBackup',
+    stability: 'experimental',
     repeats: 'unchecked',
     summary: 'Back up a swarm',
     description:
@@ -105,6 +107,7 @@ export const recoveryOperations = {
     takesArchive: true,
     tag: 'Backup',
     id: 'SwarmRestore',
+    stability: 'experimental',
     repeats: 'unchecked',
     summary: 'Restore a swarm from a backup',
     description:

@@ -26,6 +26,10 @@ export const time = (description?: string) =>
 export const oneOf = <const Word extends string>(words: readonly Word[], description?: string) =>
   Type.Unsafe<Word>({ type: 'string', enum: words, ...(description !== undefined && { description }) })
 
+/** Like `oneOf`, for a response whose values a later release may extend. Generated clients get a plain string. */
+export const openEnum = <const Word extends string>(words: readonly Word[], description: string) =>
+  Type.Unsafe<Word>({ type: 'string', 'x-extensible-enum': words, description })
+
 /** An object with arbitrary keys, whose values all have the same schema. */
 export const mapOf = (schema: object, description?: string) =>
   Type.Unsafe<Readonly<Record<string, object>>>({

@@ -1,7 +1,7 @@
 import { certificateStates, siteFailures } from '../../model/services/sites.js'
 import { flag, int64, list, text, texts, type Spec } from '../../model/spec/schema.js'
 import { operation } from './operation.js'
-import { objectResponse, oneOf, optional, responseStruct, time } from './response.js'
+import { objectResponse, openEnum, optional, responseStruct, time } from './response.js'
 
 export const SiteStateSchema = responseStruct(
   'SiteState',
@@ -12,10 +12,13 @@ export const SiteStateSchema = responseStruct(
     errorStatus: optional(
       int64('The status with which the route has answered the last probe of Skep, if that was 5xx.'),
     ),
-    certificate: oneOf(certificateStates, 'The state of its certificate. `off`: the route uses plain HTTP.'),
+    certificate: openEnum(
+      certificateStates,
+      'The state of its certificate. `off`: the route uses plain HTTP.',
+    ),
     expiresAt: optional(time('When the certificate expires.')),
     cause: optional(
-      oneOf(
+      openEnum(
         siteFailures,
         'What fails. `port`: a task does not listen on the port in its label. `unavailable`: it listens, but answers with 502, 503 or 504. `auth`: the secret with the passwords is unusable. `dns`: the name does not lead to a proxy. `unreachable` and `refused` are about the certificate authority.',
       ),
@@ -30,8 +33,8 @@ export type SiteResponse = Spec<typeof SiteStateSchema>
 export const probeOperation = operation({
   route: 'GET /skep/v1/services/{id}/probe',
   role: 'deploy',
-  tag: 'Site',
   id: 'ServiceProbe',
+  stability: 'internal',
   summary: 'Try a route of a site',
   description:
     'Has a few proxies send a GET request to a task that is meant to run. Any status but 502 and 504 counts as an answer, unless the task speaks another scheme than its route says. It needs neither DNS records nor a certificate.',
@@ -67,6 +70,7 @@ export const trafficOperation = operation({
   role: 'view',
   tag: 'Site',
   id: 'Traffic',
+  stability: 'experimental',
   summary: 'Get the requests and errors of the last hour',
   description: 'Asks the nodes that run a proxy now. A node forgets its counts when its daemon restarts.',
   query: { name: text('Only this service or stack.') },
@@ -92,8 +96,8 @@ export type Visitors = Spec<typeof VisitorsSchema>
 export const visitorsOperation = operation({
   route: 'GET /skep/v1/visitors',
   role: 'view',
-  tag: 'Site',
   id: 'Visitors',
+  stability: 'internal',
   summary: 'Count the requests since an earlier call',
   description: 'Call it before and after a deployment, to learn what visitors got meanwhile.',
   query: {

@@ -9,8 +9,8 @@ import {
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
 import { nodeRef } from './objects.js'
-import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } from './response.js'
-import { verdictFields, waitArguments } from './deployments.js'
+import { objectResponse, oneOf, openEnum, optional, requestStruct, responseStruct, time } from './response.js'
+import { basisArgument, deploymentId, planBasis, verdictFields, waitArguments } from './deployments.js'
 import { effects, leaveData, SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 import { logArguments, logResponse } from './services.js'
@@ -143,9 +143,9 @@ export type StackBody = Spec<typeof StackSpecSchema>
 const StackChangeSchema = responseStruct(
   'StackChange',
   {
-    kind: oneOf(['network', 'config', 'secret', 'service'], 'Kind of object.'),
+    kind: openEnum(['network', 'config', 'secret', 'service'], 'Kind of object.'),
     name: example('shop_web', text('Name of the object.')),
-    action: oneOf(
+    action: openEnum(
       ['create', 'update', 'keep', 'remove', 'leave'],
       'What happens to the object. `update` of a service without `changes`: replicas that are down start again, or a paused update continues. `leave`: the stack no longer has it, but `prune` is not set, or the object is in use.',
     ),
@@ -177,26 +177,25 @@ const UnplacedServiceSchema = responseStruct(
   'A service whose tasks no node can run now.',
 )
 
-const basis = text('Identifies the plan and the current state of the stack. Pass it to `StackDeploy`.')
 export const stackChanges = list(StackChangeSchema, 'All objects of the stack.')
 const prune = flag('Removes services and networks that the stack no longer has, once the deployment is done.')
 
-const StackRevisionSchema = responseStruct(
-  'StackRevision',
-  {
-    deployment: int64('Number of the deployment, from 1.'),
-    current: flag('This is the current deployment.'),
-    setAt: time('Time of the deployment.'),
-    author: optional(
-      example('alice@laptop', text('Who deployed it. Absent if the services were changed one by one.')),
-    ),
-    message: optional(message),
-    ...Type.Partial(Type.Object(verdictFields)).properties,
-    returnsTo: optional(int64('The last earlier deployment with the same services. Viewers do not get it.')),
-    changes: list(StackChangeSchema, 'Services that differ from the deployment before.'),
-    stack: StackSpecSchema,
-  },
-  'A stack as one of its deployments left it. If that was repeated, this has the ID and status of the last run.',
+const historyEntryFields = {
+  ...verdictFields,
+  current: flag('The stack has these specs now.'),
+  setAt: time('When the stack got these specs. If they were deployed again, `startedAt` is later.'),
+  author: optional(example('alice@laptop', text('Who deployed them first.'))),
+  message: optional(message),
+  returnsTo: optional(
+    text('ID of the last earlier deployment with the same services. Viewers do not get it.'),
+  ),
+  changes: list(StackChangeSchema, 'Services that differ from the deployment before.'),
+}
+
+const HistoryEntrySchema = responseStruct(
+  'StackHistoryEntry',
+  historyEntryFields,
+  'A deployment in the history of a stack. If the same specs were deployed several times in a row, it is the last one.',
 )
 
 const StoredDataSchema = responseStruct(
@@ -224,10 +223,25 @@ const ServiceDataSchema = responseStruct(
   'A service with data. Its spec has only the name, the mode, the image, the mounts, the placement and the labels of Skep.',
 )
 
+const historyFields = {
+  stackName: example('shop', text('Name of the stack.')),
+  rollbackTo: optional(
+    text(
+      'ID of the last working deployment before the current state. After a rollback, that rollback itself.',
+    ),
+  ),
+}
+
 export const StackHistorySchema = responseStruct(
   'StackHistory',
+  { ...historyFields, deployments: list(HistoryEntrySchema, 'The recent deployments, the newest first.') },
+  'The deployments of a stack.',
+)
+
+const SpecsHistorySchema = responseStruct(
+  'StackSpecsHistory',
   {
-    stackName: example('shop', text('Name of the stack.')),
+    ...historyFields,
     removed: optional(
       responseStruct(
         'RemovedStack',
@@ -238,18 +252,22 @@ export const StackHistorySchema = responseStruct(
         'What the swarm remembers of a removed stack, which has no deployments. Needs `includeRemoved`.',
       ),
     ),
-    rollbackTo: optional(
-      int64('The last working deployment before the current state. After a rollback, that rollback itself.'),
+    deployments: list(
+      responseStruct(
+        'StackSpecsEntry',
+        { ...historyEntryFields, stack: StackSpecSchema },
+        'A deployment, with the stack as it left it.',
+      ),
+      'The recent deployments, the newest first.',
     ),
-    deployments: list(StackRevisionSchema, 'Up to eleven deployments, the newest first.'),
   },
-  'The deployments of a stack.',
+  'The deployments of a stack, with their specs.',
 )
 
 export const StackPlanSchema = responseStruct(
   'StackPlan',
   {
-    basis,
+    basis: planBasis,
     changes: stackChanges,
     effects,
     volumeNotes: list(
@@ -262,14 +280,16 @@ export const StackPlanSchema = responseStruct(
   'What a deployment would do.',
 )
 
-const deployment = Type.Integer({
-  format: 'int64',
-  minimum: 1,
-  description: 'Number of the deployment to go back to, such as `stack.rollbackTo` of a failed one.',
-})
+const rollbackArguments = {
+  from: text(
+    'ID of the deployment to undo. If somebody has deployed the stack or updated one of its services since, the request gets 409. Scaling and automatic rollbacks do not count.',
+  ),
+  to: text('ID of the deployment to go back to, such as `rollbackTo` of a failed one.'),
+  leaveData,
+}
 
 const deployArguments = {
-  basis: text('`basis` of a plan. The request is refused if the stack has changed since then.'),
+  basis: basisArgument,
   author: text(
     'Who deploys the stack, for its history. The name in the client certificate takes precedence.',
   ),
@@ -325,8 +345,8 @@ export const stackOperations = {
   data: operation({
     route: 'GET /skep/v1/service-data',
     role: 'deploy',
-    tag: 'Stack',
     id: 'ServiceDataList',
+    stability: 'internal',
     summary: 'List the services that have data',
     description: '`skep deploy` reads this list to keep each service with its data and its image.',
     responses: objectResponse(
@@ -339,32 +359,41 @@ export const stackOperations = {
     route: 'GET /skep/v1/stacks/{id}/history',
     role: 'view',
     id: 'StackHistory',
+    stability: 'stable',
     summary: 'List the deployments of a stack',
     description:
       '`StackRollback` goes back to one of them. Secrets and configs are kept as long as a deployment in the list uses them.',
+    responses: { 200: { description: 'The deployments.', schema: StackHistorySchema } },
+  }),
+  specsHistory: operation({
+    route: 'GET /skep/v1/stacks/{id}/specs',
+    role: 'view',
+    id: 'StackSpecsHistory',
+    stability: 'internal',
+    summary: 'List the deployments of a stack with their specs',
+    description: 'Like `StackHistory`. `skep` compares these specs and their sources with a project.',
     query: {
       includeRemoved: flag(
         'Answer with `removed` instead of 404 if the swarm remembers the files of a removed stack.',
       ),
     },
-    responses: {
-      200: { description: 'The deployments.', schema: StackHistorySchema },
-    },
+    responses: { 200: { description: 'The deployments.', schema: SpecsHistorySchema } },
   }),
   model: operation({
     route: 'GET /skep/v1/stacks/{id}/model',
     role: 'deploy',
     id: 'StackModel',
+    stability: 'stable',
     summary: 'Get the Compose model of a stack',
     description:
-      'Returns what `StackDeploy` has received. A deployment from specs, such as one of `skep deploy`, has no model. `StackHistory` has its specs.',
+      'Returns what `StackDeploy` has received. A deployment from specs, such as one of `skep deploy`, has no model.',
     query: {
-      deployment: { ...deployment, description: 'Number of the deployment. By default, the latest.' },
+      deployment: text('ID of the deployment. By default, the latest.'),
     },
     responses: objectResponse(
       'StackModel',
       {
-        deployment: int64('Number of the deployment.'),
+        deploymentId,
         model: byKey(
           'The `ComposeModel` as it was sent, with any short forms. Its secrets lack their `content`.',
         ),
@@ -376,6 +405,7 @@ export const stackOperations = {
     route: 'GET /skep/v1/stacks/{id}/logs',
     role: 'view',
     id: 'StackLogs',
+    stability: 'experimental',
     summary: 'Get the logs of a stack',
     description:
       'Like `ServiceLogs`, for all services that the stack has now. Every message has a header, even one from a terminal.',
@@ -387,6 +417,7 @@ export const stackOperations = {
     ...takingModel,
     route: 'POST /skep/v1/stacks/{id}/plan',
     id: 'StackPlan',
+    stability: 'stable',
     summary: 'Preview the deployment of a stack',
     description:
       'Makes all checks of `StackDeploy`, and changes no object. The manager may pull images to read their volumes.',
@@ -398,6 +429,7 @@ export const stackOperations = {
     ...takingModel,
     route: 'POST /skep/v1/stacks/{id}',
     id: 'StackDeploy',
+    stability: 'stable',
     summary: 'Deploy a stack',
     description:
       'Translates a Compose model with the defaults and checks of `skep deploy`. Then it creates and updates all objects of the stack in one transaction. If one of them is refused, nothing changes.',
@@ -408,6 +440,7 @@ export const stackOperations = {
     ...takingSpecs,
     route: 'POST /skep/v1/stacks/{id}/specs/plan',
     id: 'StackSpecsPlan',
+    stability: 'internal',
     summary: 'Preview the deployment of specs',
     description: 'Makes all checks of `StackSpecsDeploy`, and changes nothing.',
     query: { prune, leaveData, message: deployArguments.message },
@@ -417,6 +450,7 @@ export const stackOperations = {
     ...takingSpecs,
     route: 'POST /skep/v1/stacks/{id}/specs',
     id: 'StackSpecsDeploy',
+    stability: 'internal',
     summary: 'Deploy a stack from specs',
     description:
       "Like `StackDeploy`, for Docker's specs. They get none of the defaults of a Compose model. `skep deploy` calls this after it has translated a project with its files and builds.",
@@ -427,20 +461,22 @@ export const stackOperations = {
     route: 'POST /skep/v1/stacks/{id}/rollback/plan',
     role: 'deploy',
     id: 'StackRollbackPlan',
+    stability: 'stable',
     summary: 'Preview the rollback of a stack',
     description: 'Makes all checks of a rollback and changes nothing.',
-    query: { deployment, leaveData },
-    required: ['deployment'],
+    query: rollbackArguments,
+    required: ['from', 'to'],
   }),
   rollback: operation({
     ...deploying,
     route: 'POST /skep/v1/stacks/{id}/rollback',
     role: 'deploy',
     id: 'StackRollback',
+    stability: 'stable',
     summary: 'Roll back a stack',
     description:
       'Deploys the specs of an earlier deployment, with `prune` and by default with its message. The data in volumes does not go back.',
-    query: { deployment, leaveData, ...deployArguments },
-    required: ['deployment'],
+    query: { ...rollbackArguments, ...deployArguments },
+    required: ['from', 'to'],
   }),
 }

@@ -3,10 +3,11 @@ import { serviceStateNames } from '../../manager/orchestrator/status/service-sta
 import { encryptionPhases } from '../../model/networks/encryption.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { nodeRef } from './objects.js'
-import { responseStruct, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, nullable, oneOf, openEnum, optional, time } from './response.js'
 import { CronStateSchema } from './cron.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
+import { describeProblemKinds } from './problem-kinds.js'
 import { SiteStateSchema } from './sites.js'
 import { outcomes, replicaStages } from '../../model/stacks/deployment.js'
 
@@ -46,7 +47,7 @@ export const ServiceStateSchema = responseStruct(
     serviceName: text('Name of the service.'),
     stackName: optional(text('The stack that the service belongs to.')),
     revision: int64('Number of the current revision in the history of the service.'),
-    state: oneOf(
+    state: openEnum(
       serviceStateNames,
       '`converged`: every replica runs with the current spec. `complete`: all tasks of a job, or of a set-up service of a Compose file, are done. `stopped`: the service ' +
         'wants no tasks. `updating`: an update, a rollback or a job is under way. `pending`: tasks are missing, and ' +
@@ -61,7 +62,7 @@ export const ServiceStateSchema = responseStruct(
     desired: int64('Number of replicas that should run. For a job, number of tasks to complete.'),
     hasHealthCheck: optional(flag('The spec has a health check, so each running replica has passed it.')),
     stage: optional(
-      oneOf(
+      openEnum(
         replicaStages,
         'Only with `name`. How far the worst replica has come with the current spec. `pending`: its container has not started. ' +
           '`started`: it is not ready yet. `serving`: it is ready. `watched`: it has been ready for the monitor period, or has completed. ' +
@@ -71,7 +72,7 @@ export const ServiceStateSchema = responseStruct(
     outcome: optional(
       oneOf(outcomes, 'Only with `name`. The outcome of this service alone, without its problems.'),
     ),
-    verdict: optional(
+    canary: optional(
       text(
         'With the label `skep.update.errors`: what the traffic has said of the last update, unless that has stopped it.',
       ),
@@ -139,7 +140,7 @@ export const ProblemRemedySchema = responseStruct(
 const problemFields = {
   id: text('Identifies this occurrence of the problem.'),
   topic: optional(text('Present if `id` changes while the same trouble lasts. It stays the same meanwhile.')),
-  kind: oneOf(problemKinds, 'What is wrong. `service`: the service is not in a settled state.'),
+  kind: openEnum(problemKinds, `What is wrong.\n\n${describeProblemKinds()}`),
   text: text('The problem in one sentence.'),
   remedies: list(
     ProblemRemedySchema,
@@ -188,7 +189,7 @@ export const SwarmStateSchema = responseStruct(
     ),
     services: list(ServiceStateSchema, 'The worst states first, then by name.'),
     versions: VersionsSchema,
-    encryption: oneOf(
+    encryption: openEnum(
       encryptionPhases,
       'Whether the swarm encrypts all traffic between nodes. After a change of the label `skep.encrypt`, it passes through two phases.',
     ),
@@ -202,6 +203,7 @@ export const statusOperations = {
     role: 'view',
     tag: 'Status',
     id: 'SwarmStatus',
+    stability: 'stable',
     summary: 'Say whether the swarm runs as it should',
     description:
       'Returns the problems, and the state of every service. For services that have not converged, also the reason and the last change.',
@@ -216,6 +218,7 @@ export const statusOperations = {
     role: 'admin',
     tag: 'Status',
     id: 'ProblemAcknowledge',
+    stability: 'experimental',
     summary: 'Accept a problem',
     description:
       'Moves a problem from `problems` to `acknowledged` in the status, until it ends. If it occurs again, it is a new problem. The kinds `backup` and `notify-failed` return after a day.',
@@ -226,6 +229,7 @@ export const statusOperations = {
     role: 'admin',
     tag: 'Status',
     id: 'NotifyTest',
+    stability: 'experimental',
     repeats: 'unchecked',
     summary: 'Send a test notification',
     description: "Posts a message from this manager to the URL of the swarm's label `skep.notify`.",

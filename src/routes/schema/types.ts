@@ -12,6 +12,7 @@ export type History = AnswerOf<'GET /skep/v1/services/{id}/history'>
 export type SpecChange = PlannedChange['changes'][number]
 export type DeploymentResponse = AnswerOf<'GET /skep/v1/deployments/{id}'>
 export type StackHistory = AnswerOf<'GET /skep/v1/stacks/{id}/history'>
+export type SpecsHistory = AnswerOf<'GET /skep/v1/stacks/{id}/specs'>
 export type DeployPlan = AnswerOf<'POST /skep/v1/stacks/{id}/plan'>
 export type PlannedChange = DeployPlan['changes'][number]
 export type StartedRun = AnswerOf<'POST /skep/v1/services/{id}/run'>

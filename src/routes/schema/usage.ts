@@ -102,6 +102,7 @@ export const usageOperation = operation({
   role: 'view',
   tag: 'Status',
   id: 'Usage',
+  stability: 'experimental',
   summary: 'Get the use of CPUs, memory and disks',
   description:
     'Asks the nodes what they and their tasks use now, and have used in the last hour. Memory is counted as by `docker stats`.',

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
-import { responseStruct, oneOf, optional } from './response.js'
+import { responseStruct, openEnum, optional } from './response.js'
 import { StackSummarySchema } from './lifecycle.js'
 import { NetworkSummarySchema } from './networks.js'
 import { ConfigSchema, NodeSchema, SecretSchema, ServiceSchema, TaskSchema } from './objects.js'
@@ -11,7 +11,7 @@ import { VolumeSchema } from './volumes.js'
 const ChangedObjectSchema = responseStruct(
   'ChangedObject',
   {
-    kind: oneOf(
+    kind: openEnum(
       ['node', 'service', 'task', 'network', 'secret', 'config', 'volume', 'stack', 'deployment'],
       'Kind of the object.',
     ),
@@ -54,6 +54,7 @@ export const watchOperation = operation({
   role: 'view',
   tag: 'Status',
   id: 'SwarmWatch',
+  stability: 'stable',
   summary: 'Watch the objects of the swarm',
   description:
     'Sends one JSON object per line, until the client disconnects. An object that changes often appears only in its newest form. The same messages come over a WebSocket, if the client asks for one.',

@@ -38,8 +38,8 @@ function imageTexts(
   const messagesDiffer = beforeRelease?.message !== afterRelease?.message
   const formatImage = (image: string, release: SpecChange['afterRelease']) => {
     if (release === undefined) return image.replace(/(@\w+:\w{12})\w+$/, '$1')
-    const { message, deployment } = release
-    return `${tag} (${(messagesDiffer && message) || (deployment === undefined ? 'new' : `deployment ${deployment}`)})`
+    const { message, number } = release
+    return `${tag} (${(messagesDiffer && message) || (number === undefined ? 'new' : `deployment ${number}`)})`
   }
   return [formatImage(before, beforeRelease), formatImage(after, afterRelease)]
 }

@@ -42,23 +42,18 @@ export function historyRoutes(app: FastifyInstance): void {
     return sendJson(reply, { changes: namedChanges(view, spec, normaliseServiceSpec(body)), effects })
   })
 
-  serve(app, operations.planRollback, async ({ access, params, query: { revision, leaveData } }, reply) => {
+  serve(app, operations.planRollback, async ({ access, params, query }, reply) => {
     const { view, control } = await access.manager()
     const { id, spec } = findService(view, params.id)
-    const { spec: after, effects = [] } = await control.rollbackService({
-      id,
-      revision,
-      leaveData,
-      dryRun: true,
-    })
+    const { spec: after, effects = [] } = await control.rollbackService({ id, ...query, dryRun: true })
     return sendJson(reply, { changes: namedChanges(view, spec, after), effects })
   })
 
   serve(app, operations.rollback, async (request, reply) => {
-    const { revision, leaveData } = request.query
+    const { revision, from, leaveData } = request.query
     const { view } = await request.access.manager()
     const { id } = findService(view, request.params.id)
-    await writeOnce(request, ({ control }) => control.rollbackService({ id, revision, leaveData }))
+    await writeOnce(request, ({ control }) => control.rollbackService({ id, revision, from, leaveData }))
     return sendJson(reply, { serviceId: id, revision })
   })
 }

@@ -5,6 +5,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import type { SpecChange } from '../schema/types.js'
+import { getDeploymentId } from '../../manager/control/stack-history.js'
 
 /** A deployment that is not stored yet, so the store knows neither its images nor its new networks. */
 export interface PlannedRelease {
@@ -26,7 +27,9 @@ export function namedChanges(
     const first = listDeployments(view, getStackName({ spec })).find(({ services }) =>
       services.some((service) => service.Name === spec.Name && getImage(service) === getImage(spec)),
     )
-    return first && { deployment: first.number, ...(first.message && { message: first.message }) }
+    if (first === undefined) return undefined
+    const { number, message } = first
+    return { deploymentId: getDeploymentId(first), number, ...(message && { message }) }
   }
   const getNetworks = (spec: ServiceSpec) =>
     spec.TaskTemplate?.Networks?.map((attachment) => ({

@@ -34,6 +34,7 @@ const session = words(`
   ServiceRollback RebalancePlan Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy DeploymentInspect StackHistory StackLogs
+  StackSpecsHistory DeploymentProgressWatch
   StackModel DeploymentWatch StackRollbackPlan StackRollback StackList StackInspect ServiceProgress
   ServiceStopPlan ServiceStartPlan ServiceRestartPlan StackStopPlan StackStartPlan StackRestartPlan
   ServiceStop ServiceStart ServiceRestart StackStop StackStart StackRestart
@@ -143,9 +144,9 @@ test('the examples of the API work when they are pasted into a shell in their or
       const { problems } = (await get('/skep/v1/status')) as SwarmState
       return [one.skepd, id, ['3f9c1b7e20', problems[0]?.id ?? '']]
     }
-    if (id.startsWith('Deployment')) {
+    if (/^(Deployment|StackRollback)/.test(id)) {
       const { deploymentId } = (await get('/skep/v1/stacks/shop')) as { readonly deploymentId: string }
-      return [one.skepd, id, [/shop\.1\.\w+/, deploymentId]]
+      return [one.skepd, id, [/shop\.\d\.\w+/g, deploymentId]]
     }
     if (id === 'ImageUpload') {
       // The simulated engine takes only images without layers.

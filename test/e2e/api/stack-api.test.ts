@@ -53,7 +53,7 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
 
   const deploy = (call: ApiCall, query: string, body: object) =>
     ok<Deployed>(call, 'POST', `${shop}/specs?${query}`, body)
-  const brief = ({ deployment, status, message }: Deployed) => [deployment, status, message]
+  const brief = ({ number, status, message }: Deployed) => [number, status, message]
   const onNodes = async (line: string) =>
     (await Promise.all(cluster.nodes.map(({ docker }) => docker.ok(line))))
       .join('')
@@ -62,7 +62,7 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
       .sort()
   const latest = async () =>
     (await ok<AnswerOf<'GET /skep/v1/stacks/{id}/history'>>(ci, 'GET', `${shop}/history`)).deployments[0]
-      ?.deployment
+      ?.number
 
   await t.test('it follows a deployment, and sees only its own stack', async () => {
     const first = await deploy(via(2, 'one'), 'message=first', release(1))
@@ -91,18 +91,22 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
     }
   })
 
+  let rollback = ''
   await t.test('a bad release has a cause, and a repeated rollback stays where it is', async () => {
-    const { status, cause, stack } = await deploy(ci, 'wait=true', release(2, { 'skep.sim.start': 'fail' }))
+    const {
+      deploymentId,
+      status,
+      cause,
+      rollbackTo = '',
+    } = await deploy(ci, 'wait=true', release(2, { 'skep.sim.start': 'fail' }))
     assert.deepEqual(
-      [status, cause?.kind, cause?.serviceName, cause?.hostname, stack?.rollbackTo],
-      ['failed', 'start-failed', 'shop_web', 'node-2', 1],
+      [status, cause?.kind, cause?.serviceName, cause?.hostname, rollbackTo.split('.')[1]],
+      ['failed', 'start-failed', 'shop_web', 'node-2', '1'],
     )
-    for (const call of [via(2, 'back'), via(3, 'back'), ci])
-      assert.deepEqual(brief(await ok(call, 'POST', `${shop}/rollback?deployment=1&wait=true`)), [
-        3,
-        'converged',
-        'first',
-      ])
+    rollback = `${shop}/rollback?from=${deploymentId}&to=${rollbackTo}`
+    for (const call of [via(2, 'back'), via(3, 'back')])
+      assert.deepEqual(brief(await ok(call, 'POST', `${rollback}&wait=true`)), [3, 'converged', 'first'])
+    assert.equal((await ci('POST', rollback)).status, 409)
   })
 
   await t.test('a wait outlasts an election, and a late repeat undoes nothing', async () => {
@@ -110,8 +114,8 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
     await eventually('the deployment', async () => (await latest()) === 4)
     await cluster.node(1).skepd.restart('SIGKILL')
     assert.equal((await waiting).status, 'converged')
-    assert.equal((await deploy(via(3, 'one'), 'message=first&wait=true', release(1))).deployment, 1)
-    await ok(via(3, 'back'), 'POST', `${shop}/rollback?deployment=1`)
+    assert.equal((await deploy(via(3, 'one'), 'message=first&wait=true', release(1))).number, 1)
+    await ok(via(3, 'back'), 'POST', rollback)
     await assert.rejects(deploy(via(3, 'one'), 'message=first', release(5)), /400.*used for another request/)
     assert.equal(await latest(), 4)
   })
@@ -145,7 +149,9 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
       ...objects,
       ...[1, 2, 3].map((n) => `remove node-${n}`),
     ])
-    assert.deepEqual(await remove('wait=true'), objects)
+    const { basis } = await ok<{ readonly basis: string }>(ci, 'POST', `${shop}/remove/plan`)
+    await assert.rejects(remove(`volumes=true&basis=${basis}`), /409.*has another volume to delete/)
+    assert.deepEqual(await remove(`wait=true&basis=${basis}`), objects)
     assert.deepEqual([await onNodes('ps -q'), (await onNodes('volume ls -q')).length], [[], 3])
 
     await deploy(ci, 'wait=true', release(1))

@@ -88,7 +88,7 @@ test('a one-off task concerns neither the status nor a deployment, and Ctrl+C re
   await Promise.race([once(child.stdout, 'data'), exited])
   const { problems } = JSON.parse(await get('/skep/v1/status')) as { problems: unknown }
   const deployed = await run('deploy', '--detach', '--prune')
-  const history = await get('/skep/v1/stacks/shop/history')
+  const history = await get('/skep/v1/stacks/shop/specs')
   child.kill('SIGINT')
   assert.deepEqual(await exited, [130, null])
   assert.equal(deployed.code, 0, deployed.stderr)

@@ -111,9 +111,15 @@ test('a Compose model as the body of a deployment', async (t) => {
     const read = async (query = '') =>
       (await ok<{ model: object }>(deployer, 'GET', `${shop}/model${query}`)).model
     const services = { ...model.services, more: { image: 'app:2' } }
-    await ok(admin, 'POST', shop, { ...model, services, 'x-key': model.secrets.key })
-    assert.deepEqual([await read(), await read('?deployment=1')], [{ ...first, services }, first])
-    await ok(admin, 'POST', `${shop}/rollback?deployment=1`)
+    type Named = { readonly deploymentId: string }
+    const { deploymentId: to } = await ok<Named>(deployer, 'GET', `${shop}/model`)
+    const { deploymentId: from } = await ok<Named>(admin, 'POST', shop, {
+      ...model,
+      services,
+      'x-key': model.secrets.key,
+    })
+    assert.deepEqual([await read(), await read(`?deployment=${to}`)], [{ ...first, services }, first])
+    await ok(admin, 'POST', `${shop}/rollback?from=${from}&to=${to}`)
     assert.deepEqual(await read(), first)
     for (const [name, role, stack, status] of [
       ['eve', 'view', 'shop', 403],

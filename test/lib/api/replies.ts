@@ -13,7 +13,7 @@ export function replyTo(route: ApiRoute, given: unknown): unknown {
   const [response] = Object.values<ResponseSpec>(
     operations.find((known) => known.route === route)?.responses ?? {},
   )
-  return typeof response === 'object' ? filled(response.schema, given) : undefined
+  return typeof response === 'object' ? filled(response.itemSchema ?? response.schema, given) : undefined
 }
 
 function filled({ type, items = {}, required = [], properties = {} }: Schema, given: unknown): unknown {

@@ -43,7 +43,7 @@ const progress = (services: readonly ServiceState[]) =>
 
 function status(services: readonly ServiceState[], more: object = {}, ofStack: object = {}) {
   const { outcome } = services[0] ?? {}
-  return replyTo('GET /skep/v1/deployments/{id}', {
+  return replyTo('GET /skep/v1/deployments/{id}/progress', {
     status: outcome,
     stack: { services, outcome, ...ofStack },
     ...more,
@@ -141,7 +141,7 @@ test('a failure ends with its cause, its log, what runs now, and one command', a
   const cause = { kind: 'crashed', serviceName: 'shop_web', text: 'exited with code 7', lastLines: ['oops'] }
   const incidents = [{ kind: 'died', serviceName: 'shop_db', text: 'a task died' }]
   const failed = (stack: object) => [
-    status([service('paused', 'pending')], { status: 'failed', cause }, stack),
+    status([service('paused', 'pending')], { status: 'failed', number: 2, cause }, stack),
   ]
   const remedies = [
     { text: 'Roll the stack back.', command: ['skep', 'rollback', 'shop', '--leave-data', 'web:/d'] },
@@ -158,7 +158,7 @@ test('a failure ends with its cause, its log, what runs now, and one command', a
     '  | oops',
     '  Not running: shop_web',
     '  Roll the stack back.',
-    '      skep rollback shop --leave-data web:/d',
+    '      skep rollback shop --leave-data web:/d --from 2',
   ])
   assert.match(String(await linesOf(failed({}))), /run 'skep status shop'$/)
   const visitors = { until: '', requests: 40, errors: 0, warnings: [] }
@@ -400,7 +400,7 @@ test('values read as in a Compose file, and images by their releases', () => {
   const mounts = ['a', 'b'].map((name) => ({ Source: name.repeat(40), Target: `/${name}` }))
   const image = (message?: string) =>
     text('ContainerSpec.Image', 'app@sha256:a', 'app@sha256:b', {
-      beforeRelease: { deployment: 3, message: 'Add a cart' },
+      beforeRelease: { number: 3, message: 'Add a cart' },
       afterRelease: { message },
     })
   assert.deepEqual(

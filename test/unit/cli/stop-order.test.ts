@@ -14,7 +14,7 @@ test('a service comes before one that it needs through a third, and a stack come
   const json = async (_: string, path: string) =>
     path === '/services'
       ? replyTo('GET /services', services)
-      : replyTo('GET /skep/v1/stacks/{id}/history', { deployments: [{ stack: { dependencies } }] })
+      : replyTo('GET /skep/v1/stacks/{id}/specs', { deployments: [{ stack: { dependencies } }] })
   const sorted = await dependentsFirst({ json }, [
     { kind: 'stack', name: 'shop' },
     { kind: 'service', name: 'db' },

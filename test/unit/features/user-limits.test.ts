@@ -189,7 +189,7 @@ test('a history is sent one large deployment at a time', async (t) => {
     shopService(`shop_${at}`, { container: { Args: Array(2).fill('a'.repeat(60_000)) } })
   for (const services of [[0, 1, 2, 3, 4].map(large), [shopService('shop_a')], [shopService('shop_b')]])
     assert.equal((await post('/skep/v1/stacks/shop/specs', { services })).statusCode, 200)
-  const response = await app.inject({ url: '/skep/v1/stacks/shop/history', payloadAsStream: true })
+  const response = await app.inject({ url: '/skep/v1/stacks/shop/specs', payloadAsStream: true })
   const chunks: string[] = []
   await finished(response.stream().on('data', (chunk: Buffer) => chunks.push(chunk.toString())))
   assert.equal(chunks.length, 3)

@@ -66,6 +66,7 @@ test('a rollback selects a revision by its number', async () => {
   }
   assert.deepEqual(await rollback(''), [400, 'the parameter revision is required'])
   assert.deepEqual((await rollback('?revision=7'))[0], 404)
+  assert.equal((await rollback('?revision=1&from=1'))[0], 409)
   assert.deepEqual(await rollback('?revision=1'), [200, undefined])
   const [service] = context.store.view.services.list()
   assert.equal(service?.spec.TaskTemplate?.ContainerSpec?.Image, 'app:1')

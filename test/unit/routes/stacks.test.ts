@@ -36,7 +36,8 @@ test('a plan shows the changes to each service, and the services that fit on no 
       status: { state: 'ready', message: '', addr: '10.0.0.1' },
     })
   })
-  assert.equal((await post(context, '', stack())).status, 200)
+  const first = await post(context, '', stack())
+  assert.equal(first.status, 200)
   const { status, json } = await post(context, '/plan', stack({ Image: 'busybox:2' }))
   assert.equal(status, 200)
   assert.deepEqual(json['changes'], [
@@ -49,7 +50,7 @@ test('a plan shows the changes to each service, and the services that fit on no 
           path: 'TaskTemplate.ContainerSpec.Image',
           before: 'busybox',
           after: 'busybox:2',
-          beforeRelease: { deployment: 1 },
+          beforeRelease: { deploymentId: first.json['deploymentId'], number: 1 },
           afterRelease: {},
         },
       ],
@@ -72,7 +73,7 @@ test('a deployment based on an outdated plan is rejected with 409', async () => 
   const late = await post(context, `?basis=${String(json['basis'])}`, stack())
   assert.deepEqual(
     [late.status, late.json],
-    [409, { message: 'stack shop has changed since the plan was made', code: 'Aborted', details: {} }],
+    [409, { message: 'stack shop has changed since the plan was made', code: 'Aborted', details: { reason: 'outdated', kind: 'stack', name: 'shop', parameter: 'basis' } }],
   )
   await context.app.close()
 })
@@ -108,7 +109,7 @@ test('the files of the last removed stacks stay until the next deployment, for t
     await control.removeStack({ name, dryRun: false, withVolumes: false })
   }
   const history = async (name: string) =>
-    (await app.inject(`/skep/v1/stacks/${name}/history?includeRemoved=true`)).body
+    (await app.inject(`/skep/v1/stacks/${name}/specs?includeRemoved=true`)).body
   const kept = () => store.view.removedStacks.list().map(({ id }) => id)
 
   callers.caller = root

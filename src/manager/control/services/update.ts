@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { mustAllowOptions } from '../../../model/services/container-options.js'
-import { SwarmError, clusterError, wrongState } from '../../../model/errors.js'
+import { SwarmError, clusterError, wrongState, outdatedError } from '../../../model/errors.js'
 import { randomName } from '../../../model/validation/names.js'
 import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
@@ -98,6 +98,10 @@ export function rollbackService(
     const kept = listRevisions(tx, service.id)
     const current = currentRevision(tx, service).number
     const name = service.spec.Name
+    if (args.from !== undefined && args.from !== current) {
+      const since = `revision ${args.from}, and a rollback would undo that change too: check its history first`
+      throw outdatedError('service', name, 'from', since)
+    }
     if (args.revision === current) {
       throw clusterError('FailedPrecondition', `service ${name} is at revision ${current} already`)
     }

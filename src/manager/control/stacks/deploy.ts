@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../../env/id.js'
 import { isNamedAfter } from '../../../model/access/access.js'
-import { SwarmError, wrongState } from '../../../model/errors.js'
+import { outdatedError, wrongState } from '../../../model/errors.js'
 import type { Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
 import { argv, inline } from '../../../model/text/shell.js'
@@ -26,7 +26,7 @@ import { checkDataIsKept, stackChange } from '../../data/check-change.js'
 import type { StackChange, StackPlan, WriteArgs } from '../interface.js'
 import { findNetwork } from '../lookup.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
-import { beginDeployment, closeDeployment, stillResumed } from '../stack-history.js'
+import { beginDeployment, checkIsLatest, closeDeployment, stillResumed } from '../stack-history.js'
 import { applyNetwork, dropNetworks } from './networks.js'
 import { checkLabelled, isOffLimits, nameConflict } from './ownership.js'
 import { dropServices } from './prune.js'
@@ -37,11 +37,12 @@ type Args = WriteArgs<'deployStack'>
 
 export function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
   return writeOrPreview(context, args.dryRun, (tx) => {
+    if (args.rollbackFrom !== undefined) checkIsLatest(tx, args.name, args.rollbackFrom)
     const changes = [...applyStack(context, tx, args)]
     const last = listDeployments(tx, args.name).at(-1)
     const plan = { basis: hashChanges(changes), deploymentId: last?.attempt?.id ?? '', changes }
     if (args.basis !== undefined && args.basis !== plan.basis) {
-      throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
+      throw outdatedError('stack', args.name, 'basis', 'the plan was made')
     }
     return plan
   })

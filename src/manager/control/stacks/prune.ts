@@ -1,4 +1,5 @@
 // Pruning comes last, so that a failed deployment leaves the old services running.
+import { createHash } from 'node:crypto'
 import { byText } from '../../../env/order.js'
 import { getStackVisibility } from '../../../model/access/visibility.js'
 import type { Pruned } from '../../../model/stacks/deployment.js'
@@ -22,6 +23,7 @@ import { obstacleToRemoval } from '../networks.js'
 import { obstacleToFileRemoval } from '../secrets.js'
 import { deleteService } from '../services/remove.js'
 import { forgetRemovedStack } from '../stack-history.js'
+import { outdatedError } from '../../../model/errors.js'
 
 /**
  * Plans what becomes of the services that a stack no longer lists. It removes at once only those that are in a new
@@ -143,9 +145,30 @@ function obstacleToPruning(view: View, { stack, attempt }: Attempted, id: string
 
 export function removeStack(
   context: ControlContext,
-  { name, dryRun }: WriteArgs<'removeStack'>,
+  { name, dryRun, basis: planned }: WriteArgs<'removeStack'>,
 ): ReturnType<Control['removeStack']> {
-  return writeOrPreview(context, dryRun, (tx) => ({ changes: [...removeObjects(context, tx, name)] }))
+  return writeOrPreview(context, dryRun, (tx) => {
+    const basis = hashObjects(tx, name)
+    const changes = [...removeObjects(context, tx, name)]
+    // Once the objects are gone, the request may be repeated for the volumes that are left.
+    const removesObjects = changes.some(({ action }) => action === 'remove')
+    if (planned !== undefined && planned !== basis && removesObjects)
+      throw outdatedError('stack', name, 'basis', 'the plan was made')
+    return { basis, changes }
+  })
+}
+
+/** Identifies the objects of a stack, and the specs of its services. One-off tasks come and go, so they do not count. */
+function hashObjects(view: View, stack: string): string {
+  const hash = createHash('sha256')
+  for (const { id, spec } of view.services.by('stack', stack).toSorted(byText((service) => service.id))) {
+    if (!isOneOff(spec)) hash.update(JSON.stringify([id, spec]))
+  }
+  for (const table of [view.networks, view.secrets, view.configs]) {
+    const ids = table.by('stack', stack).map(({ id }) => id)
+    hash.update(JSON.stringify(ids.sort()))
+  }
+  return hash.digest('hex')
 }
 
 function* removeObjects({ parts }: ControlContext, tx: Tx, stack: string): Generator<StackChange> {

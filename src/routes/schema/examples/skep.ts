@@ -43,14 +43,23 @@ const stopped = progress('converged', 'stopped', 0, 0)
 const starting = progress('running', 'pending', 0, 1)
 const deploymentId = 'shop.1.k3v9q1xw7m2c'
 const shopRelease = { stackName: 'shop', deploymentId, message: 'Add a cache' }
-const verdict = { deploymentId, status: 'converged', startedAt: at('09:30:12.01'), endedAt: at('09:30:18.4') }
-const shopDeployment = {
-  ...shopRelease,
-  ...verdict,
-  deployment: 1,
-  pruned: [],
-  stack: { ...converged, incidents: [] },
+const verdict = {
+  deploymentId,
+  number: 1,
+  status: 'converged',
+  startedAt: at('09:30:12.01'),
+  endedAt: at('09:30:18.4'),
 }
+const storedDeployment = { ...shopRelease, ...verdict, pruned: [] }
+const shopDeployment = { ...storedDeployment, services: converged.services }
+const historyEntry = {
+  ...verdict,
+  current: true,
+  setAt: at('09:30:12.01'),
+  author: 'alice@laptop',
+  changes: [{ kind: 'service', name: 'shop_cache', action: 'create', changes: [] }],
+}
+const rollback = { from: 'shop.2.p7d2m9x4c1v8', to: deploymentId }
 const deployed = { ...shopDeployment, changes: shopChanges, warnings: [] }
 const shopSummary = { ...shopRelease, state: 'converged', serviceNames: ['shop_cache'] }
 
@@ -113,10 +122,14 @@ export const skepExamples: Examples = {
   },
   DeploymentInspect: { id: deploymentId, query: { wait: true }, response: shopDeployment },
   DeploymentWatch: { id: deploymentId, response: shopDeployment },
-  StackRollbackPlan: { id: 'shop', query: { deployment: 1 }, response: shopPlan },
+  DeploymentProgressWatch: {
+    id: deploymentId,
+    response: { ...storedDeployment, stack: { ...converged, incidents: [] } },
+  },
+  StackRollbackPlan: { id: 'shop', query: rollback, response: shopPlan },
   StackRollback: {
     id: 'shop',
-    query: { deployment: 1, wait: true },
+    query: { ...rollback, wait: true },
     response: deployed,
   },
   StackList: { response: { stacks: [shopSummary] } },
@@ -161,19 +174,15 @@ export const skepExamples: Examples = {
   },
   PathFind: { query: { paths: ['/mnt/media'] }, response: { nodes: [{ ...node1, paths: ['/mnt/media'] }] } },
   StackLogs: { id: 'shop', query: { stdout: true, stderr: true, tail: '20' }, output: '-' },
-  StackModel: { id: 'shop', response: { deployment: 1, model: shopModel } },
-  StackHistory: {
+  StackModel: { id: 'shop', response: { deploymentId, model: shopModel } },
+  StackHistory: { id: 'shop', response: { stackName: 'shop', deployments: [historyEntry] } },
+  StackSpecsHistory: {
     id: 'shop',
     response: {
       stackName: 'shop',
       deployments: [
         {
-          deployment: 1,
-          current: true,
-          setAt: at('09:30:12.01'),
-          author: 'alice@laptop',
-          ...verdict,
-          changes: [{ kind: 'service', name: 'shop_cache', action: 'create', changes: [] }],
+          ...historyEntry,
           stack: { ...shop, configs: [], secrets: [], dependencies: [], composeServices: [] },
         },
       ],

@@ -98,7 +98,7 @@ web = ComposeService(image="busybox", command=["sleep", "1d"], deploy=ComposeDep
 services = ComposeModelServices()
 services["web"] = web
 deployment = call(stack_deploy, "shop", body=ComposeModel(services=services), wait=True)
-assert deployment.status == DeploymentStatus.CONVERGED and deployment.stack.services[0].running == 2, deployment
+assert deployment.status == DeploymentStatus.CONVERGED and deployment.services[0].running == 2, deployment
 
 messages = watch(skep)
 next(messages)
@@ -106,7 +106,10 @@ web.labels = ComposeServiceLabels.from_dict({"skep.sim.exit": "7@100ms"})
 failed = call(stack_deploy, "shop", body=ComposeModel(services=services), wait=True)
 assert failed.status == DeploymentStatus.FAILED and failed.cause.exit_code == 7, failed
 
-rollback = call(stack_rollback, "shop", deployment=failed.stack.rollback_to)
+# A client must read a kind that a later release adds.
+assert type(failed.cause).from_dict({**failed.cause.to_dict(), "kind": "new"}).kind == "new"
+
+rollback = call(stack_rollback, "shop", from_=failed.deployment_id, to=failed.rollback_to)
 changes = (change for message in messages for change in message.changes)
 ended = next(one.deployment for one in changes if one.id == rollback.deployment_id and one.deployment.ended_at)
 assert ended.status == DeploymentStatus.CONVERGED, ended

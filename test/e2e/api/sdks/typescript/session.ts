@@ -72,7 +72,7 @@ assert.deepEqual(dataOf(await skep.GET('/services')), [])
 const web = { image: 'busybox', command: ['sleep', '1d'], deploy: { replicas: 2 } }
 const params = { path: { id: 'shop' }, query: { wait: true } }
 const deployment = dataOf(await skep.POST('/skep/v1/stacks/{id}', { params, body: { services: { web } } }))
-assert.deepEqual([deployment.status, deployment.stack?.services[0]?.running], ['converged', 2])
+assert.deepEqual([deployment.status, deployment.services?.[0]?.running], ['converged', 2])
 
 const messages = watch(skep)
 await messages.next()
@@ -80,8 +80,10 @@ const bad = { services: { web: { ...web, labels: { 'skep.sim.exit': '7@100ms' } 
 const failed = dataOf(await skep.POST('/skep/v1/stacks/{id}', { params, body: bad }))
 assert.deepEqual([failed.status, failed.cause?.kind, failed.cause?.exitCode], ['failed', 'crashed', 7])
 
-const back = { path: params.path, query: { deployment: failed.stack?.rollbackTo ?? 0 } }
+const back = { path: params.path, query: { from: failed.deploymentId, to: failed.rollbackTo ?? '' } }
 const rollback = dataOf(await skep.POST('/skep/v1/stacks/{id}/rollback', { params: back }))
+const late = await skep.POST('/skep/v1/stacks/{id}/rollback', { params: back })
+assert.deepEqual([late.response.status, late.error?.details?.reason], [409, 'outdated'])
 const statuses = new Map<string, string>()
 for await (const { changes } of messages) {
   for (const change of changes)
