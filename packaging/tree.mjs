@@ -44,6 +44,8 @@ export function makeTree(root, { version, date, tarball, runtime }) {
   for (const name of ['docs', 'examples', 'README.md', 'CHANGELOG.md']) {
     move(join(skep, name), join(share, 'doc/skep', name))
   }
+  // skepd serves this guide, and some systems do not install /usr/share/doc.
+  write(join(skep, 'docs/api.md'), readFileSync(join(share, 'doc/skep/docs/api.md'), 'utf8'))
   move(join(skep, 'packaging/systemd/skepd.service'), join(usr, 'lib/systemd/system/skepd.service'))
   move(join(skep, 'packaging/systemd/skepd.json'), join(root, 'etc/skep/skepd.json'))
   rmSync(join(skep, 'packaging'), { recursive: true })

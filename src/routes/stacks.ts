@@ -3,7 +3,13 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { Type } from 'typebox'
 import { isHostCaller } from '../model/access/access.js'
 import type { StackChange, StackSpec } from '../manager/control/interface.js'
-import { lastWorkingDeployment, stackHistory, type StackState, findDeployment, getDeploymentId } from '../manager/control/stack-history.js'
+import {
+  lastWorkingDeployment,
+  stackHistory,
+  type StackState,
+  findDeployment,
+  getDeploymentId,
+} from '../manager/control/stack-history.js'
 import type { Env } from '../env/env.js'
 import type { Dependency } from '../model/stacks/dependencies.js'
 import { badRequest, notFound, SwarmError } from '../model/errors.js'

@@ -133,7 +133,9 @@ function Open({ problem, blocked }: { readonly problem: Problem; readonly blocke
             service &&
             state?.lastChange?.cause === 'update' &&
             !isBookkeeping(state.lastChange.changes ?? []) && (
-              <ActionButton action={rollBack(service, state.revision, state.revision - 1)}>Undo this change</ActionButton>
+              <ActionButton action={rollBack(service, state.revision, state.revision - 1)}>
+                Undo this change
+              </ActionButton>
             )}
           {mayAdminister && shown.some((remedy) => runs(remedy, argv('skep volume restore'))) && (
             <a href="/ui/backups">Restore from a backup…</a>

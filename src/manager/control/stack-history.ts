@@ -8,7 +8,19 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
-import { listAttempts, deployedServices, listDeployments, isAttempted, openDeployment, runningDeployment, storeVerdict, withNames, workingDeployments, type Attempted, findAttempt } from '../policy/deployments.js'
+import {
+  listAttempts,
+  deployedServices,
+  listDeployments,
+  isAttempted,
+  openDeployment,
+  runningDeployment,
+  storeVerdict,
+  withNames,
+  workingDeployments,
+  type Attempted,
+  findAttempt,
+} from '../policy/deployments.js'
 import { currentRevision } from '../policy/revisions.js'
 import type { Tx, View } from '../../store/store.js'
 import type { StackChange } from './interface.js'

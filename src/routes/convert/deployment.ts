@@ -1,6 +1,12 @@
 import { tryOr } from '../../env/expected-errors.js'
 import { findStack } from '../../manager/control/lookup.js'
-import { isSettled, serviceState, serviceStateNames, shownState, unknownState } from '../../manager/orchestrator/status/service-state.js'
+import {
+  isSettled,
+  serviceState,
+  serviceStateNames,
+  shownState,
+  unknownState,
+} from '../../manager/orchestrator/status/service-state.js'
 import { listDeployments, isAttempted } from '../../manager/policy/deployments.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { getStackName } from '../../model/stacks/stack.js'

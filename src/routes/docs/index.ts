@@ -26,6 +26,12 @@ export function docsRoutes(app: FastifyInstance, context: RouteContext): void {
       reply.headers({ 'Content-Type': type, 'Content-Security-Policy': contentPolicy }).send(content),
     )
   }
+  serve(app, { route: 'GET /docs/guide.json', role: 'admin' }, async (_request, reply) => {
+    const { readGuide } = await import('./guide.js')
+    return reply
+      .type('application/json')
+      .send(Buffer.from(JSON.stringify(await readGuide(context.backend.daemon.version))))
+  })
   // Serves Swagger UI's static files and the OpenAPI document that the page displays.
   serve(app, { route: 'GET /docs/*', role: 'admin' }, async (request, reply) => {
     const { page } = await documentation()

@@ -36,16 +36,33 @@ const followSystem = () => document.documentElement.classList.toggle('dark-mode'
 dark.addEventListener('change', followSystem)
 followSystem()
 
-const ui = SwaggerUIBundle({
-  dom_id: '#skep',
-  url: '/docs/json',
-  deepLinking: true,
-  docExpansion: 'none',
-  defaultModelsExpandDepth: 0,
-  // Make the page's spec link point to /openapi.json. That version is meant for code generators, and has no examples in
-  // its descriptions.
-  onComplete: () => ui.specActions.updateUrl('/openapi.json'),
-})
+function showReference() {
+  const rank = (entry) => (entry.getIn(['operation', 'operationId']) === 'StackDeploy' ? 0 : 1)
+  const ui = SwaggerUIBundle({
+    dom_id: '#skep',
+    url: '/docs/json',
+    deepLinking: true,
+    docExpansion: 'none',
+    defaultModelsExpandDepth: 0,
+    operationsSorter: (a, b) => rank(a) - rank(b),
+    onComplete() {
+      // Make the page's spec link point to /openapi.json. That version is meant for code generators, and has no examples
+      // in its descriptions.
+      ui.specActions.updateUrl('/openapi.json')
+      if (location.hash !== '') return
+      ui.layoutActions.show(['operations-tag', 'Stack'], true)
+      ui.layoutActions.show(['operations', 'Stack', 'StackDeploy'], true)
+    },
+  })
+}
+
+function showGuide() {
+  document.body.classList.add('guide')
+  SwaggerUIBundle({ dom_id: '#skep', url: '/docs/guide.json' })
+}
+
+if (location.pathname.endsWith('/docs/guide')) showGuide()
+else showReference()
 `
 
 /** Forbids other origins and framing (clickjacking). Swagger UI needs inline styles and `data:` images. */
@@ -57,6 +74,7 @@ const page = { type: 'text/html; charset=utf-8', content: html }
 export const pageFiles: Readonly<Record<string, { readonly type: string; readonly content: string }>> = {
   '/docs': page,
   '/docs/': page,
+  '/docs/guide': page,
   '/docs/skep.svg': { type: 'image/svg+xml', content: logo },
   '/docs/skep.css': { type: 'text/css; charset=utf-8', content: style },
   '/docs/skep.js': { type: 'text/javascript; charset=utf-8', content: script },

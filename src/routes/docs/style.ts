@@ -67,6 +67,16 @@ body {
   display: none;
 }
 
+/* The guide is a document without operations. */
+.guide #skep :is(.info .url, .info .title small, .wrapper:not(.information-container)) {
+  display: none;
+}
+
+#skep .info summary {
+  cursor: pointer;
+  font: 14px sans-serif;
+}
+
 #skep .renderedMarkdown code {
   background: var(--code);
   color: var(--ink);

@@ -10,7 +10,14 @@ import { judgeDeployment, pickWorst } from '../../manager/deployments/verdict.js
 import { endpointRow } from '../../manager/dispatcher/networks/rows.js'
 import { withLastLines } from '../../manager/orchestrator/first-failure-loop.js'
 import { statusTimeMs } from '../../manager/orchestrator/spec.js'
-import { deployedServices, listDeployments, findAttempt, openDeployment, rollbackTarget, type Attempted } from '../../manager/policy/deployments.js'
+import {
+  deployedServices,
+  listDeployments,
+  findAttempt,
+  openDeployment,
+  rollbackTarget,
+  type Attempted,
+} from '../../manager/policy/deployments.js'
 import { findProblems } from '../../manager/problems/index.js'
 import { toOutcome, stages, type Attempt, type Stage } from '../../model/stacks/deployment.js'
 import { notFound } from '../../model/errors.js'
@@ -72,7 +79,14 @@ function stackAfter(
   const state = attempt.isRepaired ? 'done' : attempt.state
   const deployed = deployedServices(view, deployment)
   const verdict = { state, startedAtMs: attempt.startedAtMs }
-  const progress = buildProgressReport(env, manager, stack, verdict, view.services.by('stack', stack), deployed)
+  const progress = buildProgressReport(
+    env,
+    manager,
+    stack,
+    verdict,
+    view.services.by('stack', stack),
+    deployed,
+  )
   const listed = (test: (service: Service) => boolean) => deployed.filter(test).map(getName).sort()
   return {
     ...progress,

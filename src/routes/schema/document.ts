@@ -4,7 +4,14 @@ import { mapValues } from '../../env/own.js'
 import { errorCodes, errorReasons } from '../../model/errors.js'
 import { list, text, texts } from '../../model/spec/schema.js'
 import { tarBody } from './engine/operation.js'
-import { bytesType, linesType, isOwnWrite, keyHeader, type Operation, type ResponseSpec } from './operation.js'
+import {
+  bytesType,
+  linesType,
+  isOwnWrite,
+  keyHeader,
+  type Operation,
+  type ResponseSpec,
+} from './operation.js'
 import { responseStruct, optional, openEnum } from './response.js'
 import { isOwnPath, splitRoute } from './route-name.js'
 import { tags } from './tags.js'

@@ -16,6 +16,16 @@ describe('the documentation page', () => {
     }
   })
 
+  test('links the guide, and serves it', async (t) => {
+    const { app } = testApp()
+    t.after(() => app.close())
+    const read = async (url: string) =>
+      (await app.inject(url)).json<{ info: { description: string } }>().info.description
+    assert.match(await read('/docs/json'), /\]\(\/docs\/guide\)/)
+    assert.equal((await app.inject('/docs/guide')).statusCode, 200)
+    assert.match(await read('/docs/guide.json'), /## Deploy a Compose project/)
+  })
+
   test('loads everything from the daemon', async (t) => {
     const { app } = testApp()
     t.after(() => app.close())

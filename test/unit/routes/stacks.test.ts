@@ -73,7 +73,14 @@ test('a deployment based on an outdated plan is rejected with 409', async () => 
   const late = await post(context, `?basis=${String(json['basis'])}`, stack())
   assert.deepEqual(
     [late.status, late.json],
-    [409, { message: 'stack shop has changed since the plan was made', code: 'Aborted', details: { reason: 'outdated', kind: 'stack', name: 'shop', parameter: 'basis' } }],
+    [
+      409,
+      {
+        message: 'stack shop has changed since the plan was made',
+        code: 'Aborted',
+        details: { reason: 'outdated', kind: 'stack', name: 'shop', parameter: 'basis' },
+      },
+    ],
   )
   await context.app.close()
 })
