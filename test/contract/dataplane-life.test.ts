@@ -160,7 +160,7 @@ test('rules that nft refuses are reported in one line until they load', { skip }
   const [host] = lab.hosts
   assert.ok(host !== undefined)
   const diff = async () => (await host.call('diff')).map(({ what }) => what).join('\n')
-  let undo = reserveName('sk_guard-tunnel')
+  let undo = reserveName('sk_filter-tunnel')
   await assert.rejects(lab.setTables([]))
   await assert.rejects(host.call('openNetwork', network), { message: /^network front: .*syntax error.*$/ })
   assert.match(await diff(), /^cannot set up the host's network: .*syntax error.*: chain accept \{$/)

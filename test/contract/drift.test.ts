@@ -146,8 +146,8 @@ test("neither an idle minute nor the engine's containers start a program", { ski
 
 const notified = {
   'all rules of the host': 'nft flush ruleset',
-  'a flushed chain': 'nft flush chain inet skep sk_guard-forward',
-  'an added rule': 'nft insert rule inet skep sk_guard-forward accept',
+  'a flushed chain': 'nft flush chain inet skep sk_filter-forward',
+  'an added rule': 'nft insert rule inet skep sk_filter-forward accept',
   'an added set element': `${inGateway} nft add element inet skep sk_internal { skg11 }`,
   'the rules of a network': `${inside} nft delete table inet skep`,
   'a flush of iptables-nft': 'iptables -F',
@@ -207,7 +207,7 @@ test('all repairs leave no difference', { skip }, async () => assert.deepEqual(a
 
 test('a foreign change made during one of skepd’s own is repaired', { skip }, async () => {
   const { repaired } = dataPath
-  sh('nft insert rule inet skep sk_guard-forward accept')
+  sh('nft insert rule inet skep sk_filter-forward accept')
   await dataPath.setTables(tables())
   await eventually('the repair', () => dataPath.repaired > repaired)
   await dataPath.setTables(tables(11))

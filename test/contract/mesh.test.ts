@@ -357,7 +357,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
   })
 
   test('a source in the subnet of docker_gwbridge reaches the host only from where the host routes it', async () => {
-    // The counter comes after Skep's guard, and before the bed's own check of the reverse path.
+    // The counter comes after Skep's filter, and before the bed's own check of the reverse path.
     const counting = 'chain seen { type filter hook prerouting priority 0; udp dport 7002 counter; }'
     bed.run(2, 'nft -f -', `table inet seen {\n${counting}\n}\n`)
     const seen = () => Number(/packets (\d+)/.exec(bed.run(2, 'nft list table inet seen'))?.[1])

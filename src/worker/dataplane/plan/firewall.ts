@@ -39,12 +39,12 @@ export function gatewayFirewall(
         ...new Set(targets.flatMap((target) => target[ip])),
       ]),
     ),
-    nftChain('sk_guard-addresses', [
+    nftChain('sk_filter-addresses', [
       'type filter hook prerouting priority -310; policy accept;',
       `iifname "skg*" ${dropForgedSource}`,
       ...families.map(({ ip, meshSubnets }) => `${fromHost} ${ip} saddr { ${meshSubnets.join(', ')} } drop`),
     ]),
-    nftChain('sk_guard-forward', [
+    nftChain('sk_filter-forward', [
       'type filter hook forward priority 0; policy accept;',
       // While its route is missing, a packet for a task on another node would leave the host unencrypted.
       ...families.map(
@@ -61,7 +61,7 @@ export function gatewayFirewall(
       `${fromHost} reject`,
       'drop',
     ]),
-    nftChain('sk_guard-in', [
+    nftChain('sk_filter-in', [
       'type filter hook input priority -5; policy accept;',
       'ct state established,related accept',
       // Nothing listens here, so the kernel refuses connections to a port whose last container has just left.
@@ -76,7 +76,7 @@ export function gatewayFirewall(
 }
 
 export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] => [
-  nftChain('sk_guard-addresses', [
+  nftChain('sk_filter-addresses', [
     'type filter hook prerouting priority -310; policy accept;',
     // Drops packets from containers to loopback addresses. Docker 20.10 would forward them to ports published on
     // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
@@ -89,7 +89,7 @@ export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] =>
     `ip saddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,
     `ip daddr ${tunnelSubnet} iifname != { "skwg*", "lo" } drop`,
   ]),
-  nftChain('sk_guard-forward', [
+  nftChain('sk_filter-forward', [
     'type filter hook forward priority 0; policy accept;',
     `iifname != "${device}" oifname != "${device}" accept`,
     'ct state established,related accept',
@@ -102,7 +102,7 @@ export const hostFirewall = ({ device, subnets }: Gateway): readonly string[] =>
   ]),
 ]
 
-export const tunnelFirewall = nftChain('sk_guard-tunnel', [
+export const tunnelFirewall = nftChain('sk_filter-tunnel', [
   'type filter hook forward priority 0; policy accept;',
   'iifname "skwg*" drop',
   'oifname "skwg*" drop',

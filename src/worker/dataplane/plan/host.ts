@@ -100,7 +100,7 @@ const translationRules = memoize((gateway: Gateway): string =>
   [
     nftChain('sk_pre', [
       'type nat hook prerouting priority -105; policy accept;',
-      'jump sk_guard-loopback',
+      'jump sk_filter-loopback',
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
     nftChain('sk_out', [

@@ -28,7 +28,7 @@ const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopb
 export const loopbackRules = ({ device, subnets: [{ subnet, gateway }] }: Gateway): readonly string[] => [
   // Exempts incoming packets with a loopback address from DNAT. The kernel then drops them as martians.
   nftChain(
-    'sk_guard-loopback',
+    'sk_filter-loopback',
     ['daddr', 'saddr'].map((field) => `ip ${field} ${loopbackSubnet} accept`),
   ),
   nftChain('sk_loopback-out', [

@@ -33,9 +33,9 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   const between = betweenNodes(input, remote, usable)
   const { nftables, udpDestinations } = overlayRules(input, gateways, usable)
   const isForProxies = network.id === proxyNetwork.id
-  const guards = [
-    sourceGuard,
-    invalidGuard,
+  const filters = [
+    sourceFilter,
+    invalidFilter,
     isIpv6(input.underlay.address) && isSwitching(input.underlay.encryption) ? noRouteYet : noContainer,
     ...(isForProxies ? proxyNetworkRules([...input.endpoints.values()], input) : []),
   ]
@@ -69,7 +69,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     rules: [],
     nftables: [
       nftables,
-      ...guards,
+      ...filters,
       ...vxlanReceiverRules(overlayDevice, network, between.peers, input.underlay.encryption),
     ].join(''),
     udpDestinations,
@@ -85,14 +85,14 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
   }
 }
 
-const sourceGuard = nftChain('sk_guard-addresses', [
+const sourceFilter = nftChain('sk_filter-addresses', [
   // Run this chain before the one from `broadcastRules`, so that spoofed packets are dropped rather than broadcast.
   'type filter hook prerouting priority -460; policy accept;',
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])
 
 /** conntrack does not translate a packet that it finds invalid. The client would answer it with a reset. */
-const invalidGuard = nftChain('sk_drop-invalid', [
+const invalidFilter = nftChain('sk_drop-invalid', [
   'type filter hook forward priority 2; policy accept;',
   'meta l4proto tcp ct state invalid drop',
 ])

@@ -38,7 +38,7 @@ export function proxyNetworkRules(endpoints: readonly DataPathEndpoint[], peers:
       // Otherwise, a request to a host without power would wait a quarter of an hour for TCP to give up.
       'ip daddr @sk_lost meta l4proto tcp reject with tcp reset',
     ]),
-    nftChain('sk_guard-sites', [
+    nftChain('sk_filter-sites', [
       'type filter hook forward priority 0; policy accept;',
       'ct state established,related accept',
       'ip saddr . ip daddr @sk_reused drop',

@@ -69,8 +69,11 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
   ]
   return [
     ...tagMaps(nodes, nodeId, hasTunnels(encryption) || networks.some(({ encrypted }) => encrypted)),
-    nftChain('sk_guard-vxlan-forward', ['type filter hook forward priority -2; policy accept;', ...lowerTtl]),
-    nftChain('sk_guard-vxlan-out', [
+    nftChain('sk_filter-vxlan-forward', [
+      'type filter hook forward priority -2; policy accept;',
+      ...lowerTtl,
+    ]),
+    nftChain('sk_filter-vxlan-out', [
       'type filter hook postrouting priority 105; policy accept;',
       ...acceptPings('oifname'),
       `${isNotOurDevice} oifname "skwg*" drop`,
@@ -80,7 +83,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       // would mistake other nodes' VXLAN packets for replies, and deliver them to that container.
       `udp sport ${port} ct direction original ct status snat ct status & dnat == 0 drop`,
     ]),
-    nftChain('sk_guard-vxlan-in', [
+    nftChain('sk_filter-vxlan-in', [
       'type filter hook input priority -6; policy accept;',
       `udp dport ${port} goto sk_vxlan`,
       ...acceptPings('iifname'),
@@ -136,7 +139,7 @@ export function vxlanReceiverRules(
   const acceptsPlain = !encrypted && encryption !== 'on'
   return [
     peersSet(peers, acceptsPlain, encrypted || hasTunnels(encryption)),
-    nftChain('sk_guard-peers', [
+    nftChain('sk_filter-peers', [
       'type filter hook prerouting priority -470; policy accept;',
       `iifname "${device}" meta priority != @sk_peers drop`,
     ]),

@@ -39,7 +39,7 @@ export function describeIsolation(title: string, { withControl, ...options }: Is
     let bed: IsolationBed
     let scene: Scene
     /** All probes that were sent while the rules were complete. */
-    let guarded: readonly Probe[] = []
+    let filtered: readonly Probe[] = []
 
     before(async () => {
       bed = await IsolationBed.create({ ...options, orchestrator: 'skep' })
@@ -64,17 +64,17 @@ export function describeIsolation(title: string, { withControl, ...options }: Is
     }
 
     async function assertTable(part = scene): Promise<void> {
-      guarded = guarded.concat(await measure(part))
-      assert.deepEqual(moreOpen(measuredTable(guarded, 'any'), documented), [])
+      filtered = filtered.concat(await measure(part))
+      assert.deepEqual(moreOpen(measuredTable(filtered, 'any'), documented), [])
     }
 
     test('every cell of the isolation table is correct', async () => {
       await assertTable()
-      assert.deepEqual(new Set(guarded.map(cellOf)), new Set(documented.keys()))
+      assert.deepEqual(new Set(filtered.map(cellOf)), new Set(documented.keys()))
     })
 
     test('no container in an overlay network can forge its source', () => {
-      const forged = guarded.filter((probe) => probe.isForged && inOverlays.includes(probe.sender))
+      const forged = filtered.filter((probe) => probe.isForged && inOverlays.includes(probe.sender))
       assert.deepEqual([...new Set(forged.filter(hasArrived).map(cellOf))], [])
     })
 
@@ -122,7 +122,7 @@ export function describeIsolation(title: string, { withControl, ...options }: Is
       // Control case: with `accept_ra` and without the rule, the attack works. skepd is paused so that it repairs nothing.
       bed.daemons[0]?.signal('SIGSTOP')
       const open =
-        'echo 2 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra; nft flush chain inet skep sk_guard-in'
+        'echo 2 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra; nft flush chain inet skep sk_filter-in'
       await host.exec(...inGateway, 'sh', '-c', open)
       await advertise()
       assert.equal(isRouter(), true)
@@ -134,7 +134,7 @@ export function describeIsolation(title: string, { withControl, ...options }: Is
       )
       bed.daemons[0]?.signal('SIGCONT')
       await eventually('the repair', () =>
-        host.run(`${inGateway.join(' ')} nft list chain inet skep sk_guard-in`).includes('drop'),
+        host.run(`${inGateway.join(' ')} nft list chain inet skep sk_filter-in`).includes('drop'),
       )
     })
 
@@ -154,8 +154,8 @@ export function describeIsolation(title: string, { withControl, ...options }: Is
 
       test('as a control, the same probes arrive without the rules', async () => {
         await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
-        for (const host of bed.hosts.all) await removeGuards(host)
-        const probes = guarded.concat(await measure(scene))
+        for (const host of bed.hosts.all) await removeFilters(host)
+        const probes = filtered.concat(await measure(scene))
         const groups = [
           ...groupBy(
             probes,
@@ -207,8 +207,8 @@ export function describeIsolation(title: string, { withControl, ...options }: Is
 }
 
 /** Empties the chains that only refuse packets, on the host and in its overlay networks. */
-async function removeGuards(host: Host): Promise<void> {
-  const flush = `nft list table inet skep | sed -n 's/.*\\(chain\\) \\(sk_guard-.*\\) {/flush \\1 inet skep \\2/p' | nft -f -`
+async function removeFilters(host: Host): Promise<void> {
+  const flush = `nft list table inet skep | sed -n 's/.*\\(chain\\) \\(sk_filter-.*\\) {/flush \\1 inet skep \\2/p' | nft -f -`
   const script = `sh -c "$0"; for name in /run/netns/sk-???????????? /run/netns/sk-gateway; do nsenter --net="$name" sh -c "$0"; done`
   await host.exec('sh', '-ec', script, flush)
 }

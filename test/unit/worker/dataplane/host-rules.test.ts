@@ -186,7 +186,7 @@ test('a connection from another entry node reaches the local container, and its 
   assert.deepEqual(elements('sk_targets'), ['172.18.0.3 . tcp . 80'])
   assert.deepEqual(elements('sk_targets6'), [`fd18::3 . tcp . 80`])
   assert.ok(
-    rules('sk_guard-forward')?.includes(
+    rules('sk_filter-forward')?.includes(
       'iifname "skmesh" ct status dnat ip daddr . meta l4proto . th dport @sk_targets accept',
     ),
   )
@@ -201,8 +201,11 @@ test('a connection from another entry node reaches the local container, and its 
 
 test('loopback addresses from outside are not translated, and forwarded VXLAN packets get a low TTL', () => {
   const { rules } = hostOf()
-  assert.deepEqual(rules('sk_guard-loopback'), ['ip daddr 127.0.0.0/8 accept', 'ip saddr 127.0.0.0/8 accept'])
-  assert.deepEqual(rules('sk_guard-vxlan-forward'), [
+  assert.deepEqual(rules('sk_filter-loopback'), [
+    'ip daddr 127.0.0.0/8 accept',
+    'ip saddr 127.0.0.0/8 accept',
+  ])
+  assert.deepEqual(rules('sk_filter-vxlan-forward'), [
     'udp dport 4789 ip ttl > 32 ip ttl set 32',
     'udp dport 4789 ip6 hoplimit > 32 ip6 hoplimit set 32',
   ])
@@ -501,11 +504,11 @@ test('iptables accepts the traffic of the gateway network where Docker’s own r
 })
 
 test('the host drops a source in the gateway subnet only if no route leads back to its interface', () => {
-  const guards = hostOf()
-    .rules('sk_guard-addresses')
+  const filters = hostOf()
+    .rules('sk_filter-addresses')
     ?.filter((rule) => / saddr .*docker_gwbridge/.test(rule))
   assert.deepEqual(
-    guards?.map((rule) => rule.endsWith('} fib saddr . iif oif missing drop')),
+    filters?.map((rule) => rule.endsWith('} fib saddr . iif oif missing drop')),
     [true, true],
   )
 })

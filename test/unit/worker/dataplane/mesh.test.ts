@@ -278,7 +278,7 @@ test('a host without a gateway network gets only the rules between nodes', () =>
   const input = inputOf({ nodes: [node(1)], tasks: [] })
   const plan = planHost({ ...input, gateway: undefined, ports: [], held: new Map() })
   assert.deepEqual([plan.sysctls, plan.addresses, plan.routes], [{}, [], []])
-  assert.match(plan.nftables, /chain sk_guard-/)
+  assert.match(plan.nftables, /chain sk_filter-/)
   assert.match(JSON.stringify(plan.iptables), /skwg/)
 })
 

@@ -144,7 +144,7 @@ chain sk_post {
   ip saddr . ip daddr @sk_self snat ip to 10.0.2.1
   ip6 saddr . ip6 daddr @sk_self6 snat ip6 to fd00:2::1
 }
-chain sk_guard-addresses {
+chain sk_filter-addresses {
   type filter hook prerouting priority -460; policy accept;
   iifname != "vx0" fib saddr . iif oif missing drop
 }
@@ -162,7 +162,7 @@ set sk_peers {
   type classid
   elements = { none, 5b01:2 }
 }
-chain sk_guard-peers {
+chain sk_filter-peers {
   type filter hook prerouting priority -470; policy accept;
   iifname "vx0" meta priority != @sk_peers drop
 }

@@ -53,7 +53,7 @@ test('the cure for a narrow path counts the headers of the tunnel', () => {
 test('no cure sets an MTU that was not measured, or changes the table of Skep', () => {
   assert.equal(judge('gateway', { largestBytes: 64, end: left }).result, 'skip')
   assert.doesNotMatch(judge('node', { largestBytes: 64, end: left }).fix, /mtu/)
-  const own = { program: 'nft', table: 'inet skep', chain: 'sk_guard-in' } as const
+  const own = { program: 'nft', table: 'inet skep', chain: 'sk_filter-in' } as const
   assert.doesNotMatch(judge('host', { end: { ...left, rule: own } }).fix, /insert/)
 })
 
