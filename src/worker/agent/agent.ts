@@ -24,7 +24,7 @@ import type {
 import { overlapCall } from '../../wire/calls/overlap-call.js'
 import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
-import type { Inspector } from '../data/guard.js'
+import type { Inspector } from '../data/checker.js'
 import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
 import { watchEngine, type EngineWatchListener } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'

@@ -21,7 +21,7 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
-import { DataError, type DataGuard } from '../data/guard.js'
+import { DataError, type DataChecker } from '../data/checker.js'
 import { HealthTimer } from './health-timer.js'
 import { ListeningWatch } from './listening.js'
 import { failedState, isTransientState, isSameStep, nextStep, type Step } from './next-step.js'
@@ -47,8 +47,8 @@ export interface TaskManagerHost {
    * @throws any error of the executor. The task is then rejected.
    */
   controller(task: AssignedTask): Controller
-  /** Returns a guard for the task's local data, if it has any. */
-  dataGuard?(task: AssignedTask): DataGuard | undefined
+  /** Returns a checker for the task's local data, if it has any. */
+  createDataChecker?(task: AssignedTask): DataChecker | undefined
   /** Stores and reports the task's status. `isTransient` means that another status normally follows shortly. */
   onStatus(taskId: string, status: TaskReport, isTransient: boolean): void
   /**
@@ -96,7 +96,7 @@ export class TaskManager {
   readonly #attachment = new Condition()
   readonly #listening: ListeningWatch
   readonly #health: HealthTimer
-  #data: DataGuard | undefined
+  #data: DataChecker | undefined
   /** True if the container predates this skepd process, and `#reportIsolation` has not yet checked its networking. */
   #isAdopted: boolean
   #running: Promise<void> | undefined
@@ -294,7 +294,7 @@ export class TaskManager {
   async #once(): Promise<void> {
     // Reuses the `AbortController` until it is aborted, because creating one costs more than many of the steps do.
     if (this.#abort.signal.aborted) this.#abort = new AbortController()
-    this.#data ??= this.#host.dataGuard?.(this.#task)
+    this.#data ??= this.#host.createDataChecker?.(this.#task)
     this.#step = this.#nextStep()
     const hasEnded = this.#status.state > TaskState.Running
     if (this.#isUpdated) {
@@ -346,7 +346,7 @@ export class TaskManager {
       if (this.#data !== undefined) {
         if (step.action === 'start' || step.action === 'shutdown')
           await this.#host.gate?.pass(this.#task, step.action, signal)
-        await this.#guardData(this.#data, step, signal)
+        await this.#checkData(this.#data, step, signal)
       }
       if (step.action === 'shutdown' && this.#task.origin?.fromCompose)
         this.#lastMemoryBytes ??= (await this.measure())?.memoryBytes
@@ -404,12 +404,12 @@ export class TaskManager {
    * Checks the task's local data before the container is created, and again before it starts. Then reports which mounts
    * are on this node's disks, which ties the task's slot to this node.
    */
-  async #guardData(guard: DataGuard, { action }: Act, signal: AbortSignal): Promise<void> {
+  async #checkData(checker: DataChecker, { action }: Act, signal: AbortSignal): Promise<void> {
     if (action === 'shutdown') return
     const { state, message, data, container } = this.#status
     if (action === 'prepare') {
       const mustCheck = this.#task.data?.expected !== undefined && (await this.#container()) === undefined
-      if (mustCheck) await guard.checkBeforePrepare(signal)
+      if (mustCheck) await checker.checkBeforePrepare(signal)
       if (this.#status.data?.fault !== undefined) this.#record({ state, message })
       return
     }
@@ -418,9 +418,9 @@ export class TaskManager {
         state,
         message,
         ...(container && { container }),
-        data: await guard.checkBeforeStart(signal),
+        data: await checker.checkBeforeStart(signal),
       })
-    guard.watch({
+    checker.watch({
       status: () => this.#status,
       isRunning: async () => ((await this.#controller?.containerStatus())?.pid ?? 0) > 0,
       report: (data) => this.#amend({ data }, this.#status.timestampMs),

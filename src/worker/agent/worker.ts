@@ -20,7 +20,7 @@ import { isProxy } from '../../model/services/sites.js'
 import { isLive } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { AssignmentsMessage } from '../../wire/index.js'
-import { DataError, DataGuard, type Inspector } from '../data/guard.js'
+import { DataError, DataChecker, type Inspector } from '../data/checker.js'
 import { DependencyStore } from './dependency-store.js'
 import type { WorkerPart } from './part.js'
 import type { TaskStorage } from './task-database.js'
@@ -220,7 +220,7 @@ export class Worker implements TaskManagerHost {
       isRehearsal: true,
     })
     try {
-      await this.dataGuard(task)?.checkWriters(signal)
+      await this.createDataChecker(task)?.checkWriters(signal)
       // The leader sends a built image by itself only for the tasks in its store.
       const built = localDigestOfTask(task)
       if (built !== undefined && (await requestImage?.(built, signal)) !== true)
@@ -238,10 +238,10 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  dataGuard(task: AssignedTask): DataGuard | undefined {
+  createDataChecker(task: AssignedTask): DataChecker | undefined {
     if (this.#inspector === undefined || !hasLocalMounts(task)) return undefined
     const hasEnded = (id: string) => (this.#managers.get(id)?.status.state ?? 0) > TaskState.Running
-    return new DataGuard(this.#env, this.#inspector, this.#node, task, hasEnded)
+    return new DataChecker(this.#env, this.#inspector, this.#node, task, hasEnded)
   }
 
   /**

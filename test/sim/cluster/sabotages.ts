@@ -415,7 +415,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'dispatcher', at: 'manager/dispatcher/networks/rows endpointRow(arguments[0])', scene: published },
   { loop: 'deployments', at: 'manager/deployments/verdict judgeDeployment(deployment)', scene: judged },
   { loop: 'status', at: 'manager/problems/services serviceProblems(service)', scene: plain },
-  { loop: 'agent', at: 'worker/agent/worker dataGuard(task)', scene: global },
+  { loop: 'agent', at: 'worker/agent/worker createDataChecker(task)', scene: global },
   { loop: 'agent', at: 'worker/agent/task-manager remove(this.task)', scene: scaledDown },
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
   {

@@ -91,8 +91,8 @@ function randomService(pick: Choose, nodes: number) {
       RestartPolicy: { Delay: pick([500, 3000]) * ms },
     },
   })
-  const guardsData = volume.includes('Slot') && config.Order === 'stop-first'
-  return { spec, most, isGlobal, guardsData, report: volume === '' ? {} : { localMounts: [0] } }
+  const protectsData = volume.includes('Slot') && config.Order === 'stop-first'
+  return { spec, most, isGlobal, protectsData, report: volume === '' ? {} : { localMounts: [0] } }
 }
 
 /**
@@ -113,8 +113,8 @@ export async function runReleases(
   const historyLimit = pick([0, 1, 5, 5, 5])
   await h.cluster(historyLimit)
   const nodes = await h.addNodes(pick([1, 3, 3]))
-  const { spec, most, isGlobal, guardsData, report } = randomService(pick, nodes.length)
-  oracle.guardsData = guardsData
+  const { spec, most, isGlobal, protectsData, report } = randomService(pick, nodes.length)
+  oracle.protectsData = protectsData
   h.behaviours.set('app:1', report)
   const id = await h.createService(spec)
 

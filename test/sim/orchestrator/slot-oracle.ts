@@ -24,7 +24,7 @@ export class SlotOracle {
   /** The highest tag that a rollback has given up. Older programs may run on its data. */
   #undoneTag = 0
   /** Set if each slot has its own data, and stops its old task first. */
-  guardsData = false
+  protectsData = false
 
   readonly loop: LoopFactory = ({ store: { view } }) => ({
     name: 'oracle',
@@ -72,7 +72,7 @@ export class SlotOracle {
 
   #checkData(task: Task): void {
     const [tag, dataTag = 0] = [tagOf(imageOf(task)), this.#dataTags.get(slotOf(task))]
-    if (this.guardsData && tag < dataTag && dataTag > this.#undoneTag)
+    if (this.protectsData && tag < dataTag && dataTag > this.#undoneTag)
       this.violations.push(`${imageOf(task)} runs on the data of release ${dataTag} in slot ${slotOf(task)}`)
     this.#dataTags.set(slotOf(task), tag)
   }

@@ -55,7 +55,7 @@ const fingerprintMs = 5000
 const longestInitMs = 3600_000
 
 /** Keeps one task from starting on the wrong data, and renews the data's markers while it runs. See DESIGN.md. */
-export class DataGuard {
+export class DataChecker {
   readonly #env: Env
   readonly #inspector: Inspector
   readonly #node: Dependencies['node']
@@ -150,7 +150,8 @@ export class DataGuard {
   }
 
   /**
-   * Renews the markers from time to time, and looks for other writers and changed files, until `stop`. Call it again after `update`.
+   * Renews the markers from time to time, and looks for other writers and changed files, until `stop`. Call it again
+   * after `update`.
    * @param task.isRunning must ask the engine: after a restore from a snapshot, the stored status still says RUNNING.
    */
   watch(task: {
@@ -380,7 +381,8 @@ export class DataGuard {
   async #markersAfterFailure(status: TaskReport, known: Markers): Promise<Markers> {
     const { state, portWait, failure, timestampMs } = status
     const isStarting = state < TaskState.Running || portWait?.kind === 'starting'
-    // Init scripts may outlast the wait for a port or a health check. But a database may also serve for days after that.
+    // Init scripts may outlast the wait for a port or a health check. But a database may also serve for days after
+    // that.
     const isOverdue = portWait?.kind === 'timed-out' || failure === 'unhealthy'
     const mayRunScripts = isOverdue ? this.#env.nowMs() - timestampMs < longestInitMs : isStarting
     if (!mayRunScripts) return this.#lastMarkers(known)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import type { TaskStatus } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
-import { DataGuard, type Inspector } from '../../../../src/worker/data/guard.js'
+import { DataChecker, type Inspector } from '../../../../src/worker/data/checker.js'
 import { TaskManager } from '../../../../src/worker/agent/task-manager.js'
 import type { AssignedTask } from '../../../../src/worker/executor/interface.js'
 import type { InspectedData } from '../../../../src/worker/data/inspector.js'
@@ -61,7 +61,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
     {
       controller: (assigned) =>
         executor.controller(assigned, { secret: () => undefined, config: () => undefined, node }),
-      dataGuard: (assigned) => new DataGuard(env, inspector, node, assigned, () => false),
+      createDataChecker: (assigned) => new DataChecker(env, inspector, node, assigned, () => false),
       onStatus: (_id, reported, isTransient) => isTransient || stored.push(reported),
       whenReady: () => Promise.resolve(),
     },
@@ -368,8 +368,8 @@ test('a database that has served for a day with a broken health check has no fai
       failure: 'unhealthy',
       data: { localMounts: [1], markers: [{ index: 1, marker: recorded, init: 'begun' }] },
     }
-    const guard = new DataGuard(env, inspector, node, task, () => false)
-    const { markers } = await guard.finish(status, { hasFailed: true })
+    const checker = new DataChecker(env, inspector, node, task, () => false)
+    const { markers } = await checker.finish(status, { hasFailed: true })
     assert.equal(markers?.[0]?.init, init)
   }
 })
@@ -416,7 +416,7 @@ test('a running task reports a change once, and another process still knows the 
   const { env, disk, inspector, task, manager, stored } = setUp(right, withNewImage)
   await runFor(env, 1000)
   const status = stored.at(-1) ?? assert.fail()
-  const afterRestart = await new DataGuard(env, inspector, node, task, () => false).finish(status)
+  const afterRestart = await new DataChecker(env, inspector, node, task, () => false).finish(status)
   assert.equal(afterRestart.files?.[0]?.state, 'unchanged')
   disk.fingerprint = () => Promise.resolve('after')
   await runFor(env, 5000)
