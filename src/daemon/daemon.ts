@@ -32,7 +32,7 @@ import { translatorProgram } from '../deploy/program.js'
 import type { DaemonFeature } from './feature.js'
 import type { Metrics } from './metrics/index.js'
 import type { Callers } from '../routes/access/access-check.js'
-import { BrowserGuard } from '../routes/http/browsers.js'
+import { BrowserPolicy } from '../routes/http/browsers.js'
 import { banner, formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
 import { createDoctor } from './doctor.js'
@@ -316,7 +316,7 @@ async function start(
   const callers: Callers = new WeakMap()
   const userPort = new UserPort(env, (socket, caller) => listeners.serve(socket, caller))
   const isCertified = (name: string) => config.browsers.isCertified(name) || userPort.isCertified(name)
-  const guard = new BrowserGuard({ ...config.browsers, isCertified })
+  const browserPolicy = new BrowserPolicy({ ...config.browsers, isCertified })
   const backend = {
     swarm: node,
     engine,
@@ -335,7 +335,7 @@ async function start(
     userPortProblem: () => userPort.problem,
   }
   const app = createApp(env, backend, {
-    guard,
+    browserPolicy,
     callers,
     featureRoutes: await loadAll(features.map(({ routes }) => routes)),
     // The dashboard's files are in `ui/`, next to the bundled program.
@@ -346,7 +346,7 @@ async function start(
   cleanup.add('the API', () => app.close())
   await Promise.all([node.start(), app.ready()])
 
-  const listeners: Listeners = new Listeners(env.log, app.server, guard, { ...config, callers })
+  const listeners: Listeners = new Listeners(env.log, app.server, browserPolicy, { ...config, callers })
   cleanup.add('the listeners', () => listeners.close())
   cleanup.add('the port for users', serveUsers(env, node, config.hostname, userPort))
   if (config.metrics !== undefined && metrics !== undefined) {
@@ -354,7 +354,7 @@ async function start(
       metrics.text(env, backend, () => prepared.spawned?.metrics() ?? Promise.resolve(undefined))
     const page = { contentType: metrics.contentType, text }
     const rules = { ...config.browsers, acceptsPrivateNames: !isLoopback(config.metrics.host) }
-    const served = await serveMetrics(env, config.metrics, new BrowserGuard(rules), page)
+    const served = await serveMetrics(env, config.metrics, new BrowserPolicy(rules), page)
     cleanup.add('the metrics', served.close)
     env.log.info({ port: served.port }, 'serving metrics')
   }
@@ -368,7 +368,7 @@ async function start(
         const [serveTasks] = await loadAll(features.map(({ taskSocket }) => taskSocket))
         if (serveTasks === undefined) throw new Error('this build of skepd has no discovery')
         const close = await serveTasks(env, node, path, (socket, task) => {
-          guard.trust(socket)
+          browserPolicy.trust(socket)
           listeners.serve(socket, task)
         })
         cleanup.add('the discovery socket', close)

@@ -11,12 +11,12 @@ import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import { localCallerName, loginCallerName } from '../model/access/access.js'
 import type { ConnectionCaller, Callers } from '../routes/access/access-check.js'
-import type { BrowserGuard } from '../routes/http/browsers.js'
 import { createPeerUidLookup, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
 import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
 import { OptionError } from './options.js'
+import type { BrowserPolicy } from '../routes/http/browsers.js'
 
 type ListenerOptions = Partial<Pick<DaemonConfig, 'tls' | 'socketGroup' | 'allowsInsecureTcp'>> & {
   readonly callers?: Callers
@@ -32,16 +32,16 @@ const noLoginUid = '4294967295'
 export class Listeners {
   readonly #log: Logger
   readonly #http: HttpServer
-  readonly #guard: BrowserGuard
+  readonly #browserPolicy: BrowserPolicy
   readonly #options: ListenerOptions
   readonly #servers: Server[] = []
   readonly #sockets = new Set<Socket>()
   readonly #unauthenticated = anonymousCounter(systemFiles)
 
-  constructor(log: Logger, http: HttpServer, guard: BrowserGuard, options: ListenerOptions) {
+  constructor(log: Logger, http: HttpServer, browserPolicy: BrowserPolicy, options: ListenerOptions) {
     this.#log = log
     this.#http = http
-    this.#guard = guard
+    this.#browserPolicy = browserPolicy
     this.#options = options
     // Node.js enforces request timeouts only after the `listening` event, and this HTTP server never listens itself.
     http.emit('listening')
@@ -98,7 +98,7 @@ export class Listeners {
     // For a unix socket, `address()` returns its path, or null if the socket was passed in by systemd.
     if (bound === null || typeof bound === 'string')
       return (socket) => {
-        this.#guard.trust(socket)
+        this.#browserPolicy.trust(socket)
         // The user IDs of a container say nothing about the host's logins.
         const login = socketName === 'container' ? undefined : peerLogin(socket)
         this.serve(socket, {

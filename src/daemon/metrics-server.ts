@@ -4,7 +4,7 @@ import { limitRequests } from '../env/http-limits.js'
 import { errorText } from '../model/errors.js'
 import { systemFiles } from '../env/system-files.js'
 import { anonymousCounter } from '../node/cluster-port/connection-limits.js'
-import type { BrowserGuard } from '../routes/http/browsers.js'
+import type { BrowserPolicy } from '../routes/http/browsers.js'
 import type { TcpAddress } from './config.js'
 import { OptionError } from './options.js'
 
@@ -16,14 +16,15 @@ interface Page {
 
 /**
  * Serves `GET /metrics` over plain HTTP, as dockerd does.
- * @param guard blocks requests from web pages, which could otherwise read service and node names from the metrics.
+ * @param browserPolicy blocks requests from web pages, which could otherwise read service and node names from the
+ * metrics.
  * @returns the bound port, and a function that closes the server.
  * @throws {OptionError} if the address cannot be bound.
  */
 export async function serveMetrics(
   env: Env,
   { host, port }: TcpAddress,
-  guard: BrowserGuard,
+  browserPolicy: BrowserPolicy,
   page: Page,
 ): Promise<{ readonly port: number; readonly close: () => void }> {
   // Concurrent scrapes share one result, so a flood of unauthenticated requests cannot multiply the work.
@@ -31,7 +32,7 @@ export async function serveMetrics(
   const text = () => (collecting ??= page.text().finally(() => (collecting = undefined)))
   const server = createServer((request, response) => {
     try {
-      guard.check(request, false)
+      browserPolicy.check(request, false)
     } catch (error) {
       response.writeHead(403, { 'Content-Type': 'text/plain' }).end(`${errorText(error)}\n`)
       return

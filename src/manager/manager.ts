@@ -1,7 +1,7 @@
 import { overlapCall } from '../wire/calls/overlap-call.js'
 import type { VolumeRemoval } from '../wire/calls/volume-calls.js'
 import { allocatorLoop } from './allocator/allocator.js'
-import { AccessControl, guardedControl } from './access/index.js'
+import { AccessControl, authorizingControl } from './access/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from './control/index.js'
 import { Attachments } from './control/attachments.js'
@@ -169,7 +169,7 @@ export class Manager implements ManagerContext {
         parts: this.parts,
       }
       const control = caller
-        ? guardedControl(env, store, context, caller)
+        ? authorizingControl(env, store, context, caller)
         : createControl(env, store, context)
       return gatedControl(control, store.view)
     }

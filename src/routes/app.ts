@@ -12,7 +12,7 @@ import type { RouteContext, Routes } from './context.js'
 import { docsRoutes } from './docs/index.js'
 import { schemaController } from './serve.js'
 import { EventHub } from './event-hub.js'
-import type { BrowserGuard } from './http/browsers.js'
+import type { BrowserPolicy } from './http/browsers.js'
 import { sendError } from './http/errors.js'
 import { parseQuery } from './http/query.js'
 import { maxApiVersion, splitVersion } from './http/versions.js'
@@ -30,7 +30,7 @@ export interface AppOptions {
   /** Size limit for request bodies that Skep reads itself. Bodies passed through to the engine have no limit. */
   readonly bodyLimitBytes?: number
   /** Rejects requests from untrusted web pages. If omitted, every client may use the API. */
-  readonly guard?: BrowserGuard
+  readonly browserPolicy?: BrowserPolicy
   /** The caller of each connection. If omitted, every client is an administrator. */
   readonly callers?: Callers
   /** If omitted, the dashboard is disabled. */
@@ -91,7 +91,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   const execs = new LocalExecs(backend.engine)
   const connectAs: RouteContext['connectAs'] = (access) => {
     const [near, far] = connectionPair(() => new Error('the connection was cut off'))
-    options.guard?.trust(far)
+    options.browserPolicy?.trust(far)
     accessCheck.delegate(access, far)
     app.server.emit('connection', far)
     return near
@@ -103,7 +103,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     remote,
     execs,
     webSockets,
-    guard: options.guard,
+    browserPolicy: options.browserPolicy,
   })
   limitRequests(app.server, { allowHalfOpen: true })
 
@@ -117,7 +117,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     request.apiVersion = versions.get(request.raw) ?? maxApiVersion
     request.definition = request.routeOptions.config.definition ?? undefinedRoute
     request.response = reply.raw
-    options.guard?.check(request.raw, false)
+    options.browserPolicy?.check(request.raw, false)
     const admit = (access: FastifyRequest['access']) => {
       request.access = access
       done()

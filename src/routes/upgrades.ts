@@ -5,7 +5,7 @@ import { errorText } from '../model/errors.js'
 import { ordinaryRequest, refusedUpgrade } from '../client/upgrade-request.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import type { AccessCheck } from './access/access-check.js'
-import type { BrowserGuard } from './http/browsers.js'
+import type { BrowserPolicy } from './http/browsers.js'
 import { checkVersionRange, splitVersion } from './http/versions.js'
 import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
@@ -29,7 +29,7 @@ interface UpgradeContext {
   readonly remote: RemoteContainers
   readonly execs: LocalExecs
   readonly webSockets: WebSockets
-  readonly guard: BrowserGuard | undefined
+  readonly browserPolicy: BrowserPolicy | undefined
 }
 
 /**
@@ -44,7 +44,7 @@ export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext
     // because one connection can request many upgrades.
     socket.off('error', onError).on('error', onError)
     try {
-      context.guard?.check(request, true)
+      context.browserPolicy?.check(request, true)
       context.accessCheck.mustAllowUpgrades(request)
     } catch (error) {
       socket.end(refusedUpgrade('403 Forbidden', errorText(error)))

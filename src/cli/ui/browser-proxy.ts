@@ -5,7 +5,7 @@ import { getSocket } from '../../env/paced-socket.js'
 import { refusedUpgrade } from '../../client/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { ConnectionCounter } from '../../node/cluster-port/connection-limits.js'
-import { BrowserGuard, pageHeaders } from '../../routes/http/browsers.js'
+import { BrowserPolicy, pageHeaders } from '../../routes/http/browsers.js'
 import { httpStatus } from '../../routes/http/errors.js'
 import type { DashboardFiles } from './dashboard-files.js'
 import { enterPage, enterPath, enterScript, enterScriptPath, sessionName } from './enter-page.js'
@@ -40,7 +40,7 @@ export const newSecret = (): string => randomBytes(32).toString('base64url')
 export class BrowserProxy {
   readonly #options: BrowserProxyOptions
   readonly #session = newSecret()
-  readonly #guard = new BrowserGuard({
+  readonly #browserPolicy = new BrowserPolicy({
     hosts: [],
     isCertified: () => false,
     acceptsPrivateNames: false,
@@ -66,7 +66,7 @@ export class BrowserProxy {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    this.#guard.check(request, false)
+    this.#browserPolicy.check(request, false)
     const { method, url = '' } = request
     if (method === 'POST' && url === enterPath) send(response, 200, 'text/plain', await this.#enter(request))
     else if (url === enterScriptPath) send(response, 200, 'text/javascript', enterScript)
@@ -85,7 +85,7 @@ export class BrowserProxy {
 
   /** A page cannot set headers on a WebSocket, so it sends the secret as a second subprotocol, after `sessionName`. */
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
-    this.#guard.check(request, true)
+    this.#browserPolicy.check(request, true)
     const [, secret] = (request.headers['sec-websocket-protocol'] ?? '').split(',')
     await this.#admit(request, secret?.trim())
     request.headers['sec-websocket-protocol'] = sessionName

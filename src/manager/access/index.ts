@@ -16,7 +16,7 @@ import { describeWrite } from './describe.js'
 import { confineRequest } from './requests.js'
 import { getUserVisibility, restrictedView, seesName, seesEvent } from './restricted-view.js'
 
-export { guardedControl } from './guard.js'
+export { authorizingControl } from './authorize.js'
 
 /** The rights of a viewer or deployer. */
 export interface Restriction {
@@ -46,7 +46,7 @@ export class AccessControl {
     skipped: 0,
   }))
 
-  /** @param controlAs returns a `Control` that sends a caller's writes to the leader's `guardedControl`. */
+  /** @param controlAs returns a `Control` that sends a caller's writes to the leader's `authorizingControl`. */
   constructor(env: Env, view: View, controlAs: (caller: ApiCaller) => Control) {
     this.#env = env
     this.#view = view

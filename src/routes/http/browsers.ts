@@ -33,7 +33,7 @@ const safeMethods = ['GET', 'HEAD', 'OPTIONS']
  * It also checks the `Host` header: an attacker's domain can resolve to 127.0.0.1 (DNS rebinding), and the browser then
  * treats the API as part of the attacker's site. Behaviour: Go net/http.CrossOriginProtection.
  */
-export class BrowserGuard {
+export class BrowserPolicy {
   readonly #rules: BrowserRules
   readonly #trusted = new WeakSet<Duplex>()
 

@@ -8,12 +8,12 @@ import { createRootCa } from '../../../src/ca/issue.js'
 import type { TlsFiles } from '../../../src/daemon/config.js'
 import { Listeners } from '../../../src/daemon/listeners.js'
 import { readBody } from '../../../src/routes/http/body.js'
-import { BrowserGuard } from '../../../src/routes/http/browsers.js'
+import { BrowserPolicy } from '../../../src/routes/http/browsers.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 
-const guard = new BrowserGuard({
+const browserPolicy = new BrowserPolicy({
   hosts: [],
   isCertified: () => false,
   acceptsPrivateNames: false,
@@ -22,7 +22,7 @@ const guard = new BrowserGuard({
 
 /** Opens an API listener for `http`, and returns its address. */
 async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ port: number; host: string }> {
-  const listeners = new Listeners(silentLog, http, guard, { tls })
+  const listeners = new Listeners(silentLog, http, browserPolicy, { tls })
   t.after(() => {
     listeners.close()
     http.close()
@@ -45,7 +45,7 @@ async function responseTo(t: TestContext, http: Server, text: string, tls?: TlsF
 test('a stop also ends the connections that other servers have passed on', (t) => {
   const http = createServer()
   t.after(() => http.close())
-  const listeners = new Listeners(silentLog, http, guard, {})
+  const listeners = new Listeners(silentLog, http, browserPolicy, {})
   const socket = new Socket()
   listeners.serve(socket, { name: 'local', from: 'the discovery socket' })
   listeners.close()

@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo } from 'node:net'
 import { describe, test, type TestContext } from 'node:test'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
-import { BrowserGuard, type BrowserRules } from '../../../src/routes/http/browsers.js'
+import { BrowserPolicy, type BrowserRules } from '../../../src/routes/http/browsers.js'
 import { testApp } from './fake-backend.js'
 
 const rules: BrowserRules = {
@@ -18,7 +18,7 @@ const loopback = '127.0.0.1:2375'
 type Headers = Readonly<Record<string, string>>
 
 function outcomeOf(changed: Partial<BrowserRules> = {}) {
-  const { app } = testApp(undefined, { guard: new BrowserGuard({ ...rules, ...changed }) })
+  const { app } = testApp(undefined, { browserPolicy: new BrowserPolicy({ ...rules, ...changed }) })
   return async (method: 'GET' | 'POST', url: string, headers: Headers): Promise<string> => {
     const { statusCode, body } = await app.inject({ method, url, headers: { host: loopback, ...headers } })
     return statusCode === 403 ? body : 'served'
@@ -101,11 +101,11 @@ describe('a web page', () => {
 })
 
 async function upgradeTo(t: TestContext, isTrusted: boolean) {
-  const guard = new BrowserGuard(rules)
-  const { app, engine } = testApp(systemEnv(silentLog), { guard })
+  const browserPolicy = new BrowserPolicy(rules)
+  const { app, engine } = testApp(systemEnv(silentLog), { browserPolicy })
   await app.ready()
   const server = createServer((socket) => {
-    if (isTrusted) guard.trust(socket)
+    if (isTrusted) browserPolicy.trust(socket)
     app.server.emit('connection', socket)
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')

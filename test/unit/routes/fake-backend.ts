@@ -6,7 +6,7 @@ import { withSystemIo } from '../../../src/env/system-io.js'
 import type { ManagerPart } from '../../../src/manager/part.js'
 import { createApp, type AppOptions } from '../../../src/routes/app.js'
 import type { Control } from '../../../src/manager/control/interface.js'
-import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
+import { AccessControl, authorizingControl } from '../../../src/manager/access/index.js'
 import { createControl } from '../../../src/manager/control/control.js'
 import type { Routes } from '../../../src/routes/context.js'
 import type { NetworkDiffResponse } from '../../../src/routes/schema/types.js'
@@ -223,7 +223,7 @@ export function testApp(
         : undefined,
     rootRotationInProgress: false,
     tlsInfo,
-    access: new AccessControl(env, store.view, (caller) => guardedControl(env, store, { parts }, caller)),
+    access: new AccessControl(env, store.view, (caller) => authorizingControl(env, store, { parts }, caller)),
     parts,
     logs: (selector, options, signal) => swarm.logMessages(selector, options, signal),
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AccessControl, guardedControl } from '../../../src/manager/access/index.js'
+import { AccessControl, authorizingControl } from '../../../src/manager/access/index.js'
 import { buildControl } from '../../../src/manager/forwarding-control.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
@@ -61,7 +61,7 @@ test("a plan does not confirm a guess at another stack's names", async (t) => {
 
 test("a viewer's stack must not overlap with another, whose volumes and events it would see", async (t) => {
   const { env, store } = await userApp(t, 'view')
-  const admin = guardedControl(env, store, {}, root)
+  const admin = authorizingControl(env, store, {}, root)
   const spec = shopService('shop_eu_db', { Labels: { [stackLabel]: 'shop_eu' } })
   await assert.rejects(admin.createService({ spec }), /shop_eu and shop could have/)
 })

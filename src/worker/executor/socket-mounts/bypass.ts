@@ -10,14 +10,14 @@ export function resolveLinks(path: string): Promise<string> {
 /**
  * Finds a host path that, if mounted, could give a container full access to the engine's or skepd's API. It is unsafe
  * if it contains, or is inside, a protected path. Any socket is unsafe too, because we cannot tell what listens on it.
- * @param guarded the paths to protect: this node's API sockets and data root. Well-known directories such as
+ * @param protectedPaths the paths to protect: this node's API sockets and data root. Well-known directories such as
  * `/run/docker` are always protected.
  */
 export async function findBypass(
   paths: readonly string[],
-  guarded: readonly string[],
+  protectedPaths: readonly string[],
 ): Promise<string | undefined> {
-  const lineages = await Promise.all([...guarded, ...controlFolders].map(identifyPathAndParents))
+  const lineages = await Promise.all([...protectedPaths, ...controlFolders].map(identifyPathAndParents))
   for (const path of paths) {
     const own = await identifyPathAndParents(path)
     const overlaps = lineages.some((other) => other.includes(own[0]) || own.includes(other[0]))

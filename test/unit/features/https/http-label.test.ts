@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpsOnManager } from '../../../../src/features/https/manager/index.js'
-import { guardedControl } from '../../../../src/manager/access/index.js'
+import { authorizingControl } from '../../../../src/manager/access/index.js'
 import { siteProblems } from '../../../../src/features/https/manager/problems.js'
 import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { planFailure } from '../../../../src/manager/orchestrator/update/failure.js'
@@ -205,7 +205,7 @@ test('a deployer needs a grant for each name in its routes and in its certificat
     })
     tx.create('stacks', { id: 'shop', grants: ['host=a.test'], images: [] })
   })
-  const ci = guardedControl(f.env, f.store, {}, { name: 'ci', from: '', fingerprint: 'key' })
+  const ci = authorizingControl(f.env, f.store, {}, { name: 'ci', from: '', fingerprint: 'key' })
   const create = (routes: string, tls?: string) => ci.createService({ spec: site('shop_web', routes, tls) })
   await assert.rejects(ci.createNetwork({ spec: { Name: proxyNetwork.name, Labels } }), {
     code: 'PermissionDenied',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { mustAllowSpec, type SpecKind } from '../../../../src/manager/deployer-rules/admission.js'
-import { guardedControl } from '../../../../src/manager/access/index.js'
+import { authorizingControl } from '../../../../src/manager/access/index.js'
 import { type Refusal } from '../../../../src/model/access/access.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import type { User } from '../../../../src/model/objects.js'
@@ -35,8 +35,8 @@ const networks = [
 /** A swarm with the stacks `shop` and `zebra`. The user `ci` deploys `shop`. The ID of an object is `id-NAME`. */
 export class Shop extends Fixture {
   /** The leader's `Control` for `ci`, without the checks of the manager that receives a request. */
-  readonly ci = guardedControl(this.env, this.store, {}, caller)
-  readonly admin = guardedControl(this.env, this.store, {}, { name: 'local', from: '' })
+  readonly ci = authorizingControl(this.env, this.store, {}, caller)
+  readonly admin = authorizingControl(this.env, this.store, {}, { name: 'local', from: '' })
 
   static async open(...grants: string[]): Promise<Shop> {
     const shop = new Shop()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { guardedControl } from '../../../../src/manager/access/index.js'
+import { authorizingControl } from '../../../../src/manager/access/index.js'
 import { allocatorLoop } from '../../../../src/manager/allocator/allocator.js'
 import type { ControlPart } from '../../../../src/manager/control/context.js'
 import { createControl } from '../../../../src/manager/control/index.js'
@@ -67,7 +67,8 @@ export async function openStack(
   for (const [image, behaviour] of Object.entries(behaviours)) h.behaviours.set(image, behaviour)
   await h.addNodes(1)
   let caller: ApiCaller | undefined
-  const control = () => (caller ? guardedControl(h.env, h.store, {}, caller) : createControl(h.env, h.store))
+  const control = () =>
+    caller ? authorizingControl(h.env, h.store, {}, caller) : createControl(h.env, h.store)
   const written = async <T>(write: Promise<T>) => (await Promise.all([write, h.run(5)]))[0]
   await written(control().createNetwork({ spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } }))
   const named = (name: string) => h.store.view.services.by('name', name)[0] ?? assert.fail(name)

@@ -18,10 +18,10 @@ test('a node finds the paths that lead to its API, whatever their names', async 
   symlinkSync(at('data'), at('to-data'))
   symlinkSync('/', at('to-root'))
   linkSync(at('run/engine.sock'), at('hard'))
-  const guarded = [at('to-run/engine.sock'), at('data'), at('later/skepd.sock')]
+  const protectedPaths = [at('to-run/engine.sock'), at('data'), at('later/skepd.sock')]
 
   const harmless = ['srv', 'srv/missing', 'run/other', 'data-2'].map(at)
-  assert.equal(await findBypass(harmless, guarded), undefined)
+  assert.equal(await findBypass(harmless, protectedPaths), undefined)
   const bypasses = [
     '',
     'run',
@@ -33,6 +33,7 @@ test('a node finds the paths that lead to its API, whatever their names', async 
     'later',
     'srv/../srv',
   ]
-  for (const path of bypasses.map(at)) assert.equal(await findBypass([...harmless, path], guarded), path)
+  for (const path of bypasses.map(at))
+    assert.equal(await findBypass([...harmless, path], protectedPaths), path)
   assert.equal(await findBypass([at('hard')], []), at('hard'), 'a socket that this node does not know')
 })

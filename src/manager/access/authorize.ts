@@ -25,7 +25,7 @@ interface CommonArgs {
  * Returns the leader's `Control` for one caller. Each transaction looks the user up, runs the write, checks what it has
  * changed, and adds the audit record. So a write and its record commit together or not at all.
  */
-export function guardedControl(
+export function authorizingControl(
   env: Env,
   store: Pick<Store, 'view' | 'update'>,
   options: ControlOptions,
