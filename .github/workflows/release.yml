@@ -43,7 +43,7 @@ jobs:
           - https/https
           - https/faults
           - https/real-sites
-          - https/site-guards
+          - https/access-rules
           - https/canary
           - backups/backups
           - backups/cases

@@ -100,7 +100,7 @@ const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
     routes: Type.Optional(
       Type.Array(Type.Object({ ...prefix, port: Type.Integer(), scheme: Type.Optional(Type.Enum(schemes)) })),
     ),
-    guards: Type.Optional(Type.Array(Type.String())),
+    accessRules: Type.Optional(Type.Array(Type.String())),
     isAwaited: FlagSchema,
     createdMs: Type.Optional(Type.Number()),
     staleSinceMs: Type.Optional(Type.Number()),
@@ -170,7 +170,7 @@ const SitesSchema = Type.Unsafe<Sites>(
         tls: Type.String(),
         allow: Type.Optional(Type.Array(Type.String())),
         auth: Type.Optional(Type.Array(Type.String())),
-        guards: Type.Optional(Type.Array(Type.String())),
+        accessRules: Type.Optional(Type.Array(Type.String())),
         balancing: Type.String(),
       }),
     ),

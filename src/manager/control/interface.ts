@@ -139,7 +139,7 @@ export interface Control {
   }): Promise<Preview>
   /**
    * Rolls a service back to the spec with the given revision number. Docker has no such call.
-   * @returns the resulting spec, which may have stricter guards than the revision.
+   * @returns the resulting spec, which may have stricter access rules than the revision.
    * @throws {SwarmError} NotFound if the revision is not kept; FailedPrecondition if it is the current one, or needs
    *   the missing ingress network; InvalidArgument if its ports are in use, or its secrets or configs are gone;
    *   PermissionDenied for a container option that the swarm forbids; FailedPrecondition if the service would lose

@@ -14,7 +14,7 @@ import { findNetwork, findService } from '../control/lookup.js'
 import { addService } from '../control/services/create.js'
 import { deleteService } from '../control/services/remove.js'
 import { findNeededResource } from '../control/stacks/prune.js'
-import { protectionObstacle, withCommonGuards } from '../orchestrator/update/rollback-spec.js'
+import { protectionObstacle, withCommonAccessRules } from '../orchestrator/update/rollback-spec.js'
 import { mayHaveStarted } from '../policy/holder.js'
 import { stopService } from '../policy/stop-service.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
@@ -75,9 +75,9 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
       else unpublishSuccessor(tx, successor)
     }
     const id = newId(env)
-    const guarded = successors.reduce((old, successor) => withCommonGuards(tx, successor.spec, old), spec)
-    if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, guarded))
-    create(tx, id, guarded, good, deployed)
+    const protectedSpec = successors.reduce((old, successor) => withCommonAccessRules(tx, successor.spec, old), spec)
+    if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, protectedSpec))
+    create(tx, id, protectedSpec, good, deployed)
     if (resumed.includes(spec.Name) || successors.some(isSwitchedOff)) stopService(tx, findService(tx, id))
     admitService(parts, tx, id)
   }

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { publishedText } from '../../model/networks/host-ports.js'
 import type { Release, Service } from '../../model/objects.js'
 import { earlierReleases, isHeldBack, liveReleases, getRelease } from '../../model/services/releases.js'
-import { guardsOf, publishedRoute } from '../../model/services/sites.js'
+import { publishedRoute, listAccessRules } from '../../model/services/sites.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { isDesired } from '../../model/tasks/task-predicates.js'
@@ -50,11 +50,9 @@ export function servicesNeeding(view: View, kind: keyof typeof referencesOf, id:
 export function keptPorts(view: View, service: Service): readonly PortConfig[] {
   const { id, spec, endpoint, earlierEndpoints } = service
   if (earlierEndpoints === undefined) return []
-  const isUnguarded = (port: PortConfig) =>
-    guardsOf(spec.Labels).length > 0 &&
-    liveReleases(service).some((release) =>
-      publishedRoute({ ...release.spec, EndpointSpec: { Ports: [port] } }),
-    )
+  const bypassesAccessRules = (port: PortConfig) =>
+    listAccessRules(spec.Labels).length > 0 &&
+    liveReleases(service).some((release) => publishedRoute({ ...release.spec, EndpointSpec: { Ports: [port] } }))
   const all = [endpoint ?? [], earlierEndpoints].flat().flatMap(({ ports }) => ports)
   return earlierEndpoints
     .flatMap(({ ports }) => ports)
@@ -63,7 +61,7 @@ export function keptPorts(view: View, service: Service): readonly PortConfig[] {
         releaseWithPort(service, port) !== undefined &&
         all.find((other) => publishedText(other) === publishedText(port)) === port &&
         view.services.by('publishedPort', publishedText(port)).every((other) => other.id === id) &&
-        !isUnguarded(port),
+        !bypassesAccessRules(port),
     )
 }
 

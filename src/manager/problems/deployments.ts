@@ -5,7 +5,6 @@ import { getTraits } from '../../model/problems/problem-kinds.js'
 import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { argv } from '../../model/text/shell.js'
-import { guardsOf } from '../../model/services/sites.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { causeSentence } from '../../model/tasks/task-end.js'
 import { hasCompleted, isRunning } from '../../model/tasks/task-predicates.js'
@@ -19,6 +18,7 @@ import { serviceState } from '../orchestrator/index.js'
 import { whyUndone } from '../orchestrator/status/service-state.js'
 import { deployedServices, openDeployment, rollbackTarget, type Attempted } from '../policy/deployments.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from './problem.js'
+import { listAccessRules } from '../../model/services/sites.js'
 
 const getName = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
@@ -162,8 +162,8 @@ function findRollbackRisk(view: View, deployment: Attempted): string | undefined
     if (old === undefined) continue
     if (findChangedFiles(view, service, old) !== undefined)
       return 'An old image would start on files that a new one has changed, and may destroy data.'
-    const oldGuards = guardsOf(old.Labels)
-    if (guardsOf(service.spec.Labels).some((guard) => !oldGuards.includes(guard)))
+    const oldRules = listAccessRules(old.Labels)
+    if (listAccessRules(service.spec.Labels).some((rule) => !oldRules.includes(rule)))
       return 'A site would lose its password or its allow list.'
   }
   return undefined

@@ -126,8 +126,11 @@ export interface DataPathEndpoint {
   readonly missingAliases?: readonly string[]
   /** The task's label `skep.http`. Only in the proxy network. */
   readonly routes?: readonly Route[]
-  /** The protection that the task's labels demand, as `guardIds`. Only in the proxy network, and absent if there is none. */
-  readonly guards?: readonly string[]
+  /**
+   * The protection that the task's labels demand, as IDs of access rules. Only in the proxy network, and absent if
+   * there is none.
+   */
+  readonly accessRules?: readonly string[]
   /**
    * Set while a site's task is about to replace one that has served. If no other task serves, the proxies hold requests
    * and retry this task until it accepts them. Only in the proxy network.

@@ -45,7 +45,7 @@ export interface BackupJob extends Meta {
     /** Set by a repository check if the target refused to delete old snapshots. */
     readonly isAppendOnly?: boolean
   }
-  /** Only for the swarm's job: a hash of the users, grants and guards for which a run was last requested. */
+  /** Only for the swarm's job: a hash of the users, grants and access rules for which a run was last requested. */
   readonly accessHash?: string
   /** The number of its successes. */
   readonly successes?: number

@@ -54,18 +54,19 @@ export const matchesHost = (pattern: string, host: string): boolean =>
   pattern === host || (isWildcardHost(pattern) && pattern === toWildcard(host))
 
 /** The labels `skep.http.*` that keep clients out. */
-export const guards = ['allow', 'auth'] as const
-export type Guard = (typeof guards)[number]
-export const guardsOf = (labels: Labels): readonly Guard[] =>
-  guards.filter((guard) => labels?.[`skep.http.${guard}`] !== undefined)
+/** The access rules of a site: its allow list and its passwords. */
+export const accessRuleKinds = ['allow', 'auth'] as const
+export type AccessRule = (typeof accessRuleKinds)[number]
+export const listAccessRules = (labels: Labels): readonly AccessRule[] =>
+  accessRuleKinds.filter((rule) => labels?.[`skep.http.${rule}`] !== undefined)
 
-/** Identifies the value of a guard's label, such as one allow list. */
-export function guardId(guard: Guard, labels: Labels): string {
-  const hash = createHash('sha256').update(labels?.[`skep.http.${guard}`] ?? '')
-  return `${guard}:${hash.digest('base64').slice(0, 16)}`
+/** Returns an ID for the value of an access rule's label, such as one allow list. */
+export function hashAccessRule(rule: AccessRule, labels: Labels): string {
+  const hash = createHash('sha256').update(labels?.[`skep.http.${rule}`] ?? '')
+  return `${rule}:${hash.digest('base64').slice(0, 16)}`
 }
-export const guardIds = (labels: Labels): readonly string[] =>
-  guardsOf(labels).map((guard) => guardId(guard, labels))
+export const listAccessRuleIds = (labels: Labels): readonly string[] =>
+  listAccessRules(labels).map((rule) => hashAccessRule(rule, labels))
 
 /** Returns the address of a route of the service with these labels. */
 export const formatSiteUrl = ({ host, path }: UrlPrefix, labels: Labels): string =>
@@ -108,8 +109,11 @@ export interface ServedSite {
   readonly allow?: readonly string[]
   /** Lines of the form `USER:HASH`. Empty if the secret is unusable, and absent if the site needs no password. */
   readonly auth?: readonly string[]
-  /** The `guardIds` that `allow` and `auth` satisfy. A task with any other gets no requests. Absent if there are none. */
-  readonly guards?: readonly string[]
+  /**
+   * The IDs of the access rules that `allow` and `auth` satisfy. A task with any other gets no requests. Absent if
+   * there are none.
+   */
+  readonly accessRules?: readonly string[]
   /** `uneven` gives the tasks unequal weights while a canary is being evaluated. See `unevenWeights`. */
   readonly balancing: 'roundrobin' | 'sourcehash' | 'uneven'
 }

@@ -132,7 +132,7 @@ export interface ProxyLink {
   ask(
     url: URL,
     signal: AbortSignal,
-    passesGuards?: boolean,
+    bypassesAccessRules?: boolean,
   ): Promise<{ readonly status: number; readonly location?: string | undefined }>
   /** Returns the proxy's metrics in Prometheus' text format. @throws if it serves none. */
   metrics(signal: AbortSignal): Promise<string>

@@ -101,7 +101,7 @@ const actors: Readonly<Record<string, Actor>> = {
   },
   'a new allow list': {
     spec: serviceWith({ 'skep.http': 'db.example.org:80', 'skep.http.tls': 'off' }),
-    play: guardSite,
+    play: protectSite,
     expected: { ...always('keeps strangers out'), removed: 'has no site' },
   },
   "a start or restart, with its image's VOLUME": {
@@ -323,7 +323,7 @@ async function awaitRun(scene: Scene): Promise<string> {
   return (await runs()) ? 'runs after a start' : 'never runs'
 }
 
-async function guardSite(scene: Scene): Promise<string> {
+async function protectSite(scene: Scene): Promise<string> {
   const { shop, spec } = scene
   const allowed = () => collectSites(shop.manager.view).services.map(({ allow = ['all'] }) => allow.join())
   const Labels = { ...spec.Labels, 'skep.http.allow': '203.0.113.0/24' }

@@ -7,12 +7,12 @@ import { allocatorLoop } from '../../../src/manager/allocator/allocator.js'
 import { NetworkIndex } from '../../../src/manager/dispatcher/networks/network-index.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { newTask } from '../../../src/manager/orchestrator/task.js'
-import { guardIds } from '../../../src/model/services/sites.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { haveMoved, ingressPorts, meshAddresses } from '../../../src/worker/dataplane/plan/published.js'
 import { settle } from '../../lib/fakes/simulated-env.js'
 import { aSpec, Fixture } from '../manager/control/fixture.js'
+import { listAccessRuleIds } from '../../../src/model/services/sites.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -218,13 +218,13 @@ for (const [before, after, meanwhile, atLast] of [
     const site = (labels: Labels) => aSpec({ Labels: { 'skep.http': 'a.test:80', ...labels } })
     const { update, start, stop, view } = await aService(site(before))
     function admitted(): string {
-      const { allow, auth, guards = [] } = collectSites(view).services[0] ?? assert.fail()
+      const { allow, auth, accessRules = [] } = collectSites(view).services[0] ?? assert.fail()
       const clients = allow ?? auth?.map((line) => line.split(':')[0]) ?? ['all']
       const routed = view.tasks
         .list()
         .filter(({ desiredState }) => desiredState === TaskState.Running)
         .filter(({ serviceAnnotations }) =>
-          guardIds(serviceAnnotations.labels).every((id) => guards.includes(id)),
+          listAccessRuleIds(serviceAnnotations.labels).every((id) => accessRules.includes(id)),
         )
       return `${clients.join()}: ${routed.map(({ id }) => id).join()}`
     }
@@ -240,5 +240,5 @@ test('an old task gets no requests once its users are unknown', async () => {
   const { update, view, write } = await aService(site('ann'))
   await update(site('ann-bob'))
   await write((tx) => tx.remove('secrets', view.secrets.by('name', 'ann')[0]?.id ?? ''))
-  assert.deepEqual(collectSites(view).services[0]?.guards, guardIds(auth('ann-bob')))
+  assert.deepEqual(collectSites(view).services[0]?.accessRules, listAccessRuleIds(auth('ann-bob')))
 })

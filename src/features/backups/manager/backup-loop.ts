@@ -9,24 +9,13 @@ import { maxClockStepMs } from '../../../model/backups/backups.js'
 import { getCluster, existingCluster } from '../../../model/cluster/cluster-of.js'
 import { errorText, hasReason } from '../../../model/errors.js'
 import type { BackupJob, BackupTarget, Service } from '../../../model/objects.js'
-import { getAuthSecret, guardsOf } from '../../../model/services/sites.js'
+import { getAuthSecret, listAccessRules } from '../../../model/services/sites.js'
 import { createTimetable } from '../../../model/services/timetable.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
 import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
-import {
-  awaitsBackupKey,
-  awaitsStart,
-  backupPlans,
-  checkPlan,
-  ensureBackupJob,
-  isRebuilding,
-  computePeriod,
-  requestBackup,
-  swarmPlan,
-  type BackupPlan,
-} from './plans.js'
+import { awaitsBackupKey, awaitsStart, backupPlans, checkPlan, ensureBackupJob, isRebuilding, computePeriod, requestBackup, swarmPlan, type BackupPlan } from './plans.js'
 import { mayStartJob } from './concurrency.js'
 import { keepsDump, skipForDump } from './restored-dumps.js'
 
@@ -156,7 +145,7 @@ export function backupLoop(
           (table === 'volumeMoves' && before?.state !== after?.state) ||
           (table === 'clusters' &&
             (before?.backupTarget !== after?.backupTarget || before?.keyRotation !== after?.keyRotation)) ||
-          (table === 'services' && before?.spec !== after?.spec && hasGuards(after)) ||
+          (table === 'services' && before?.spec !== after?.spec && hasAccessRules(after)) ||
           table === 'users' ||
           table === 'stacks'
         if (isRelevant && store.view.backups.size > 0) queue.add(wholeCluster)
@@ -218,12 +207,12 @@ function summarizeState(view: View): string {
   ])
 }
 
-const hasGuards = (service: Service | undefined) => guardsOf(service?.spec.Labels).length > 0
+const hasAccessRules = (service: Service | undefined) => listAccessRules(service?.spec.Labels).length > 0
 
 /** Requests a backup of the swarm once its access rules have changed, so that a rebuild lets nobody back in. */
 function followAccess(tx: Tx): void {
   const { spec, joinTokens } = existingCluster(tx)
-  const sites = tx.services.list().filter(hasGuards)
+  const sites = tx.services.list().filter(hasAccessRules)
   const rules = [
     [spec.Labels, joinTokens],
     tx.users.list().map(({ id, version }) => [id, version]),

@@ -16,7 +16,7 @@ import {
 import { retirementLoop } from './retirement-loop.js'
 import { siteCheck } from './site-check.js'
 import { SiteFeed } from './site-feed.js'
-import { guardWarnings } from './site-guards.js'
+import { listAccessRuleWarnings } from './access-rules.js'
 import { readTraffic } from './traffic.js'
 
 export const httpsOnManager: ManagerPart = {
@@ -28,7 +28,7 @@ export const httpsOnManager: ManagerPart = {
   ],
   admitService: admitSite,
   secretUsers: sitesWithSecret,
-  updateWarnings: guardWarnings,
+  updateWarnings: listAccessRuleWarnings,
   deploymentCheck: siteCheck,
   readTraffic,
   siteSource: (view, guard) => new SiteFeed(view, guard),

@@ -2,13 +2,13 @@
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { getHostname, type Node } from '../../../model/objects.js'
-import { guardsOf } from '../../../model/services/sites.js'
 import type { View } from '../../../store/schema.js'
 import { protectionsOf } from './proxy-state.js'
 import { trustRemedy, trustFaults } from './site-clients.js'
-import { loadedProxies } from './site-guards.js'
+import { listAccessRules } from '../../../model/services/sites.js'
+import { loadedProxies } from './access-rules.js'
 
-const guardNames = { allow: 'allow list', auth: 'passwords' }
+const ruleNames = { allow: 'allow list', auth: 'passwords' }
 
 /** Finds the nodes whose proxy may still serve a site without its current protection. */
 export function missingProtections({
@@ -18,14 +18,16 @@ export function missingProtections({
   const proxies = loadedProxies(view)
   return own.services.by('http', 'site').flatMap((service) => {
     const { Name: name, Labels } = service.spec
-    const wanted = [...protectionsOf(view, service)].filter(([guard]) => guardsOf(Labels).includes(guard))
-    return wanted.flatMap(([guard, hash]) => {
+    const wanted = [...protectionsOf(view, service)].filter(([rule]) =>
+      listAccessRules(Labels).includes(rule),
+    )
+    return wanted.flatMap(([rule, hash]) => {
       const nodes = new Set(proxies.flatMap(({ node, loaded }) => (loaded.has(hash) ? [] : node)))
       return [...nodes].map((node): Problem => ({
         id: problemId('protection', service.id, node.id, hash),
         // A deployment waits for a `not-listening` problem to end.
         kind: node.status.state === 'down' ? 'site' : 'not-listening',
-        text: `the proxy on ${getHostname(node)} may still serve ${name} without its current ${guardNames[guard]}`,
+        text: `the proxy on ${getHostname(node)} may still serve ${name} without its current ${ruleNames[rule]}`,
         remedies: suggestRemedies(view, node),
         services: [name],
       }))

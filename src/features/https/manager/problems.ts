@@ -46,7 +46,7 @@ import type { View } from '../../../store/schema.js'
 import { isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
 import { outageId } from './outage.js'
 import { hasServingProxy, proxyTasks } from './proxy-state.js'
-import { siteUsers } from './site-guards.js'
+import { siteUsers } from './access-rules.js'
 
 /** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
 const failingFraction = 1 / 90

@@ -6,26 +6,13 @@ import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { liveReleases } from '../../../model/services/releases.js'
-import {
-  closedSite,
-  guards,
-  isSamePrefix,
-  maxProtections,
-  parseRoutes,
-  sitePrefixes,
-  parseTls,
-  type ChainAndKey,
-  type Guard,
-  type ServedSite,
-  type UrlPrefix,
-  type Sites,
-} from '../../../model/services/sites.js'
+import { closedSite, isSamePrefix, maxProtections, parseRoutes, sitePrefixes, parseTls, type ChainAndKey, type ServedSite, type UrlPrefix, type Sites, accessRuleKinds, type AccessRule } from '../../../model/services/sites.js'
 import { isPortless, servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
 import { nodeAddresses, trustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
-import { getAllowList, satisfiedGuards, siteUsers } from './site-guards.js'
+import { listSatisfiedRules, siteUsers, getAllowList } from './access-rules.js'
 
 export function proxyTasks(view: View): readonly Task[] {
   return view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
@@ -76,42 +63,48 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
   const { Labels } = service.spec
   const allow = getAllowList(view, service)
   const users = siteUsers(view, service)
-  const satisfied = satisfiedGuards(view, service)
+  const satisfied = listSatisfiedRules(view, service)
   return {
     ...summarizeService(service),
     prefixes: listPrefixes(view, service),
     balancing: awaitsVerdict(service) ? 'uneven' : readValidLabel(Labels, 'skep.lb'),
     ...(allow && { allow: withoutNodes(allow, nodes) }),
     ...(users !== undefined && { auth: typeof users === 'string' ? [] : users }),
-    ...(satisfied.length > 0 && { guards: satisfied }),
+    ...(satisfied.length > 0 && { accessRules: satisfied }),
   }
 }
 
-/** Returns a hash for each guard of a site. It changes with the guard's value and with the site's routes. */
-export function protectionsOf(view: View, service: Service): ReadonlyMap<Guard, string> {
+/**
+ * Returns a hash for each access rule of a site. It changes with the access rule's value and with the site's routes.
+ */
+export function protectionsOf(view: View, service: Service): ReadonlyMap<AccessRule, string> {
   const values = { allow: getAllowList(view, service), auth: siteUsers(view, service) }
   const prefixes = parseRoutes(service.spec.Labels).map(({ host, path }) => host + path)
-  const hashOf = (guard: Guard) =>
+  const hashOf = (rule: AccessRule) =>
     createHash('sha256')
-      .update(JSON.stringify([prefixes.sort(), values[guard]]))
+      .update(JSON.stringify([prefixes.sort(), values[rule]]))
       .digest('base64')
       .slice(0, 12)
-  return new Map(guards.filter((guard) => values[guard] !== undefined).map((guard) => [guard, hashOf(guard)]))
+  return new Map(
+    accessRuleKinds.filter((rule) => values[rule] !== undefined).map((rule) => [rule, hashOf(rule)]),
+  )
 }
 
 /** Returns the routes and certificates for the nodes with a proxy. */
-export function collectSites(view: View, guard = unguarded): Sites {
+export function collectSites(view: View, tryKey = unguarded): Sites {
   const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
-  const pairs = sites.flatMap((service) => guard(service.id, () => listSiteCertificates(view, service)) ?? [])
+  const pairs = sites.flatMap(
+    (service) => tryKey(service.id, () => listSiteCertificates(view, service)) ?? [],
+  )
   const accountKeyPem = getCluster(view)?.acmeKeyPem
   return {
     services: sites.map(
       (service) =>
-        guard(service.id, () => servedSite(view, service, nodes)) ?? closedSite(summarizeService(service)),
+        tryKey(service.id, () => servedSite(view, service, nodes)) ?? closedSite(summarizeService(service)),
     ),
     trusted: withoutNodes(trustedSubnets(view), nodes),
     protections: sites
-      .flatMap((service) => guard(service.id, () => [...protectionsOf(view, service).values()]) ?? [])
+      .flatMap((service) => tryKey(service.id, () => [...protectionsOf(view, service).values()]) ?? [])
       .slice(0, maxProtections),
     certificates: [...new Set(pairs)].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
     thumbprint: accountKeyPem === undefined ? '' : thumbprintOf(accountKeyPem),

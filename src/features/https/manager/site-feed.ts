@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { skipFailing, unguarded, type KeyGuard } from '../../../env/error-boundary.js'
 import type { SiteSource } from '../../../manager/dispatcher/session.js'
 import { wholeCluster } from '../../../manager/loop/loop.js'
-import { guardsOf, isProxy, joinsProxyNetwork, type Sites } from '../../../model/services/sites.js'
+import { listAccessRules, isProxy, joinsProxyNetwork, type Sites } from '../../../model/services/sites.js'
 import { isDesired, mayRun } from '../../../model/tasks/task-predicates.js'
 import type { Change, Commit, View } from '../../../store/store.js'
 import { proxyTasks, collectSites } from './proxy-state.js'
@@ -56,12 +56,12 @@ function concernsSites(view: View, change: Change): boolean {
   if (change.table === 'tasks') {
     const { before, after } = change
     // A slot may return to a release whose protection no other task has.
-    if (before === undefined) return guardsOf(after?.serviceAnnotations.labels).length > 0
+    if (before === undefined) return listAccessRules(after?.serviceAnnotations.labels).length > 0
     const hasLeft = isDesired(before) && (after === undefined || !isDesired(after))
     if (!hasLeft) return false
     const { labels } = before.serviceAnnotations
     const routes = view.services.get(before.serviceId)?.spec.Labels?.['skep.http']
-    return guardsOf(labels).length > 0 || labels['skep.http'] !== routes
+    return listAccessRules(labels).length > 0 || labels['skep.http'] !== routes
   }
   if (change.table !== 'services') return ['certificates', 'secrets', 'clusters'].includes(change.table)
   return [change.before, change.after].some((service) => joinsProxyNetwork(service?.spec.Labels))

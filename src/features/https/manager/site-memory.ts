@@ -6,20 +6,13 @@ import type { Service } from '../../../model/objects.js'
 import { errorWithRemedies, otherStep } from '../../../model/problems/remedies.js'
 import { isGlobal } from '../../../model/services/service-mode.js'
 import { argv } from '../../../model/text/shell.js'
-import {
-  defaultProxyMemoryBytes,
-  isSamePrefix,
-  sitePrefixes,
-  getTlsSecret,
-  toWildcard,
-  type UrlPrefix,
-} from '../../../model/services/sites.js'
+import { defaultProxyMemoryBytes, isSamePrefix, sitePrefixes, getTlsSecret, toWildcard, type UrlPrefix } from '../../../model/services/sites.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { byteText } from '../../../model/text/units.js'
 import type { View } from '../../../store/store.js'
 import { nodeAddresses, trustedSubnets, withoutNodes } from './site-clients.js'
-import { newestGuards } from './site-guards.js'
+import { getNewestAccessRules } from './access-rules.js'
 
 /** The fractions of a proxy's memory for routes. The rest is for requests. */
 const fractions = { stack: 1 / 4, swarm: 3 / 4 }
@@ -37,7 +30,7 @@ const bytesPer = {
 interface Footprint {
   readonly bytes: number
   readonly prefixes: readonly UrlPrefix[]
-  readonly isGuarded: boolean
+  readonly isProtected: boolean
 }
 
 const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
@@ -51,9 +44,9 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
   const trusted = withoutNodes(trustedSubnets(view), nodes).length
   return (site) => {
     const { Labels, Mode: mode } = site.spec
-    const { allow, users } = newestGuards(view, site)
+    const { allow, users } = getNewestAccessRules(view, site)
     const prefixes = sitePrefixes(Labels)
-    const isGuarded = (allow ?? users) !== undefined
+    const isProtected = (allow ?? users) !== undefined
     const tasks = isGlobal(site.spec)
       ? nodeCount
       : (mode?.Replicated?.Replicas ?? mode?.ReplicatedJob?.MaxConcurrent ?? 1)
@@ -62,10 +55,10 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
     const isSticky = trusted > 0 && readValidLabel(Labels, 'skep.lb') === 'sourcehash'
     // Each kind of client has a router on both ports, and a second pair for logins. Probes have one router.
     const pairs = users === undefined ? 1 : 2
-    const toAllTasks = 1 + 2 * pairs * (isGuarded && trusted > 0 ? 2 : 1)
+    const toAllTasks = 1 + 2 * pairs * (isProtected && trusted > 0 ? 2 : 1)
     const toOneTask = isSticky ? 2 * pairs * tasks : 0
     const ofLists =
-      listItems * bytesPer.listItem + (isGuarded || isSticky ? trusted * bytesPer.trustedSubnet : 0)
+      listItems * bytesPer.listItem + (isProtected || isSticky ? trusted * bytesPer.trustedSubnet : 0)
     const ofPrefix = (prefix: UrlPrefix) => {
       const name = (prefix.host + prefix.path).length * bytesPer.character
       const router = bytesPer.router + name
@@ -76,13 +69,13 @@ export function createFootprintEstimator(view: View): (site: Service) => Footpri
         toAllTasks * (router + ofLists + tasks * (bytesPer.task + name)) +
         // Its pattern for addresses takes as much as a router.
         toOneTask * (2 * router + ofLists) +
-        (isGuarded ? spellingBytes(prefix) : 0)
+        (isProtected ? spellingBytes(prefix) : 0)
       )
     }
     const secret = getTlsSecret(Labels)
     const certificate = secret && certificateInSecret(view, secret)
     const ofChain = typeof certificate === 'object' ? certificate.chainPem.length * bytesPer.character : 0
-    return { bytes: sum(prefixes.map(ofPrefix)) + ofChain, prefixes, isGuarded }
+    return { bytes: sum(prefixes.map(ofPrefix)) + ofChain, prefixes, isProtected }
   }
 }
 
@@ -92,11 +85,11 @@ export function totalBytes(sites: readonly Footprint[]): number {
     new Set(sites.flatMap(({ prefixes }) => prefixes.map(({ host }) => host))),
     toWildcard,
   )
-  const guarded = sites.flatMap(({ isGuarded, prefixes }) => (isGuarded ? prefixes : []))
+  const protectedPrefixes = sites.flatMap(({ isProtected, prefixes }) => (isProtected ? prefixes : []))
   const repeats = ({ host, path }: UrlPrefix) => (path === '' ? 0 : (names.get(host)?.length ?? 1) - 1)
   return (
     sum(sites.map(({ bytes }) => bytes)) +
-    sum(guarded.map((prefix) => repeats(prefix) * spellingBytes(prefix)))
+    sum(protectedPrefixes.map((prefix) => repeats(prefix) * spellingBytes(prefix)))
   )
 }
 
@@ -139,5 +132,5 @@ export function checkProxyMemory(
 
 const isWithin = (next: Footprint, last: Footprint) =>
   next.bytes <= last.bytes &&
-  (last.isGuarded || !next.isGuarded) &&
+  (last.isProtected || !next.isProtected) &&
   next.prefixes.every((prefix) => last.prefixes.some((known) => isSamePrefix(known, prefix)))

@@ -3,7 +3,7 @@ import { updateRules } from '../../../manager/orchestrator/spec.js'
 import { badLabel, readLabel } from '../../../model/labels/index.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import {
-  guardsOf,
+  listAccessRules,
   isSite,
   isWildcardHost,
   publishedRoute,
@@ -41,7 +41,7 @@ export function checkSiteSettings(spec: ServiceSpec): void {
 
 /** @throws {SwarmError} InvalidArgument if a site needs the addresses of its clients, and the proxy does not see them. */
 export function checkSeesClients(proxy: ServiceSpec, site: ServiceSpec): void {
-  const needsAddress = hashesClients(site) || guardsOf(site.Labels).includes('allow')
+  const needsAddress = hashesClients(site) || listAccessRules(site.Labels).includes('allow')
   if (needsAddress && readLabel(proxy.Labels, 'skep.ingress') === 'snat')
     throw refusal(
       hashesClients(site) ? 'skep.lb' : 'skep.http.allow',
@@ -60,7 +60,7 @@ export function checkProtectedWildcards(changed: ServiceSpec, sites: readonly Se
   const own = routes.filter(({ site }) => site.Name === changed.Name)
   const others = routes.filter(({ site }) => site.Name !== changed.Name)
   for (const { host: pattern, path, site } of routes) {
-    if (!isWildcardHost(pattern) || guardsOf(site.Labels).length === 0) continue
+    if (!isWildcardHost(pattern) || listAccessRules(site.Labels).length === 0) continue
     const rival = (site.Name === changed.Name ? others : own).find(
       (route) => shadows(route, { host: pattern, path }) && !prefixes.has(route.host + path),
     )
@@ -94,13 +94,10 @@ function checkOtherProxies({ Labels, TaskTemplate: task }: ServiceSpec): void {
 function checkPorts(spec: ServiceSpec): void {
   const { Labels = {}, EndpointSpec: endpoint } = spec
   const published = endpoint?.Ports ?? []
-  const [guard] = guardsOf(Labels)
+  const [rule] = listAccessRules(Labels)
   const open = publishedRoute(spec)
-  if (guard !== undefined && open !== undefined)
-    throw refusal(
-      `skep.http.${guard}`,
-      `does not protect a published port: stop publishing port ${open.port}`,
-    )
+  if (rule !== undefined && open !== undefined)
+    throw refusal(`skep.http.${rule}`, `does not protect a published port: stop publishing port ${open.port}`)
   const onProxy = "set it on the proxy's service"
   if ('skep.lb.idle' in Labels)
     throw refusal('skep.lb.idle', `has no effect on the routes in skep.http: ${onProxy}`)

@@ -24,7 +24,7 @@ import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/
 import { probeTimeoutMs, type ProxyAnswer, type SiteProbe, type TrafficReport } from '../calls.js'
 import { FreezeWatch } from './freeze-watch.js'
 import { TraefikLink } from './proxy-link.js'
-import { isGuarded, prefixTargets } from './site-config.js'
+import { isProtected, prefixTargets } from './site-config.js'
 import { traefikConfig, type ProxyConfig } from './traefik-config.js'
 import { TrafficMeter } from './traffic-meter.js'
 
@@ -146,7 +146,7 @@ export class Proxies implements ProxyRoutes {
     return withDeadline(this.#env, probeTimeoutMs, async (late) => {
       try {
         await proxy.reload(late)
-        const { status, location } = await proxy.ask(url, late, isGuarded(site))
+        const { status, location } = await proxy.ask(url, late, isProtected(site))
         // Many applications only redirect at their root. The next request lacks the key, because a task has chosen its path.
         const next = status < 400 ? this.#ownPage(prefix, url, location) : undefined
         if (next !== undefined) return { status: (await proxy.ask(next, late)).status }

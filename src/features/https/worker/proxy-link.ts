@@ -73,8 +73,8 @@ export class TraefikLink implements ProxyLink {
     }
   }
 
-  async ask(url: URL, signal: AbortSignal, passesGuards = false): ReturnType<ProxyLink['ask']> {
-    const response = await this.#get(url, signal, passesGuards)
+  async ask(url: URL, signal: AbortSignal, bypassesAccessRules = false): ReturnType<ProxyLink['ask']> {
+    const response = await this.#get(url, signal, bypassesAccessRules)
     return { status: response.destroy().statusCode ?? 0, location: response.headers.location }
   }
 

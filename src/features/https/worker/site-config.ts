@@ -3,31 +3,12 @@ import { createHash } from 'node:crypto'
 import { groupBy } from '../../../env/group-by.js'
 import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
-import {
-  challengePath,
-  hasRoute,
-  isSamePrefix,
-  isWildcardHost,
-  shadows,
-  type ServedSite,
-  type UrlPrefix,
-  type Sites,
-} from '../../../model/services/sites.js'
+import { challengePath, hasRoute, isSamePrefix, isWildcardHost, shadows, type ServedSite, type UrlPrefix, type Sites } from '../../../model/services/sites.js'
 import { selectTargets, type Peers } from '../../../worker/dataplane/plan/balancing.js'
 import { unevenWeights } from '../uneven-weights.js'
 import { holdServiceName, siteRouterName, taskServiceName } from './counters.js'
 import { loginLimit } from './login-limit.js'
-import {
-  dotSegmentsRule,
-  firstPriority,
-  fromAny,
-  hostRule,
-  matcher,
-  prefixRule,
-  computePriority,
-  spellingsRule,
-  type Rank,
-} from './traefik-rules.js'
+import { dotSegmentsRule, firstPriority, fromAny, hostRule, matcher, prefixRule, computePriority, spellingsRule, type Rank } from './traefik-rules.js'
 
 export interface SiteInput extends Pick<Sites, 'trusted'> {
   /** The tasks in the proxy network. */
@@ -87,7 +68,9 @@ function routedTasks(
   return endpoints.flatMap((task) => {
     const route = task.serviceId === site.serviceId && task.routes?.find((own) => isSamePrefix(own, prefix))
     // Tasks and sites arrive in separate messages, so the site's protection may be too weak for a task.
-    return route && (task.guards ?? []).every((id) => site.guards?.includes(id)) ? { task, route } : []
+    return route && (task.accessRules ?? []).every((id) => site.accessRules?.includes(id))
+      ? { task, route }
+      : []
   })
 }
 
@@ -212,7 +195,7 @@ function* routeEntries(
       ],
     })
   }
-  if (!isGuarded(site)) return
+  if (!isProtected(site)) return
   // A public route of the same host may lead to the same program, which may read a path otherwise than Traefik.
   yield* refuseSpellings(prefix)
   yield* onBothPorts(`detours-${hashText(prefix.host)}`, {
@@ -224,7 +207,8 @@ function* routeEntries(
 
 function* onSitePorts(name: string, { tls }: ServedSite, router: Router): Generator<TraefikEntry> {
   if (tls !== 'off') yield ['routers', `${name}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
-  // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So the guards must follow it.
+  // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So the access rules must follow
+  // it.
   const middlewares = [...(tls === 'off' ? [] : ['skep-redirect']), ...router.middlewares]
   yield ['routers', `${name}-80`, { ...router, entryPoints: ['web'], middlewares }]
 }
@@ -242,13 +226,13 @@ const refuseSpellings = (prefix: UrlPrefix) =>
  * pair.
  */
 export function* shadowEntries(sites: readonly ServedSite[]): Generator<TraefikEntry> {
-  for (const site of sites.filter(isGuarded))
+  for (const site of sites.filter(isProtected))
     for (const wildcard of site.prefixes.filter(({ host }) => isWildcardHost(host)))
       for (const prefix of sites.flatMap((other) => (other === site ? [] : other.prefixes)))
         if (shadows(prefix, wildcard)) yield* refuseSpellings({ host: prefix.host, path: wildcard.path })
 }
 
-export const isGuarded = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
+export const isProtected = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
 const forbidden = { ...answeredBy('skep-403'), ...uncounted }
 
 /** Lists the kinds of clients of a route, and what happens to each. @param tasks the names of the tasks' services. */
@@ -259,19 +243,20 @@ function* clientRoutes(
   { trusted, ownRule }: SiteInput,
 ): Generator<Handler & { readonly rank: Rank; readonly conditions: readonly string[] }> {
   const { serviceId, allow, auth, balancing } = site
-  const guards = (source: 'direct' | 'forwarded') => [
+  const accessMiddlewares = (source: 'direct' | 'forwarded') => [
     ...(allow ? [allow.length > 0 ? `${source}-${serviceId}` : 'skep-403'] : []),
     ...(auth ? [auth.length > 0 ? `auth-${serviceId}` : 'skep-503'] : []),
   ]
-  yield { rank: 'direct', conditions: [], service, middlewares: guards('direct') }
-  if (isGuarded(site)) yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key'] }
+  yield { rank: 'direct', conditions: [], service, middlewares: accessMiddlewares('direct') }
+  if (isProtected(site))
+    yield { rank: 'probe', conditions: [ownRule], service, middlewares: ['skep-drop-key'] }
   else yield { rank: 'probe', conditions: [matcher('ClientIP', '127.0.0.1')], service, middlewares: [] }
   if (trusted.length === 0) return
   const matchForwardedFor = (pattern: string) => ({
     conditions: [fromAny(trusted), matcher('HeaderRegexp', 'X-Forwarded-For', pattern)],
-    middlewares: guards('forwarded'),
+    middlewares: accessMiddlewares('forwarded'),
   })
-  if (isGuarded(site)) yield { rank: 'forwarded', service, ...matchForwardedFor('.') }
+  if (isProtected(site)) yield { rank: 'forwarded', service, ...matchForwardedFor('.') }
   if (balancing === 'sourcehash' && tasks.length > 1)
     for (const [task, ends] of distributeAddresses(tasks))
       yield { rank: 'sticky', service: task, ...matchForwardedFor(matchClientAddress(ends)) }

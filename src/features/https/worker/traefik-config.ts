@@ -26,7 +26,10 @@ export interface ProxyConfig extends Pick<Sites, 'thumbprint' | 'protections'> {
   readonly text: string
   /** A path that only this version of the file serves. */
   readonly markerPath: string
-  /** Marks the requests of skepd, which pass all guards. The address would not do, because the PROXY protocol can claim any. */
+  /**
+   * Marks the requests of skepd, which pass all access rules. The address would not do, because the PROXY protocol can
+   * claim any.
+   */
   readonly key: string
 }
 

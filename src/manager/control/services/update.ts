@@ -9,9 +9,9 @@ import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import type { Patch } from '../../../store/action.js'
 import {
   checkKeepsProtection,
-  guardsText,
+  describeAccessRules,
   removedNetwork,
-  withCommonGuards,
+  withCommonAccessRules,
 } from '../../orchestrator/update/rollback-spec.js'
 import { sameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
@@ -118,7 +118,7 @@ export function rollbackService(
     // A repeat must neither run a job again, nor make this spec the previous one.
     if (
       kept.at(-1)?.replacedBy === 'rollback' &&
-      isDeepStrictEqual(withCommonGuards(tx, service.spec, spec), service.spec) &&
+      isDeepStrictEqual(withCommonAccessRules(tx, service.spec, spec), service.spec) &&
       !isPaused(service)
     )
       return { spec: service.spec }
@@ -129,7 +129,7 @@ export function rollbackService(
     checkDataIsKept(tx, { before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     const next = { spec, specVersion, registryAuth: service.registryAuth }
-    replace(tx, service, rollBackGuarded(tx, service, next, message), 'rollback')
+    replace(tx, service, rollBackProtected(tx, service, next, message), 'rollback')
     const isComplete = keepComplete(tx, findService(tx, service.id))
     if (service.isStopped && !isComplete) stopService(tx, findService(tx, service.id))
     admitService(context.parts, tx, service.id, service.spec)
@@ -190,7 +190,7 @@ function rollback(tx: Tx, service: Service): Patch<Service> {
   }
   checkCanReturn(tx, service, spec)
   const { previousSpecVersion: specVersion = 0, previousRegistryAuth: registryAuth } = service
-  return rollBackGuarded(tx, service, { spec, specVersion, registryAuth }, 'manually requested rollback')
+  return rollBackProtected(tx, service, { spec, specVersion, registryAuth }, 'manually requested rollback')
 }
 
 /**
@@ -208,16 +208,21 @@ function checkCanReturn(tx: Tx, { id, spec }: Service, earlier: ServiceSpec): vo
 }
 
 /** Rolls a service back, and keeps a site as protected as both specs have it. */
-const rollBackGuarded: typeof rollBackTo = (tx, service, next, message) => {
+const rollBackProtected: typeof rollBackTo = (tx, service, next, message) => {
   checkKeepsProtection(tx, service.spec, next.spec)
-  const spec = withCommonGuards(tx, service.spec, next.spec)
+  const spec = withCommonAccessRules(tx, service.spec, next.spec)
   if (spec === next.spec) return rollBackTo(tx, service, next, message)
   if (isDeepStrictEqual(spec, service.spec))
     throw wrongState(
-      `a rollback of ${spec.Name} would change nothing, because it keeps ${guardsText(spec)}: to admit more clients, update or remove that label`,
+      `a rollback of ${spec.Name} would change nothing, because it keeps ${describeAccessRules(spec)}: to admit more clients, update or remove that label`,
     )
-  const guarded = { ...next, spec, specVersion: service.version }
-  return rollBackTo(tx, service, guarded, `${message}; the site stays protected by ${guardsText(spec)}`)
+  const protectedRelease = { ...next, spec, specVersion: service.version }
+  return rollBackTo(
+    tx,
+    service,
+    protectedRelease,
+    `${message}; the site stays protected by ${describeAccessRules(spec)}`,
+  )
 }
 
 /** Starts a job's next iteration. Updating a job runs it again, unless it is a cron job. */

@@ -10,12 +10,7 @@ import { siteSecrets } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
 import { recordHomes } from '../../data/choices.js'
-import {
-  checkKeepsProtection,
-  guardsText,
-  listSiteSpecs,
-  withCommonGuards,
-} from '../../orchestrator/update/rollback-spec.js'
+import { checkKeepsProtection, listSiteSpecs, describeAccessRules, withCommonAccessRules } from '../../orchestrator/update/rollback-spec.js'
 import { listDeployments, isAttempted } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
 import { withoutEarlierReleases } from '../../policy/stop-service.js'
@@ -81,7 +76,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const listed = applyServices(context, tx, args, specs, staysStopped).map((change, at) =>
     specs[at] === sent[at]
       ? change
-      : { ...change, note: `stays protected by ${guardsText(specs[at] ?? {})}` },
+      : { ...change, note: `stays protected by ${describeAccessRules(specs[at] ?? {})}` },
   )
   const resumed = switchedOff
     .flatMap(({ id }) => tx.services.get(id) ?? [])
@@ -139,7 +134,7 @@ function keepProtections(tx: Tx, stack: string, earlier: readonly ServiceSpec[])
   const current = tx.services.by('stack', stack).map(({ spec }) => spec)
   const twin = (spec: ServiceSpec, all: readonly ServiceSpec[]) =>
     all.find(({ Name }) => Name === spec.Name) ?? {}
-  const specs = earlier.map((spec) => withCommonGuards(tx, twin(spec, current), spec))
+  const specs = earlier.map((spec) => withCommonAccessRules(tx, twin(spec, current), spec))
   const sites = [...specs, ...listSiteSpecs(tx).filter(({ Labels }) => Labels?.[stackLabel] !== stack)]
   for (const spec of current) checkKeepsProtection(tx, spec, twin(spec, earlier), sites)
   return specs

@@ -1,13 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { tryOr } from '../../../env/expected-errors.js'
 import { keptHostname } from '../../../model/stacks/compose-service.js'
-import {
-  hasRetiredKey,
-  type DataPathEndpoint,
-  type DataPathNetwork,
-  type DataPathNode,
-  type DataPathService,
-} from '../../../model/networks/data-path.js'
+import { hasRetiredKey, type DataPathEndpoint, type DataPathNetwork, type DataPathNode, type DataPathService } from '../../../model/networks/data-path.js'
 import { dataPathNetwork } from '../../../model/networks/data-path-network.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
@@ -16,30 +10,14 @@ import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import { awaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
-import {
-  createdClusterMs,
-  predefinedNetworkLabel,
-  taskName,
-  type Network,
-  type Node,
-  type Service,
-  type Task,
-  type TaskNetwork,
-} from '../../../model/objects.js'
+import { createdClusterMs, predefinedNetworkLabel, taskName, type Network, type Node, type Service, type Task, type TaskNetwork } from '../../../model/objects.js'
 import { statusAddress } from '../../../model/nodes/node-address.js'
 import { hostAddress } from '../../../model/networks/peer-checks.js'
 import { liveReleases } from '../../../model/services/releases.js'
-import { guardIds, isProxy, proxyNetwork, parseRoutes } from '../../../model/services/sites.js'
+import { isProxy, proxyNetwork, parseRoutes, listAccessRuleIds } from '../../../model/services/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import {
-  isDesired,
-  isOpeningPorts,
-  isRunning,
-  mayRun,
-  mustListen,
-  getPortFault,
-} from '../../../model/tasks/task-predicates.js'
+import { isDesired, isOpeningPorts, isRunning, mayRun, mustListen, getPortFault } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
 import { releaseWithPort } from '../../policy/good-release.js'
@@ -106,7 +84,7 @@ export function endpointRow(
   const { id, nodeId, serviceId, status } = task
   const { labels } = task.serviceAnnotations
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
-  const guards = guardIds(labels)
+  const accessRules = listAccessRuleIds(labels)
   const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
   const answers = !isOpeningPorts(task) && getPortFault(task) === undefined && status.proxy?.frozen !== true
   const serving = isWanted && isRunning(task) && answers
@@ -131,7 +109,7 @@ export function endpointRow(
       routes: parseRoutes(labels),
       createdMs: createdClusterMs(task),
       ...(staleSinceMs !== undefined && { staleSinceMs }),
-      ...(guards.length > 0 && { guards }),
+      ...(accessRules.length > 0 && { accessRules }),
       ...(isWanted && !serving && !isProxy(labels) && takesOverSoon(task) && { isAwaited: true }),
     }),
   }

@@ -16,7 +16,7 @@ import { hasNamedRelease } from '../dirty.js'
 import { updateRules } from '../spec.js'
 import { withLaterEdits } from './later-edits.js'
 import { rollForwardAfterFailure } from './roll-forward.js'
-import { obstacleToSpec, protectionObstacle, withCommonGuards } from './rollback-spec.js'
+import { obstacleToSpec, protectionObstacle, withCommonAccessRules } from './rollback-spec.js'
 import { causeOfTask } from '../status/cause.js'
 
 /** Whether a failure of the service's tasks still counts against its release. */
@@ -99,7 +99,7 @@ export function planFailure(
     return pause('paused', 'update', { ...cause, text: cause.text + ending }, ending)
   }
   const why = { cause, message: `update rolled back ${reason}`, ...fieldGroup({ rollbackReason }) }
-  return rollback(service, withCommonGuards(view, service.spec, previous), why)
+  return rollback(service, withCommonAccessRules(view, service.spec, previous), why)
 }
 
 /**
@@ -120,7 +120,7 @@ function obstacleToRollback(view: View, service: Service, previous: Service['spe
   if (changed !== undefined && updateRules(service).failureAction !== 'rollback') return changed
   if (hasCompletedBefore(view, { ...service, spec: previous })) return 'the previous spec has done its work'
   if (protectionObstacle(view, service.spec, previous)) return "that would remove the site's new protection"
-  return obstacleToSpec(view, service, withCommonGuards(view, service.spec, previous))
+  return obstacleToSpec(view, service, withCommonAccessRules(view, service.spec, previous))
 }
 
 /** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */

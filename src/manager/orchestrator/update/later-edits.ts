@@ -167,7 +167,7 @@ function editLabels(edit: Edit<Spec>): Labels {
     if (value === undefined) labels.delete(name)
     else labels.set(name, value)
   }
-  // `withCommonGuards` keeps a new password or allow list.
+  // `withCommonAccessRules` keeps a new password or allow list.
   const removed = parseRoutes(before).filter((route) => !hasRoute(parseRoutes(after), route))
   if (parseRoutes(target).some((route) => hasRoute(removed, route))) {
     const kept = parseRoutes(target).filter((route) => !hasRoute(removed, route))

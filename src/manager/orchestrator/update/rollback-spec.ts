@@ -6,14 +6,7 @@ import { commonSubnets } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { secretName, subnets } from '../../../model/labels/http.js'
 import type { Service } from '../../../model/objects.js'
-import {
-  guardsOf,
-  hasRoute,
-  matchesHost,
-  publishedRoute,
-  parseRoutes,
-  type Guard,
-} from '../../../model/services/sites.js'
+import { hasRoute, matchesHost, publishedRoute, parseRoutes, listAccessRules, type AccessRule } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
@@ -22,17 +15,18 @@ import { obstacleToDeployer } from '../../deployer-rules/stored-intent.js'
 import { ingressNetwork, needsIngress } from '../../policy/ingress.js'
 import { userName, usersInSecret } from '../../policy/password-secret.js'
 
-const getLabelName = (guard: Guard) => `skep.http.${guard}`
-const getLabelValue = (guard: Guard, { Labels }: ServiceSpec) => Labels?.[getLabelName(guard)]
+const getLabelName = (rule: AccessRule) => `skep.http.${rule}`
+const getLabelValue = (rule: AccessRule, { Labels }: ServiceSpec) => Labels?.[getLabelName(rule)]
 
 /**
- * Returns the value of a guard's label that admits only clients whom both specs admit. Prefers that of `earlier`.
+ * Returns the value of an access rule's label that admits only clients whom both specs admit. Prefers that of
+ * `earlier`.
  * @returns undefined if there is no such value.
  */
-function commonGuard(view: View, guard: Guard, current: ServiceSpec, earlier: ServiceSpec) {
-  const [now, then] = [getLabelValue(guard, current), getLabelValue(guard, earlier)]
+function findCommonValue(view: View, rule: AccessRule, current: ServiceSpec, earlier: ServiceSpec) {
+  const [now, then] = [getLabelValue(rule, current), getLabelValue(rule, earlier)]
   if (now === undefined || then === undefined || now === then) return now ?? then
-  return guard === 'allow' ? commonAddresses(now, then) : commonUsers(view, now, then)
+  return rule === 'allow' ? commonAddresses(now, then) : commonUsers(view, now, then)
 }
 
 function commonAddresses(now: string, then: string): string | undefined {
@@ -53,24 +47,26 @@ function commonUsers(view: View, now: string, then: string): string | undefined 
 }
 
 /**
- * Returns an earlier spec whose guards admit only clients whom the current ones admit too, unless there is a
- * `protectionObstacle`. It is the same object if its own guards do so.
+ * Returns an earlier spec whose access rules admit only clients whom the current ones admit too, unless there is a
+ * `protectionObstacle`. It is the same object if its own access rules do so.
  */
-export function withCommonGuards<S extends ServiceSpec>(view: View, current: ServiceSpec, earlier: S): S {
-  const changed = guardsOf(current.Labels).flatMap((guard) => {
-    const value = commonGuard(view, guard, current, earlier)
-    return value === undefined || value === getLabelValue(guard, earlier)
-      ? []
-      : [[getLabelName(guard), value] as const]
+export function withCommonAccessRules<S extends ServiceSpec>(
+  view: View,
+  current: ServiceSpec,
+  earlier: S,
+): S {
+  const changed = listAccessRules(current.Labels).flatMap((rule) => {
+    const value = findCommonValue(view, rule, current, earlier)
+    return value === undefined || value === getLabelValue(rule, earlier) ? [] : [[getLabelName(rule), value] as const]
   })
   if (changed.length === 0 || parseRoutes(earlier.Labels).length === 0) return earlier
   return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
 }
 
-/** Lists a spec's guards for people, such as `skep.http.allow=192.0.2.7`. */
-export const guardsText = (spec: ServiceSpec): string =>
-  guardsOf(spec.Labels)
-    .map((guard) => `${getLabelName(guard)}=${getLabelValue(guard, spec)}`)
+/** Lists a spec's access rules for people, such as `skep.http.allow=192.0.2.7`. */
+export const describeAccessRules = (spec: ServiceSpec): string =>
+  listAccessRules(spec.Labels)
+    .map((rule) => `${getLabelName(rule)}=${getLabelValue(rule, spec)}`)
     .join(' and ')
 
 /** Returns the ID of a network that an earlier spec needs but that is gone, or `ingress`. Its tasks would lack it. */
@@ -93,19 +89,18 @@ export function protectionObstacle(
   earlier: ServiceSpec,
   sites = listSiteSpecs(view),
 ): string | undefined {
-  if (!isGuarded(current)) return undefined
-  const guards = guardsOf(current.Labels)
-  const apart = guards.find((guard) => commonGuard(view, guard, current, earlier) === undefined)
-  if (apart !== undefined)
-    return `${getLabelName(apart)} of each version admits clients that the other refuses`
+  if (!isProtected(current)) return undefined
+  const accessRules = listAccessRules(current.Labels)
+  const apart = accessRules.find((rule) => findCommonValue(view, rule, current, earlier) === undefined)
+  if (apart !== undefined) return `${getLabelName(apart)} of each version admits clients that the other refuses`
   const routes = parseRoutes(current.Labels)
   const published = publishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
-  const further = !isGuarded(earlier) && parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
+  const further = !isProtected(earlier) && parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
   if (further) return `the earlier version also serves ${further.host}${further.path}, which is public`
   // A public route may lead to the same program, as it does beside a protected `/wp-admin`.
   const longestFirst = [
-    withCommonGuards(view, current, earlier),
+    withCommonAccessRules(view, current, earlier),
     ...sites.filter(({ Name }) => Name !== current.Name),
   ]
     .flatMap((site) => parseRoutes(site.Labels).map((route) => ({ ...route, site })))
@@ -117,7 +112,7 @@ export function protectionObstacle(
         (matchesHost(prefix.host, host) || matchesHost(host, prefix.host)),
     )?.site
     if (heir === undefined) continue
-    if (guards.every((guard) => commonGuard(view, guard, current, heir) === getLabelValue(guard, heir)))
+    if (accessRules.every((rule) => findCommonValue(view, rule, current, heir) === getLabelValue(rule, heir)))
       continue
     const isOwn = getStackName({ spec: heir }) === getStackName({ spec: current })
     return `${host}${path} would lead to ${isOwn ? heir.Name : foreignService}`
@@ -134,13 +129,13 @@ export function checkKeepsProtection(
 ): void {
   const obstacle = protectionObstacle(view, current, earlier, sites)
   if (obstacle === undefined) return
-  const labels = guardsOf(current.Labels).map(getLabelName)
+  const labels = listAccessRules(current.Labels).map(getLabelName)
   throw wrongState(
     `a rollback cannot keep the protection of ${current.Name}, because ${obstacle}: deploy the earlier version with the labels that you want, or first remove ${labels.join(' and ')}`,
   )
 }
 
-const isGuarded = ({ Labels }: ServiceSpec) => guardsOf(Labels).length > 0
+const isProtected = ({ Labels }: ServiceSpec) => listAccessRules(Labels).length > 0
 
 /** Explains why a service can no longer get a spec that it has had before. */
 export function obstacleToSpec(view: View, service: Service, spec: Service['spec']): string | undefined {

@@ -6,7 +6,7 @@ import { siteProblems } from '../../../../src/features/https/manager/problems.js
 import { collectSites } from '../../../../src/features/https/manager/proxy-state.js'
 import { planFailure } from '../../../../src/manager/orchestrator/update/failure.js'
 import { predefinedNetworkLabel, type Service } from '../../../../src/model/objects.js'
-import { proxyNetwork, type Guard } from '../../../../src/model/services/sites.js'
+import { proxyNetwork, type AccessRule } from '../../../../src/model/services/sites.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import { newImportedRoot, newServerPem } from '../../../lib/fakes/certificates.js'
@@ -321,20 +321,20 @@ test('passwords must be hashes, which no error shows, and their secret stays whi
   await assert.rejects(f.control.removeSecret({ id: f.store.view.secrets.list()[0]?.id ?? '' }), /in use/)
 })
 
-test('a guard lasts as long as a task has it, and admits nobody without its secret', async () => {
+test('an access rule lasts as long as a task has it, and admits nobody without its secret', async () => {
   const { f } = await swarm()
   const { id: serviceId } = await f.addService(site('shop_web', 'a.test:80'))
-  const guards = () => collectSites(f.store.view).services.flatMap((one) => [one.auth, one.allow])
+  const accessRules = () => collectSites(f.store.view).services.flatMap((one) => [one.auth, one.allow])
   const serviceAnnotations = { name: 'shop_web', labels: { ...auth, ...allow } }
   await f.write((tx) => tx.create('tasks', newObject(aTask({ id: 'old', serviceId, serviceAnnotations }))))
-  assert.deepEqual(guards(), [[], ['10.0.0.0/8']])
+  assert.deepEqual(accessRules(), [[], ['10.0.0.0/8']])
   await f.write((tx) => tx.remove('tasks', 'old'))
-  assert.deepEqual(guards(), [undefined, undefined])
+  assert.deepEqual(accessRules(), [undefined, undefined])
 })
 
 const cause = { kind: 'crashed', serviceName: 'web', text: 'it crashed' } as const
 
-test('an automatic rollback keeps the guards of both releases, and pauses if they do not fit', () => {
+test('an automatic rollback keeps the access rules of both releases, and pauses if they do not fit', () => {
   const { view } = new Fixture().store
   const fail = (previousSpec: ServiceSpec) => {
     const spec = { ...labelled(allow), UpdateConfig: { FailureAction: 'rollback' } }
@@ -377,8 +377,8 @@ const files = {
   other: [ann, ann.replace('ann', 'eve')],
 }
 
-/** A guard's value in releases 1 and 2, and after a rollback. */
-const rollbacks: readonly (readonly [Guard, string, string, string])[] = [
+/** An access rule's value in releases 1 and 2, and after a rollback. */
+const rollbacks: readonly (readonly [AccessRule, string, string, string])[] = [
   ['allow', '192.0.2.7', '0.0.0.0/0', '192.0.2.7'],
   ['allow', '0.0.0.0/0', '192.0.2.7', '192.0.2.7'],
   ['allow', '10.0.0.0/8,192.0.2.7', '10.1.0.0/16,192.0.2.0/24,::/0', '192.0.2.7,10.1.0.0/16'],
@@ -393,9 +393,9 @@ const rollbacks: readonly (readonly [Guard, string, string, string])[] = [
   ['auth', 'secret:changed', 'secret:both', 'refused'],
 ]
 
-for (const [guard, first, second, expected] of rollbacks)
-  test(`each kind of rollback from ${guard}=${second} to ${guard}=${first} gives ${expected}`, async () => {
-    const label = `skep.http.${guard}`
+for (const [rule, first, second, expected] of rollbacks)
+  test(`each kind of rollback from ${rule}=${second} to ${rule}=${first} gives ${expected}`, async () => {
+    const label = `skep.http.${rule}`
     const release = (number: string, value: string) => ({
       ...labelled({ release: number, ...(value !== '' && { [label]: value }) }),
       UpdateConfig: { FailureAction: 'rollback' },
@@ -442,7 +442,7 @@ for (const [guard, first, second, expected] of rollbacks)
     }
   })
 
-test('a rollback that would only weaken a guard is refused', async () => {
+test('a rollback that would only weaken an access rule is refused', async () => {
   const { f } = await swarm()
   const web = await f.addService(labelled({}))
   await f.update(web, labelled(allow))

@@ -138,7 +138,7 @@ test('a route waits for a successor only if no task serves, and never without it
   proxies.setSites(sites)
   assert.deepEqual(routeWith(task(1), successor), [['10.0.4.1:80'], false])
   assert.deepEqual(routeWith(successor), [['10.0.4.2:80'], true])
-  assert.deepEqual(routeWith({ ...successor, guards: ['auth'] }), [null, false])
+  assert.deepEqual(routeWith({ ...successor, accessRules: ['auth'] }), [null, false])
 })
 
 test('a proxy that does not answer and cannot be measured is frozen only if it is paused', async (t) => {
@@ -228,20 +228,20 @@ test('a probe names the scheme that a task speaks, if its route has another', as
 
 test('a protected task gets no request before the proxy knows its protection', () => {
   const { proxies, targets } = node()
-  proxies.setTables(tablesOf(task(1, { guards: ['allow', 'auth'] })), () => undefined)
-  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'], guards: ['allow'] }] })
+  proxies.setTables(tablesOf(task(1, { accessRules: ['allow', 'auth'] })), () => undefined)
+  proxies.setSites({ ...sites, services: [{ ...site, allow: ['10.0.0.1'], accessRules: ['allow'] }] })
   assert.equal(targets(), null)
-  const guarded = { ...site, allow: ['10.0.0.1'], auth: ['ann:hash'] }
-  proxies.setSites({ ...sites, services: [{ ...guarded, guards: ['another allow', 'auth'] }] })
+  const protectedSite = { ...site, allow: ['10.0.0.1'], auth: ['ann:hash'] }
+  proxies.setSites({ ...sites, services: [{ ...protectedSite, accessRules: ['another allow', 'auth'] }] })
   assert.equal(targets(), null)
-  proxies.setSites({ ...sites, services: [{ ...guarded, guards: ['allow', 'auth'] }] })
+  proxies.setSites({ ...sites, services: [{ ...protectedSite, accessRules: ['allow', 'auth'] }] })
   assert.deepEqual(targets(), ['10.0.4.1:80'])
 })
 
-test("each router to a protected task has both guards, or needs skepd's key", () => {
+test("each router to a protected task has both access rules, or needs skepd's key", () => {
   const { proxies } = node()
   proxies.setTables(tablesOf(task(1), task(2)), () => undefined)
-  for (const [auth, guard, routers] of [
+  for (const [auth, rule, routers] of [
     [['ann:hash'], 'auth-web', 8],
     [['ann:$2y$12$hash'], 'auth-web', 16],
     [[], 'skep-503', 8],
@@ -260,7 +260,7 @@ test("each router to a protected task has both guards, or needs skepd's key", ()
     )
     assert.equal(open.length, routers)
     for (const { middlewares } of open)
-      assert.match(middlewares.join(), new RegExp(`(direct|forwarded)-web,${guard}`))
+      assert.match(middlewares.join(), new RegExp(`(direct|forwarded)-web,${rule}`))
   }
 })
 

@@ -4,35 +4,35 @@ import { userName, usersInSecret } from '../../../manager/policy/password-secret
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
 import { createdClusterMs, getHostname, type Node, type Service, type Task } from '../../../model/objects.js'
-import { getAuthSecret, guardId, guardsOf, type Guard } from '../../../model/services/sites.js'
+import { getAuthSecret, hashAccessRule, listAccessRules, type AccessRule } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 
-/** The clients that a password or an allow list admits, and the `guardIds` that this satisfies. */
+/** The clients that a password or an allow list admits, and the IDs of the access rules that this satisfies. */
 interface Admitted<T> {
   readonly clients: T
   readonly ids: readonly string[]
 }
 
 /**
- * Lists the labels that define a site's password or allow list, by `guardId`, the newest first. Such a guard applies
- * from the spec that adds it until the last task that has it is told to stop.
+ * Lists the labels that define a site's password or allow list, by the rule's ID, the newest first. Such an access rule
+ * applies from the spec that adds it until the last task that has it is told to stop.
  */
-function labelsWith(guard: Guard, view: View, service: Service): ReadonlyMap<string, Labels> {
+function labelsWith(rule: AccessRule, view: View, service: Service): ReadonlyMap<string, Labels> {
   const ofTasks = view.tasks
     .by('service', service.id)
     .filter(isDesired)
     .sort((a, b) => createdClusterMs(b) - createdClusterMs(a))
     .map(({ serviceAnnotations }) => serviceAnnotations.labels)
-  const hasGuard = (labels: Labels) => guardsOf(labels).includes(guard)
-  let all = [...new Set([service.spec.Labels, ...ofTasks])].filter(hasGuard)
+  const hasRule = (labels: Labels) => listAccessRules(labels).includes(rule)
+  let all = [...new Set([service.spec.Labels, ...ofTasks])].filter(hasRule)
   if (all.length === 0)
     all = specsInUse(view, service)
       .map(({ Labels }) => Labels)
-      .filter(hasGuard)
-  return new Map(all.map((labels) => [guardId(guard, labels), labels]))
+      .filter(hasRule)
+  return new Map(all.map((labels) => [hashAccessRule(rule, labels), labels]))
 }
 
 /**
@@ -90,7 +90,7 @@ export const getAllowList = (view: View, service: Service): readonly string[] | 
   admittedAddresses(view, service)?.clients
 
 /** Returns a site's allow list and users as they will be once the tasks of earlier releases have stopped. */
-export function newestGuards(view: View, service: Service) {
+export function getNewestAccessRules(view: View, service: Service) {
   const [ofAllow] = labelsWith('allow', view, service).values()
   const [ofAuth] = labelsWith('auth', view, service).values()
   return {
@@ -99,8 +99,8 @@ export function newestGuards(view: View, service: Service) {
   }
 }
 
-/** Returns `ServedSite.guards`. */
-export function satisfiedGuards(view: View, service: Service): readonly string[] {
+/** Returns `ServedSite.accessRules`. */
+export function listSatisfiedRules(view: View, service: Service): readonly string[] {
   return [...(admittedAddresses(view, service)?.ids ?? []), ...(admittedUsers(view, service)?.ids ?? [])]
 }
 
@@ -128,10 +128,10 @@ function mayServe(task: Task, { status: { state, sinceMs = 0, wasAnnounced } }: 
 }
 
 /** Names the nodes that an update's protection cannot reach now. */
-export function guardWarnings(view: View, { Name = '', Labels }: ServiceSpec): readonly string[] {
+export function listAccessRuleWarnings(view: View, { Name = '', Labels }: ServiceSpec): readonly string[] {
   const [current] = view.services.by('name', Name.toLowerCase())
   const isNew = (label: string) => Labels?.[label] !== current?.spec.Labels?.[label]
-  if (!guardsOf(Labels).some((guard) => isNew(`skep.http.${guard}`) || isNew('skep.http'))) return []
+  if (!listAccessRules(Labels).some((rule) => isNew(`skep.http.${rule}`) || isNew('skep.http'))) return []
   const away = loadedProxies(view).flatMap(({ node }) =>
     node.status.state === 'ready' ? [] : getHostname(node),
   )
