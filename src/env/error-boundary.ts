@@ -3,13 +3,13 @@ import type { Env } from './env.js'
 import { tryOr } from './expected-errors.js'
 
 /** Runs the work for one key, usually an object's ID. Returns undefined if the work has thrown, or was skipped. */
-export type KeyGuard = <T>(key: string, work: () => T) => T | undefined
+export type TryKey = <T>(key: string, work: () => T) => T | undefined
 
-/** The guard of a caller that must fail as a whole. */
-export const unguarded: KeyGuard = (_key, work) => work()
+/** Lets the error through, for a caller that must fail as a whole. */
+export const noBoundary: TryKey = (_key, work) => work()
 
-/** A guard that skips failing keys silently. Use it only where a loop or the status already reports the same error. */
-export const skipFailing: KeyGuard = (_key, work) => tryOr(undefined, work)
+/** Skips failing keys silently. Use it only where a loop or the status already reports the same error. */
+export const skipFailing: TryKey = (_key, work) => tryOr(undefined, work)
 
 /** The errors of one key in a row. */
 export interface KeyFailure {
@@ -61,7 +61,7 @@ export class ErrorBoundary {
   }
 
   /** Skips the work while the key backs off. */
-  readonly guard: KeyGuard = (key, work) => {
+  readonly tryKey: TryKey = (key, work) => {
     if (this.isBackingOff(key)) return undefined
     try {
       return work()

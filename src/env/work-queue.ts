@@ -21,7 +21,7 @@ const backoffsRemembered = 10
  * Iteration yields the ready keys, oldest first.
  */
 export class WorkQueue implements Iterable<string> {
-  /** Guards the work for each key, and adds the key again after its backoff. `forget` does not end that. */
+  /** Catches the errors of each key's work, and adds the key again after its backoff. `forget` does not end that. */
   readonly errors: ErrorBoundary
   readonly #reporting: Reporting | undefined
   readonly #env: Clock

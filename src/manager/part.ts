@@ -1,6 +1,5 @@
 import type { TSchema } from 'typebox'
 import type { Env } from '../env/env.js'
-import type { KeyGuard } from '../env/error-boundary.js'
 import type { IoEnv } from '../env/io.js'
 import type { Web } from '../env/web.js'
 import type { Node } from '../model/objects.js'
@@ -18,6 +17,7 @@ import type { LoopFactory } from './loop/loop.js'
 import type { ManagerMembers } from './members/manager-members.js'
 import type { ProblemPart } from './problems/problem.js'
 import type { FetchFiles } from './transfer/volumes/move-step.js'
+import type { TryKey } from '../env/error-boundary.js'
 
 /** What a feature adds to a manager. Skep uses `readTraffic`, `siteSource`, `fetchFiles` and `watchLeader` of one feature only. */
 export interface ManagerPart extends ProblemPart, ControlPart {
@@ -33,7 +33,7 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   updateWarnings?(view: View, spec: ServiceSpec): readonly string[]
   /** Asks the proxies for the last minute of these services. */
   readTraffic?(view: View, getCallee: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
-  readonly siteSource?: (view: View, guard: KeyGuard) => SiteSource
+  readonly siteSource?: (view: View, tryKey: TryKey) => SiteSource
   readonly fetchFiles?: FetchFiles
   readonly watchLeader?: (env: IoEnv, node: WatchingNode) => LeaderWatch
 }

@@ -327,7 +327,7 @@ export class RaftDriver {
       // A timer that fires late still counts as one tick. Making up for the missed ticks could trigger a spurious
       // timeout before the messages that arrived in the meantime have been read.
       this.#scheduleTick()
-      this.#guard(() => this.#core.tick())
+      this.#stopOnError(() => this.#core.tick())
       this.#reads.onTick(this.#core)
       this.#wake()
     })
@@ -348,7 +348,7 @@ export class RaftDriver {
       this.#cancelTick?.()
       this.#scheduleTick()
     }
-    this.#guard(() => {
+    this.#stopOnError(() => {
       this.#reads.ask(this.#core)
       const ready = this.#core.ready()
       if (ready === undefined) {
@@ -384,7 +384,7 @@ export class RaftDriver {
 
   #saved(): void {
     if (this.#stopped) return
-    this.#guard(() => this.#afterSaves())
+    this.#stopOnError(() => this.#afterSaves())
     this.#process()
   }
 
@@ -436,7 +436,7 @@ export class RaftDriver {
     this.#installing = false
     if (this.#stopped) return
     this.#appliedIndex = snapshot.index
-    this.#guard(() => {
+    this.#stopOnError(() => {
       this.#membershipChanged()
       this.#saves.addDone(ready)
       this.#afterSaves()
@@ -526,7 +526,7 @@ export class RaftDriver {
   // ---- Stopping
 
   /** Runs `fn`, and stops the member if it throws, so that a broken invariant or a failed apply cannot spread. */
-  #guard(fn: () => void): void {
+  #stopOnError(fn: () => void): void {
     try {
       fn()
     } catch (error) {

@@ -289,7 +289,7 @@ class Allocator implements Loop {
         for (const id of kind === 'networks' ? ingressFirst(tx, batch) : batch) {
           this.#waiting[kind].delete(id)
           // `Allocation` undoes a call that throws, so the transaction can go on, and needs no restart.
-          queue.errors.guard(id, () => this.#allocate(tx, kind, id))
+          queue.errors.tryKey(id, () => this.#allocate(tx, kind, id))
         }
         this.#retryFreed()
       }
@@ -302,7 +302,7 @@ class Allocator implements Loop {
     const ids: string[] = []
     let ports = 0
     for (const id of this.#dirty[kind]) {
-      ports += this.#dirty[kind].errors.guard(id, () => countPublishedPorts(this.#store.view, id)) ?? 0
+      ports += this.#dirty[kind].errors.tryKey(id, () => countPublishedPorts(this.#store.view, id)) ?? 0
       if (ids.length === chunkSize || (ids.length > 0 && ports > portsPerChunk)) break
       ids.push(id)
     }

@@ -18,7 +18,7 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
     const { view } = store
     const copies = newQueue(backoff)
     const add = (some: readonly LocalVolume[]) =>
-      copies.addAll(some.filter((copy) => copies.errors.guard(copy.id, () => isAbandoned(view, copy))))
+      copies.addAll(some.filter((copy) => copies.errors.tryKey(copy.id, () => isAbandoned(view, copy))))
 
     async function isGone(copy: LocalVolume): Promise<boolean> {
       const node = view.nodes.get(copy.nodeId)

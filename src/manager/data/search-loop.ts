@@ -68,7 +68,7 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
           [...pending]
             .flatMap((id) => view.tasks.get(id) ?? [])
             .filter(({ data }) => repeats || data?.unsearchedNodes === undefined)
-            .map((task) => [task.id, errors.guard(task.id, () => planQuestions(view, task)) ?? []] as const)
+            .map((task) => [task.id, errors.tryKey(task.id, () => planQuestions(view, task)) ?? []] as const)
             .filter(([, questions]) => questions.length > 0),
         )
         if (searches.size === 0) return

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
-import { ErrorBoundary, type FailureSink, type KeyGuard } from '../../env/error-boundary.js'
+import { ErrorBoundary, type FailureSink, type TryKey } from '../../env/error-boundary.js'
 import { getOrInsert } from '../../env/maps.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { epochProblem } from '../../model/cluster/data-format.js'
@@ -54,7 +54,7 @@ export interface DispatcherOptions {
    * Creates the source of the proxies' routes. Each leadership needs a new one, because a source misses the commits in
    * between. Without it, proxies get no routes.
    */
-  readonly siteSource?: ((view: View, guard: KeyGuard) => SiteSource) | undefined
+  readonly siteSource?: ((view: View, tryKey: TryKey) => SiteSource) | undefined
   /** Node ID of this manager. It is recorded in each task status that this manager accepts. */
   readonly managerId: string
   /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
@@ -239,7 +239,7 @@ class Term implements SessionHost {
         const node = store.view.nodes.get(nodeId)
         return node && this.#facts.message(id, node)
       },
-      guard: this.errors.guard,
+      tryKey: this.errors.tryKey,
       onOpened: (nodeId) => this.logs.onNodeOpened(nodeId),
     })
     this.networks = new NetworkFeed(
@@ -254,7 +254,7 @@ class Term implements SessionHost {
     )
     const retrySites = () => this.sites?.invalidate().forEach((id) => this.#pushOpen(this.#sessions.get(id)))
     this.#siteErrors = new ErrorBoundary(env, { sink, retry: retrySites })
-    this.sites = options.siteSource?.(store.view, this.#siteErrors.guard)
+    this.sites = options.siteSource?.(store.view, this.#siteErrors.tryKey)
     this.#liveness.start(this.#facts.heartbeatPeriodMs)
     this.#liveness.lostBefore(lost)
     this.#direct = new DirectSessions(env, () => options.hasRelays?.() === true)

@@ -122,7 +122,7 @@ export class NodeLiveness {
       cancelTimer: () => undefined,
     }
     this.#watched.set(nodeId, watched)
-    this.#guard(nodeId, watched)
+    this.#armTimer(nodeId, watched)
     await this.#writer.write((tx) => {
       const node = tx.nodes.get(nodeId)
       if (node === undefined || this.#watched.get(nodeId) !== watched) return
@@ -149,7 +149,7 @@ export class NodeLiveness {
     const lateMs = watched.timerDueMs - getDeadline(watched)
     if (lateMs <= periodMs) return
     watched.cancelTimer()
-    this.#guard(nodeId, watched)
+    this.#armTimer(nodeId, watched)
   }
 
   /** Handles the end of a node's session. Does nothing if the node has already said that it is stopping or leaving. */
@@ -236,7 +236,7 @@ export class NodeLiveness {
    * Starts the node's heartbeat timeout. Heartbeats do not normally reset the timer. Instead, when it fires, it checks
    * when the node was last heard from and waits out any remaining time.
    */
-  #guard(nodeId: string, watched: Watched): void {
+  #armTimer(nodeId: string, watched: Watched): void {
     const { lastHeardMs, periodMs } = watched
     // The host may be up even though skepd hangs. So start probing before the deadline, by at most half a heartbeat
     // period.
@@ -247,7 +247,7 @@ export class NodeLiveness {
       Math.max(0, watched.timerDueMs - this.#env.monotonicMs()),
       () => {
         if (watched.lastHeardMs !== lastHeardMs || watched.periodMs !== periodMs) {
-          this.#guard(nodeId, watched)
+          this.#armTimer(nodeId, watched)
           return
         }
         const elapsedMs = this.#env.monotonicMs() - lastHeardMs

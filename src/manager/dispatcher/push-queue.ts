@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import type { KeyGuard } from '../../env/error-boundary.js'
+import type { TryKey } from '../../env/error-boundary.js'
 import { inSlices, ownTurn } from '../../env/turns.js'
 import type { SessionMessage } from '../../wire/index.js'
 import type { Session } from './session.js'
@@ -7,7 +7,7 @@ import type { Session } from './session.js'
 /** The callbacks that the queue needs from the dispatcher. */
 export interface PushSource {
   /** Its keys are node IDs. */
-  readonly guard: KeyGuard
+  readonly tryKey: TryKey
   /** Builds the `session` message, which tells a node about itself and the managers. Undefined for a removed node. */
   sessionMessage(session: Session): (SessionMessage & { readonly type: 'session' }) | undefined
   /** Called after the first message has been sent on a session. */
@@ -71,7 +71,7 @@ export class PushQueue {
     const sessions = [...this.#toPush]
     this.#toPush.clear()
     await inSlices(this.#env, sessions, (session) =>
-      this.#source.guard(session.nodeId, () => {
+      this.#source.tryKey(session.nodeId, () => {
         if (this.#needSession.has(session)) this.#sendSession(session)
         this.#needSession.delete(session)
         session.pushChanges()

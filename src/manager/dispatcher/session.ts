@@ -147,7 +147,7 @@ export class Session {
   resync(): void {
     this.#resyncs.run(() => {
       this.forgetSent()
-      this.#host.errors.guard(this.nodeId, () => this.pushChanges())
+      this.#host.errors.tryKey(this.nodeId, () => this.pushChanges())
     })
   }
 
@@ -202,7 +202,7 @@ export class Session {
   #awaitDrain(): void {
     this.#cancelSlow = this.#env.after(slowPollMs, () => {
       this.#cancelSlow = undefined
-      this.#host.errors.guard(this.nodeId, () => this.pushChanges())
+      this.#host.errors.tryKey(this.nodeId, () => this.pushChanges())
     })
   }
 

@@ -14,7 +14,7 @@ import {
 } from '../../env/db/index.js'
 import { splitIntoChunks } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
-import type { KeyGuard } from '../../env/error-boundary.js'
+import type { TryKey } from '../../env/error-boundary.js'
 import type { Companion } from '../../store/persistence.js'
 import type { Commit } from '../../store/store.js'
 import { toEvent, type SwarmEvent } from './event.js'
@@ -132,17 +132,17 @@ export class EventLog implements Companion {
   onCommit({ changes }: Commit): void {
     const nowMs = this.#env.nowMs()
     for (const change of changes) {
-      const event = this.#guard(change.id, () => toEvent(change, nowMs))
+      const event = this.#tryKey(change.id, () => toEvent(change, nowMs))
       if (event === undefined) continue
       this.#pending.push(event)
-      for (const listener of this.#listeners) this.#guard(change.id, () => listener(event))
+      for (const listener of this.#listeners) this.#tryKey(change.id, () => listener(event))
     }
     // Drop the oldest unwritten events to limit memory use. The backlog only gets this large if disk writes fail.
     if (this.#pending.length > 4 * keptEvents) this.#pending = this.#pending.slice(-2 * keptEvents)
   }
 
   /** An error costs only one event. Otherwise the same entry would stop all managers, again after each restart. */
-  readonly #guard: KeyGuard = (id, work) => {
+  readonly #tryKey: TryKey = (id, work) => {
     try {
       return work()
     } catch (err) {

@@ -1,4 +1,5 @@
-// Guards the hooks through which the store calls a loop. An error there would end skepd, or fail a user's write.
+// Puts an error boundary around the hooks through which the store calls a loop. An error there would end skepd, or fail
+// a user's write.
 import type { Env } from '../../env/env.js'
 import { ErrorBoundary, type FailureSink } from '../../env/error-boundary.js'
 import type { TableName, Tables } from '../../model/objects.js'
@@ -65,11 +66,11 @@ export class ChangeDelivery {
 }
 
 /** Leaves an object as it is if the hook throws. The hooks are only a shortcut, so the loop's tick then does their work. */
-export function guardedCompleter(loop: Completer, errors: ErrorBoundary): Completer {
-  const guarded =
+export function withErrorBoundary(loop: Completer, errors: ErrorBoundary): Completer {
+  const wrap =
     <T extends { readonly id: string; readonly serviceId?: string }>(hook: (tx: Tx, object: T) => T) =>
     (tx: Tx, object: T): T => {
-      const completed = errors.guard(object.serviceId ?? object.id, () => hook(tx, object))
+      const completed = errors.tryKey(object.serviceId ?? object.id, () => hook(tx, object))
       if (completed === undefined) discarded(object.id)
       return completed ?? object
     }
@@ -81,9 +82,9 @@ export function guardedCompleter(loop: Completer, errors: ErrorBoundary): Comple
     }
   }
   return {
-    ...(loop.completeService && { completeService: guarded(loop.completeService.bind(loop)) }),
-    ...(loop.completeTask && { completeTask: guarded(loop.completeTask.bind(loop)) }),
-    ...(loop.completeNode && { completeNode: guarded(loop.completeNode.bind(loop)) }),
+    ...(loop.completeService && { completeService: wrap(loop.completeService.bind(loop)) }),
+    ...(loop.completeTask && { completeTask: wrap(loop.completeTask.bind(loop)) }),
+    ...(loop.completeNode && { completeNode: wrap(loop.completeNode.bind(loop)) }),
     discarded,
   }
 }

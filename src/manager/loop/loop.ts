@@ -9,7 +9,7 @@ import { LoopErrors } from '../../model/problems/loop-errors.js'
 import type { TableName, Tables } from '../../model/objects.js'
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Completer } from '../../store/transaction.js'
-import { ChangeDelivery, guardedCompleter } from './hooks.js'
+import { ChangeDelivery, withErrorBoundary } from './hooks.js'
 import { findSubject } from './subject.js'
 import { isLeadershipError, Work } from './work.js'
 
@@ -26,7 +26,7 @@ export interface Loop extends Completer {
   /**
    * Takes the ready keys and handles them. Called at the start, and whenever one of the loop's queues has a ready key.
    * Calls never overlap, and a failed tick is repeated. Must not write to the store once `work.signal` has aborted.
-   * The work for each object belongs in a method of `work` that takes a queue, or in that queue's `errors.guard`.
+   * The work for each object belongs in a method of `work` that takes a queue, or in that queue's `errors.tryKey`.
    */
   tick(work: Work): Promise<void> | void
 }
@@ -145,7 +145,7 @@ class LoopRun {
     this.#unwatch = store.watch(({ changes }) => {
       for (const change of changes) this.#changes.deliver(change)
     })
-    this.#removeCompleter = store.addCompleter(guardedCompleter(this.#loop, this.#hookErrors))
+    this.#removeCompleter = store.addCompleter(withErrorBoundary(this.#loop, this.#hookErrors))
     this.#wake()
   }
 

@@ -84,8 +84,8 @@ export class Work {
     this.#inFlight.set(write, this.#store.clock.nowMs())
   }
 
-  /** Like `queue.errors.guard`, for work that waits, such as for its own commit. */
-  async guard(queue: WorkQueue, key: string, work: () => Promise<unknown>): Promise<void> {
+  /** Like `queue.errors.tryKey`, for work that waits, such as for its own commit. */
+  async tryKey(queue: WorkQueue, key: string, work: () => Promise<unknown>): Promise<void> {
     if (!this.canContinue || queue.errors.isBackingOff(key)) return
     try {
       await work()

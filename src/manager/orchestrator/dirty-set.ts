@@ -176,7 +176,7 @@ export class DirtySet {
     for (const task of this.#view.tasks.by('node', id)) {
       const service = this.#view.services.get(task.serviceId)
       if (service === undefined || !isLive(task)) continue
-      this.services.errors.guard(service.id, () => {
+      this.services.errors.tryKey(service.id, () => {
         if (isTaskDirty(service, task, after) && !isTaskDirty(service, task, before))
           this.services.add(service.id)
       })

@@ -3,14 +3,7 @@ import { getTaskVisibility } from '../../model/access/visibility.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import {
-  awaitsScheduling,
-  isActiveTask,
-  isAssigned,
-  isCandidate,
-  isDesired,
-  mayRun,
-} from '../../model/tasks/task-predicates.js'
+import { awaitsScheduling, isActiveTask, isAssigned, isCandidate, isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { findTaskSharingResources, slotMates } from '../policy/successors.js'
@@ -293,7 +286,7 @@ export class Planner {
   }
 
   /** Sets the tasks aside if their decision throws, which also undoes the placements that it has assumed. */
-  #guard<T>(tasks: readonly Task[], decide: () => T): T | undefined {
+  #tryTasks<T>(tasks: readonly Task[], decide: () => T): T | undefined {
     try {
       return decide()
     } catch (error) {
@@ -317,7 +310,7 @@ export class Planner {
   #releaseStep(): readonly Decision[] | undefined {
     const decisions: Decision[] = []
     for (const task of this.#provisional.values()) {
-      const decision = this.#guard([task], () => this.#release(task))
+      const decision = this.#tryTasks([task], () => this.#release(task))
       if (decision === undefined) continue
       // `setTask` adds the task again if it still waits after the write.
       this.#provisional.delete(task.id)
@@ -372,7 +365,7 @@ export class Planner {
     while (decisions.length < decisionsPerStep) {
       const task = this.#dataTasks.next(this.nodes.improvements)
       if (task === undefined) break
-      const decision = this.#guard([task], () => this.#decideByData(task, nowMs))
+      const decision = this.#tryTasks([task], () => this.#decideByData(task, nowMs))
       if (decision === undefined || (decision.kind === 'explain' && isExplained(task, decision))) continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
@@ -436,7 +429,7 @@ export class Planner {
     for (const [taskId, entry] of this.#preassigned) {
       if (entry.triedAt === this.nodes.improvements) continue
       entry.triedAt = this.nodes.improvements
-      const decision = this.#guard([entry.task], () => this.#confirm(entry))
+      const decision = this.#tryTasks([entry.task], () => this.#confirm(entry))
       if (decision === undefined) continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#preassigned.delete(taskId)
@@ -467,7 +460,7 @@ export class Planner {
   #groupStep(nowMs: number): readonly Decision[] | undefined {
     for (let group = this.#nextGroup(); group !== undefined; group = this.#nextGroup()) {
       const tasks = firstTasks(group, decisionsPerStep)
-      const decisions = this.#guard(tasks, () => this.#place(group, tasks, nowMs)) ?? []
+      const decisions = this.#tryTasks(tasks, () => this.#place(group, tasks, nowMs)) ?? []
       if (decisions.length > 0) return decisions
     }
     return undefined
@@ -509,7 +502,7 @@ export class Planner {
     if (placements.length === tasks.length) return decisions
     for (const task of this.#replacements.successorsAmong(first.serviceId, group.tasks)) {
       if (decisions.length === decisionsPerStep) return decisions
-      const instead = this.#guard([task], () => this.#placeInstead(task, requirements))
+      const instead = this.#tryTasks([task], () => this.#placeInstead(task, requirements))
       if (instead === undefined) continue
       decisions.push(instead)
       this.#queue.delete(task.id)
@@ -544,7 +537,10 @@ export class Planner {
       const [first] = tasks
       if (first === undefined || group.tasks.has(own[0]?.id ?? '')) return []
       // A rehearsal must not claim cluster volumes.
-      const requirements = this.#guard(tasks, () => ({ ...getRequirements(first, this.#facts), mounts: [] }))
+      const requirements = this.#tryTasks(tasks, () => ({
+        ...getRequirements(first, this.#facts),
+        mounts: [],
+      }))
       return requirements === undefined ? [] : { tasks, requirements }
     })
   }

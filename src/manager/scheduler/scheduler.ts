@@ -112,7 +112,7 @@ class Scheduler implements Loop {
   #read(id: string): void {
     const { nodes, tasks } = this.#store.view
     const node = nodes.get(id)
-    if (node !== undefined) this.#failed.errors.guard(id, () => this.#planner.setNode(node))
+    if (node !== undefined) this.#failed.errors.tryKey(id, () => this.#planner.setNode(node))
     else if (!this.#inFlight.has(id)) this.#setTask(id, tasks.get(id))
   }
 

@@ -23,8 +23,8 @@ suite('a test fails without each flush', { skip: needs('netns', 'conda') }, () =
   after(() => rmSync(copy, { recursive: true }))
 
   /** Returns the report of one test, in TAP. */
-  function run(guard: string): Promise<string> {
-    const [file, name] = guard.split(': ')
+  function run(testName: string): Promise<string> {
+    const [file, name] = testName.split(': ')
     const { NODE_TEST_CONTEXT: _context, ...env } = process.env
     const args = [
       '--test-reporter=tap',
@@ -36,15 +36,15 @@ suite('a test fails without each flush', { skip: needs('netns', 'conda') }, () =
   const runUnchanged = memoize(run)
 
   for (const [path, list] of Object.entries(flushes)) {
-    for (const [code, guard, weakened = 'void 0'] of list) {
-      test(`${path}: ${code.replace(/\s+/g, ' ')} → ${guard}`, async (t) => {
-        assert.match(await runUnchanged(guard), /^# pass 1\n# fail 0$/m)
+    for (const [code, testName, weakened = 'void 0'] of list) {
+      test(`${path}: ${code.replace(/\s+/g, ' ')} → ${testName}`, async (t) => {
+        assert.match(await runUnchanged(testName), /^# pass 1\n# fail 0$/m)
         const compiled = join(copy, 'dist/src', path.replace(/ts$/, 'js'))
         const original = readFileSync(compiled)
         t.after(() => writeFileSync(compiled, original))
         const source = readFileSync(join('src', path), 'utf8').replace(code, weakened)
         writeFileSync(compiled, transformSync(source, { loader: 'ts' }).code)
-        const report = await run(guard)
+        const report = await run(testName)
         assert.match(report, /^# pass 0\n# fail 1$/m)
         assert.doesNotMatch(report, /ReferenceError|TypeError/)
         t.diagnostic(/error: (?:\|-\s+)?(.*)/.exec(report)?.[1] ?? '')

@@ -129,12 +129,12 @@ async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'd
     await t.test(
       'a firewall in the container needs to allow only the addresses that Docker uses',
       async () => {
-        const guarded = await run('guarded', '--network shop')
-        const pid = await host.pidOf('guarded')
+        const watched = await run('watched', '--network shop')
+        const pid = await host.pidOf('watched')
         for (const rule of ['-d 127.0.0.1,127.0.0.11 -j ACCEPT', '-o lo -j DROP'])
           host.run(`nsenter --net --target ${pid} iptables -A OUTPUT ${rule}`)
-        await finds(guarded, 'db', inShop)
-        await finds(guarded, 'a.example', outside)
+        await finds(watched, 'db', inShop)
+        await finds(watched, 'a.example', outside)
       },
     )
 

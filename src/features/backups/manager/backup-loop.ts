@@ -156,16 +156,16 @@ export function backupLoop(
         if (view.backups.size === 0) return
         const target = getCluster(view)?.backupTarget
         if (target !== undefined) queue.addAfter(wholeCluster, recheckMs)
-        const { guard } = queue.errors
+        const { tryKey } = queue.errors
         const plans = new Map(
-          (isRebuilding(view) ? [] : backupPlans(view, guard)).map((plan) => [plan.id, plan]),
+          (isRebuilding(view) ? [] : backupPlans(view, tryKey)).map((plan) => [plan.id, plan]),
         )
         for (const [id, { basis }] of attempts) {
           const plan = plans.get(id)
-          if (plan === undefined || guard(id, () => fingerprintPlan(plan)) !== basis) queue.forget(id)
+          if (plan === undefined || tryKey(id, () => fingerprintPlan(plan)) !== basis) queue.forget(id)
           if (!queue.isRunning(id)) attempts.delete(id)
         }
-        const neededIn = memoize((tx: Tx) => new Set(backupPlans(tx, guard).map(({ id }) => id)))
+        const neededIn = memoize((tx: Tx) => new Set(backupPlans(tx, tryKey).map(({ id }) => id)))
         const update = (tx: Tx, id: string) => {
           const [job, plan, isNeeded] = [tx.backups.get(id), plans.get(id), neededIn(tx).has(id)]
           if (job?.run !== undefined && !attempts.has(id)) endRun(tx, id, { isRequested: true })
@@ -187,7 +187,7 @@ export function backupLoop(
         fairQueue.serve(
           waiting.toSorted((a, b) => getScheduledTime(a) - getScheduledTime(b)),
           ({ repository }) => repository,
-          (plan) => guard(plan.id, () => tryStart(plan, target)) === true,
+          (plan) => tryKey(plan.id, () => tryStart(plan, target)) === true,
         )
       },
     }

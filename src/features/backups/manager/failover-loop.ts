@@ -187,7 +187,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         const { store, view } = manager
         for (const workQueue of [queue, probes, offers, rehearsals]) workQueue.take()
         if (view.backups.size === 0) return
-        const plans = failoverPlans(view, queue.errors.guard)
+        const plans = failoverPlans(view, queue.errors.tryKey)
         if (plans.length > 0) queue.addAfter(wholeCluster, recheckMs)
         const nodes = plans.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
         watchOutages(nodes.filter(({ status }) => status.state === 'down'))
@@ -203,7 +203,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         await work.updateInChunks(queue, 1, forget, new Set(former.map(({ id }) => id)))
         await work.end()
         for (const plan of plans)
-          await work.guard(queue, plan.id, async () => {
+          await work.tryKey(queue, plan.id, async () => {
             const failoverObstacle = await tryFailover(plan)
             const job = view.backups.get(plan.id)
             if (job === undefined) return

@@ -26,7 +26,7 @@ export interface FailoverPlan extends DataPlan {
 export const delayText = (delayMs: number): string => formatDuration(delayMs * nanosPerMs)
 
 /** Lists the plans by the age of their backups. So of replicas that share data, the one with the newest fails over. */
-export function failoverPlans(view: View, guard = skipFailing): readonly FailoverPlan[] {
+export function failoverPlans(view: View, tryKey = skipFailing): readonly FailoverPlan[] {
   const savedAtMs = ({ id }: FailoverPlan) => view.backups.get(id)?.last?.snapshot?.clusterMs ?? 0
   const extend = (plan: BackupPlan): FailoverPlan | readonly [] => {
     if (plan.kind !== 'data' || plan.rules.failoverMs === undefined) return []
@@ -36,7 +36,7 @@ export function failoverPlans(view: View, guard = skipFailing): readonly Failove
     const { nodeId } = first
     return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname: hostnameOfCopy(view, first) }
   }
-  const plans = backupPlans(view, guard).flatMap((plan) => guard(plan.id, () => extend(plan)) ?? [])
+  const plans = backupPlans(view, tryKey).flatMap((plan) => tryKey(plan.id, () => extend(plan)) ?? [])
   return plans.toSorted((a, b) => savedAtMs(b) - savedAtMs(a))
 }
 

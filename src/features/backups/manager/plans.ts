@@ -1,38 +1,11 @@
-import { unguarded } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
-import {
-  awaitsCatalogue,
-  listBackups,
-  listCopies,
-  findCopy,
-  copyUsedBy,
-  isRestorable,
-  serviceOfReplica,
-} from '../../../manager/data/copies.js'
+import { awaitsCatalogue, listBackups, listCopies, findCopy, copyUsedBy, isRestorable, serviceOfReplica } from '../../../manager/data/copies.js'
 import { asRunBy, declaringSpec } from '../../../manager/data/mounts.js'
-import {
-  parseBackupRules,
-  isLeftOut,
-  getRepository,
-  swarmJobId,
-  swarmRepository,
-  type BackupRules,
-} from '../../../model/backups/backups.js'
+import { parseBackupRules, isLeftOut, getRepository, swarmJobId, swarmRepository, type BackupRules } from '../../../model/backups/backups.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { hasReached } from '../../../model/cluster/key-rotation.js'
-import {
-  isBelow,
-  listTaskMounts,
-  parseVolumeName,
-  readsPath,
-  replicaName,
-  buildReplicaIdentity,
-  parseServiceName,
-  parseSlot,
-  volumeKey,
-  type VolumeName,
-} from '../../../model/volumes/local-volumes.js'
+import { isBelow, listTaskMounts, parseVolumeName, readsPath, replicaName, buildReplicaIdentity, parseServiceName, parseSlot, volumeKey, type VolumeName } from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import type { BackupJob, BackupTarget, LocalVolume, Service, Task } from '../../../model/objects.js'
 import type { Mount } from '../../../model/spec/index.js'
@@ -42,6 +15,7 @@ import { createTimetable } from '../../../model/services/timetable.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
+import { noBoundary } from '../../../env/error-boundary.js'
 
 export const swarmPlan = {
   kind: 'swarm',
@@ -98,12 +72,12 @@ function firstReplicas({ users }: LocalVolume): readonly string[] {
 }
 
 /** Lists the data of all services. If replicas of one service share a copy, only the first one lists it. */
-export function replicaData(view: View, guard = unguarded): readonly ReplicaData[] {
+export function replicaData(view: View, tryKey = noBoundary): readonly ReplicaData[] {
   const uses = view.localVolumes.list().flatMap((copy) =>
     firstReplicas(copy).flatMap((replica) => {
       const service = serviceOfReplica(view, replica)
       return service !== undefined &&
-        guard(replica, () => findMount(view, service, replica, copy)) !== undefined
+        tryKey(replica, () => findMount(view, service, replica, copy)) !== undefined
         ? { replica, service, copy }
         : []
     }),
@@ -157,9 +131,9 @@ export function copiesToHold(
 }
 
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */
-export function backupPlans(view: View, guard = unguarded): readonly BackupPlan[] {
+export function backupPlans(view: View, tryKey = noBoundary): readonly BackupPlan[] {
   if (getCluster(view)?.backupTarget === undefined) return []
-  const data = replicaData(view, guard).flatMap((data) => guard(data.replica, () => dataPlan(data)) ?? [])
+  const data = replicaData(view, tryKey).flatMap((data) => tryKey(data.replica, () => dataPlan(data)) ?? [])
   const saves = [...data, swarmPlan]
   const filled = saves.filter(({ id, repository }) => {
     const job = view.backups.get(id)

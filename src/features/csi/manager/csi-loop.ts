@@ -5,15 +5,7 @@ import type { Volume } from '../../../model/objects.js'
 import { findPublishStatus } from '../../../manager/policy/cluster-volumes.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { csiTimeoutMs } from '../calls.js'
-import {
-  recordFailure,
-  runStep,
-  stepKey,
-  planSteps,
-  type CsiAccess,
-  type CsiStep,
-  type RecordOutcome,
-} from './steps.js'
+import { recordFailure, runStep, stepKey, planSteps, type CsiAccess, type CsiStep, type RecordOutcome } from './steps.js'
 
 /** How long a new leader waits before it resumes work on a volume: the old leader may have a CSI call in flight. */
 const takeOverMs = csiTimeoutMs + 5000
@@ -87,7 +79,7 @@ export function csiLoop(access: CsiAccess): LoopFactory {
     }
 
     for (const volume of store.view.volumes.list()) {
-      if (queue.errors.guard(volume.id, () => planSteps(volume).length) !== 0)
+      if (queue.errors.tryKey(volume.id, () => planSteps(volume).length) !== 0)
         holds.addAfter(volume.id, takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
       for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])
@@ -104,7 +96,7 @@ export function csiLoop(access: CsiAccess): LoopFactory {
         const { volumes } = store.view
         if (holds.take().length > 0) queue.addAll(volumes.list())
         for (const volume of queue.take().flatMap((id) => volumes.get(id) ?? [])) {
-          const step = queue.errors.guard(volume.id, () => nextStep(volume))
+          const step = queue.errors.tryKey(volume.id, () => nextStep(volume))
           if (step !== undefined) queue.run(volume.id, (signal) => takeStep(volume, step, signal))
         }
       },

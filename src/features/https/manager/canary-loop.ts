@@ -39,7 +39,7 @@ export function canaryLoop(getCallee: CalleeOf): LoopFactory {
       for (const [id, trial] of asked) {
         const service = view.services.get(id)
         if (service !== undefined)
-          queue.errors.guard(id, () =>
+          queue.errors.tryKey(id, () =>
             trial.record(node.id, report, trialFacts(view, service, env.monotonicMs())),
           )
       }
@@ -72,7 +72,7 @@ export function canaryLoop(getCallee: CalleeOf): LoopFactory {
         queue.addAfter(wholeCluster, pollMs)
         for (const node of proxyNodes(view))
           if (!queue.isRunning(node.id)) queue.run(node.id, () => poll(node))
-        for (const [id, trial] of trials) await work.guard(queue, id, () => judge(id, trial))
+        for (const [id, trial] of trials) await work.tryKey(queue, id, () => judge(id, trial))
       },
     }
   }

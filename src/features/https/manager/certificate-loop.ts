@@ -21,7 +21,7 @@ export function certificateLoop(web: Web): LoopFactory {
     const failedSites = newQueue()
     const sites = () => view.services.by('http', 'site')
     const wanted = () =>
-      sites().flatMap((site) => failedSites.errors.guard(site.id, () => orderedHosts(view, site)) ?? [])
+      sites().flatMap((site) => failedSites.errors.tryKey(site.id, () => orderedHosts(view, site)) ?? [])
     const addWanted = () => wanted().forEach((host) => hosts.add(host))
 
     function visit(host: string, isWanted: boolean): void {
@@ -58,7 +58,7 @@ export function certificateLoop(web: Web): LoopFactory {
         // While a site's host names cannot be read, treat no certificate as unused, because it may belong to that site.
         const knowsAll = !sites().some(({ id }) => failedSites.errors.isBackingOff(id))
         for (const host of hosts.take())
-          if (knowsAll || names.has(host)) hosts.errors.guard(host, () => visit(host, names.has(host)))
+          if (knowsAll || names.has(host)) hosts.errors.tryKey(host, () => visit(host, names.has(host)))
       },
     }
   }

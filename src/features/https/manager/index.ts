@@ -31,7 +31,7 @@ export const httpsOnManager: ManagerPart = {
   updateWarnings: listAccessRuleWarnings,
   deploymentCheck: siteCheck,
   readTraffic,
-  siteSource: (view, guard) => new SiteFeed(view, guard),
+  siteSource: (view, tryKey) => new SiteFeed(view, tryKey),
   findInSwarm: (facts) => ({
     problems: [...proxyProblems(facts.view), ...missingProtections(facts), ...trustedNodes(facts.view)],
   }),

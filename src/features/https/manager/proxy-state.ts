@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto'
-import { unguarded } from '../../../env/error-boundary.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
@@ -13,6 +12,7 @@ import type { View } from '../../../store/store.js'
 import { thumbprintOf } from './acme.js'
 import { nodeAddresses, trustedSubnets, withoutNodes, type NodeAddress } from './site-clients.js'
 import { listSatisfiedRules, siteUsers, getAllowList } from './access-rules.js'
+import { noBoundary } from '../../../env/error-boundary.js'
 
 export function proxyTasks(view: View): readonly Task[] {
   return view.services.by('http', 'proxy').flatMap(({ id }) => view.tasks.by('service', id))
@@ -91,7 +91,7 @@ export function protectionsOf(view: View, service: Service): ReadonlyMap<AccessR
 }
 
 /** Returns the routes and certificates for the nodes with a proxy. */
-export function collectSites(view: View, tryKey = unguarded): Sites {
+export function collectSites(view: View, tryKey = noBoundary): Sites {
   const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
   const pairs = sites.flatMap(
     (service) => tryKey(service.id, () => listSiteCertificates(view, service)) ?? [],

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { skipFailing, unguarded, type KeyGuard } from '../../../env/error-boundary.js'
+import { skipFailing, noBoundary, type TryKey } from '../../../env/error-boundary.js'
 import type { SiteSource } from '../../../manager/dispatcher/session.js'
 import { wholeCluster } from '../../../manager/loop/loop.js'
 import { listAccessRules, isProxy, joinsProxyNetwork, type Sites } from '../../../model/services/sites.js'
@@ -10,12 +10,12 @@ import { proxyTasks, collectSites } from './proxy-state.js'
 /** Decides which nodes get the routes and the keys of the sites: only those that run a proxy. */
 export class SiteFeed implements SiteSource {
   readonly #view: View
-  readonly #guard: KeyGuard
+  readonly #tryKey: TryKey
   #sites: Sites | undefined
   #isStale = true
 
-  constructor(view: View, guard = unguarded) {
-    this.#guard = guard
+  constructor(view: View, tryKey = noBoundary) {
+    this.#tryKey = tryKey
     this.#view = view
   }
 
@@ -38,7 +38,7 @@ export class SiteFeed implements SiteSource {
     // A node gets no new keys by claiming that a stopped proxy still runs.
     if (!proxies.some(isDesired)) return proxies.length > 0 ? sent : undefined
     const sites = this.#isStale
-      ? this.#guard(wholeCluster, () => collectSites(this.#view, this.#guard))
+      ? this.#tryKey(wholeCluster, () => collectSites(this.#view, this.#tryKey))
       : undefined
     if (sites !== undefined && !isDeepStrictEqual(sites, this.#sites)) this.#sites = sites
     this.#isStale = false

@@ -78,7 +78,7 @@ export class Proxies implements ProxyRoutes {
         key: (this.#key ??= this.#env.randomBytes(16).toString('hex')),
         defaultCertificate: (this.#defaultCertificate ??= selfSigned(this.#env)),
       },
-      this.#errors.guard,
+      this.#errors.tryKey,
     ))
   }
 

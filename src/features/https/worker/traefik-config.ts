@@ -1,24 +1,9 @@
-import { unguarded } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
-import {
-  challengePort,
-  closedSite,
-  type ChainAndKey,
-  type ServedSite,
-  type Sites,
-} from '../../../model/services/sites.js'
+import { challengePort, closedSite, type ChainAndKey, type ServedSite, type Sites } from '../../../model/services/sites.js'
 import { selectTargets } from '../../../worker/dataplane/plan/balancing.js'
-import {
-  answeredBy,
-  hashText,
-  onBothPorts,
-  shadowEntries,
-  siteEntries,
-  uncounted,
-  type TraefikEntry,
-  type SiteInput,
-} from './site-config.js'
+import { answeredBy, hashText, onBothPorts, shadowEntries, siteEntries, uncounted, type TraefikEntry, type SiteInput } from './site-config.js'
 import { firstPriority, matcher, oddMethodsRule } from './traefik-rules.js'
+import { noBoundary } from '../../../env/error-boundary.js'
 
 /** The routes and certificates for a task with the label `skep.http.proxy`. */
 export interface ProxyConfig extends Pick<Sites, 'thumbprint' | 'protections'> {
@@ -100,7 +85,7 @@ const serversTransports = {
  */
 export function traefikConfig(
   { sites, endpoints, peers, key, defaultCertificate }: ProxyInput,
-  guard = unguarded,
+  tryKey = noBoundary,
 ): ProxyConfig {
   const { trusted, thumbprint, protections } = sites
   const tasksOf = groupBy(endpoints, ({ serviceId }) => serviceId)
@@ -140,7 +125,7 @@ export function traefikConfig(
     ...shadowEntries(sites.services),
     ...sites.services.flatMap(
       (site) =>
-        guard(site.serviceId, () => buildEntries(site, tasksOf.get(site.serviceId))) ??
+        tryKey(site.serviceId, () => buildEntries(site, tasksOf.get(site.serviceId))) ??
         buildEntries(closedSite(site)),
     ),
   ]

@@ -7,14 +7,7 @@ import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { Change, Tx } from '../../../store/store.js'
 import { mayStartCopy, FairQueue, type CopyLimits } from '../../../manager/transfer/fair-queue.js'
 import { endCopy, endRequest, ImageCopy, type ImageContext } from './copy.js'
-import {
-  copiesForBackups,
-  hasImages,
-  imageUse,
-  desiredCopies,
-  type DesiredCopy,
-  type ImageUse,
-} from './plan.js'
+import { copiesForBackups, hasImages, imageUse, desiredCopies, type DesiredCopy, type ImageUse } from './plan.js'
 import { Sweeper } from './sweeper.js'
 
 /** The concurrency limit per node. Two copies at a time let a small image pass a large one. */
@@ -67,7 +60,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
         toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
       )
       const copies = [
-        ...desiredCopies(store.view, use, countFailures, slow, queue.errors.guard),
+        ...desiredCopies(store.view, use, countFailures, slow, queue.errors.tryKey),
         ...copiesForBackups(store.view, ownNodeId),
       ]
       const getOwner = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
@@ -184,7 +177,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
         queue.addAfter(wholeCluster, tickEveryMs)
         startCopies(use)
         for (const image of view.localImages.unsorted())
-          await work.guard(queue, image.id, () => tidyRecord(image, use))
+          await work.tryKey(queue, image.id, () => tidyRecord(image, use))
       },
     }
   }

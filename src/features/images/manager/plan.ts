@@ -1,13 +1,5 @@
-import { unguarded } from '../../../env/error-boundary.js'
 import { tasksStoppedBy } from '../../../manager/data/moves.js'
-import {
-  acceptsImageCalls,
-  awaitedDigest,
-  awaitedImage,
-  holdersOf,
-  imagesToSave,
-  isDrained,
-} from '../../../manager/policy/local-images.js'
+import { acceptsImageCalls, awaitedDigest, awaitedImage, holdersOf, imagesToSave, isDrained } from '../../../manager/policy/local-images.js'
 import { recentSpecs } from '../../../manager/policy/revisions.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
@@ -23,6 +15,7 @@ import { mayRun } from '../../../model/tasks/task-predicates.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { View } from '../../../store/store.js'
 import type { CopyRequest } from '../calls.js'
+import { noBoundary } from '../../../env/error-boundary.js'
 
 /** After a failed pull, the leader asks at most this many nodes for the image. */
 const maxSources = 32
@@ -150,7 +143,7 @@ export function desiredCopies(
   use: ImageUse,
   failuresOf: (copy: DesiredCopy) => number,
   slow: ReadonlySet<string>,
-  guard = unguarded,
+  tryKey = noBoundary,
 ): readonly DesiredCopy[] {
   const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
@@ -158,12 +151,12 @@ export function desiredCopies(
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
     .flatMap((task): DesiredCopy[] => {
-      const image = guard(task.id, () => awaitedDigest(task))
+      const image = tryKey(task.id, () => awaitedDigest(task))
       const { nodeId } = task
       return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
     })
   const forUpdates = services
-    .flatMap((service) => guard(service.id, () => awaitedImage(view, service)) ?? [])
+    .flatMap((service) => tryKey(service.id, () => awaitedImage(view, service)) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
       Array.from(lacking.keys(), (nodeId): DesiredCopy => ({ image: image.id, nodeId, into: 'engine' })),
     )
@@ -190,7 +183,7 @@ export function desiredCopies(
     const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
     return holder === undefined ? [] : [copyTo(holder.id)]
   }
-  const spare = [...use.digests].flatMap((digest) => guard(digest, () => listRedundantCopies(digest)) ?? [])
+  const spare = [...use.digests].flatMap((digest) => tryKey(digest, () => listRedundantCopies(digest)) ?? [])
   // A new holder that also runs the image fills its store and its engine in one transfer. Separate copies are the
   // fallback.
   const isNeeded = (copy: DesiredCopy) =>

@@ -47,7 +47,7 @@ export class NetworkFeed {
     this.#view = store.view
     this.#listener = listener
     this.#errors = new ErrorBoundary(env, { sink, retry: (id) => this.#reread(id) })
-    this.#index = new NetworkIndex(store.view, store.appliedIndex, this.#errors.guard)
+    this.#index = new NetworkIndex(store.view, store.appliedIndex, this.#errors.tryKey)
     this.#drains = new Drains(env, (taskId) => listener.onDrained(taskId))
     void this.#build()
   }
@@ -149,7 +149,7 @@ export class NetworkFeed {
   #beginDrain(tasks: readonly Task[], waitsFor: ReadonlySet<string>): void {
     const draining = tasks.map(({ id, serviceId }) => {
       const service = this.#view.services.get(serviceId)
-      const labels = service && this.#errors.guard(service.id, () => parseNetworkLabels(service.spec.Labels))
+      const labels = service && this.#errors.tryKey(service.id, () => parseNetworkLabels(service.spec.Labels))
       return { id, delayMs: labels?.drainDelayMs ?? 0 }
     })
     this.#drains.begin(this.#index.revision, draining, waitsFor)

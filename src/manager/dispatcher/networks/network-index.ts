@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
+import { noBoundary, type TryKey } from '../../../env/error-boundary.js'
 import { getOrInsert, deleteFrom } from '../../../env/maps.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { defaultDataPathPort } from '../../../model/cluster/cluster-defaults.js'
@@ -36,7 +36,7 @@ export class NetworkIndex {
   /** True once the index has been populated from the store. Until then, nothing from it may be sent to nodes. */
   isBuilt = false
   readonly #view: View
-  readonly #guard: KeyGuard
+  readonly #tryKey: TryKey
   /** The Raft index of the last commit applied here. */
   #revision: number
   readonly #tables = new Map<string, TrackedTable>()
@@ -54,15 +54,15 @@ export class NetworkIndex {
   readonly #withEarlierEndpoints = new Set<string>()
   #effect = noEffect()
 
-  /** @param guard leaves out an object whose row throws. Its old row could lead to another container by now. */
-  constructor(view: View, revision: number, guard = unguarded) {
-    this.#guard = guard
+  /** @param tryKey leaves out an object whose row throws. Its old row could lead to another container by now. */
+  constructor(view: View, revision: number, tryKey = noBoundary) {
+    this.#tryKey = tryKey
     this.#view = view
     this.#revision = revision
     this.#nodeLog = new ChangeLog(revision)
     this.#claims = new Claims(view)
     for (const network of view.networks.list()) {
-      const row = guard(network.id, () => networkRow(network))
+      const row = tryKey(network.id, () => networkRow(network))
       if (row !== undefined) this.#addTable(row)
     }
   }
@@ -171,7 +171,7 @@ export class NetworkIndex {
   }
 
   setNetwork(id: string, network: Network | undefined): void {
-    const row = network && this.#guard(id, () => networkRow(network))
+    const row = network && this.#tryKey(id, () => networkRow(network))
     const known = this.#tables.get(id)
     if (isDeepStrictEqual(known?.network, row)) return
     if (known !== undefined) this.#dropTable(known)
@@ -191,7 +191,7 @@ export class NetworkIndex {
     if (service?.earlierEndpoints === undefined) this.#withEarlierEndpoints.delete(id)
     else this.#withEarlierEndpoints.add(id)
     const before = this.#networksOf.get(id) ?? []
-    const now = (service && this.#guard(id, () => [...networksOfService(service)])) ?? []
+    const now = (service && this.#tryKey(id, () => [...networksOfService(service)])) ?? []
     let hasChanged = earlier?.spec !== service?.spec || earlier?.endpoint !== service?.endpoint
     for (const networkId of new Set([...before, ...now])) {
       const table = this.#tables.get(networkId)
@@ -199,7 +199,7 @@ export class NetworkIndex {
       const wasPublishing = this.#isPublishing
       const row =
         service && now.includes(networkId)
-          ? this.#guard(id, () => serviceRow(service, table.network, keptPorts(this.#view, service)))
+          ? this.#tryKey(id, () => serviceRow(service, table.network, keptPorts(this.#view, service)))
           : undefined
       if (table.setService(this.#revision, id, row)) {
         this.#markAffected(networkId)
@@ -228,7 +228,7 @@ export class NetworkIndex {
       const attachment = task?.networks.find((network) => network.networkId === networkId)
       const ofService = service && table.services.get(service.id)
       const parent = service && ofService && { service, row: ofService }
-      const row = task && attachment && this.#guard(id, () => endpointRow(task, attachment, node, parent))
+      const row = task && attachment && this.#tryKey(id, () => endpointRow(task, attachment, node, parent))
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)
@@ -240,7 +240,7 @@ export class NetworkIndex {
   }
 
   setNode(id: string, node: Node | undefined): void {
-    const row = node && this.#guard(id, () => nodeRow(node))
+    const row = node && this.#tryKey(id, () => nodeRow(node))
     const rivals = this.#claims.set(id, row)
     if (row === undefined || row.simulated === true || peerAddress(row.addr) !== undefined)
       this.#onLoopback.delete(id)

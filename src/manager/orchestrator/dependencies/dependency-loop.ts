@@ -32,7 +32,7 @@ export const dependencyLoop: LoopFactory = ({ store, newQueue }) => {
     },
     tick(work) {
       queue.take()
-      const outdated = [...waiting].filter((id) => queue.errors.guard(id, () => isOutdated(id)))
+      const outdated = [...waiting].filter((id) => queue.errors.tryKey(id, () => isOutdated(id)))
       return work.updateEach(queue, refresh, new Set(outdated))
     },
   }

@@ -1,4 +1,3 @@
-import { unguarded, type KeyGuard } from '../../../env/error-boundary.js'
 import { parseStoredConstraints, nodeMatches } from '../../../model/placement/constraint.js'
 import { createdClusterMs, type Node, type Service, type Task } from '../../../model/objects.js'
 import type { GenericResource } from '../../../model/spec/index.js'
@@ -9,6 +8,7 @@ import type { LoopFactory } from '../../loop/loop.js'
 import type { Tx } from '../../../store/transaction.js'
 import { mayChangeEligibility } from '../node.js'
 import { stopTask } from '../../policy/stop-task.js'
+import { noBoundary, type TryKey } from '../../../env/error-boundary.js'
 
 /**
  * Stops tasks whose node no longer meets their constraints or reservations.
@@ -28,7 +28,7 @@ export const constraintEnforcer: LoopFactory = ({ store, newQueue }) => {
     tick(work) {
       for (const id of failedTasks.take().flatMap((taskId) => store.view.tasks.get(taskId)?.nodeId ?? []))
         nodes.add(id)
-      return work.updateEach(nodes, (tx, id) => enforce(tx, id, failedTasks.errors.guard))
+      return work.updateEach(nodes, (tx, id) => enforce(tx, id, failedTasks.errors.tryKey))
     },
   }
 }
@@ -40,11 +40,11 @@ function mayMatter(before: Node | undefined, after: Node | undefined): boolean {
 }
 
 /** @returns the number of tasks checked. */
-function enforce(tx: Tx, nodeId: string, guard: KeyGuard): number {
+function enforce(tx: Tx, nodeId: string, tryKey: TryKey): number {
   const node = tx.nodes.get(nodeId)
   if (node === undefined) return 0
   const tasks = tx.tasks.by('node', nodeId)
-  for (const id of planEnforcement(node, tasks, (serviceId) => tx.services.get(serviceId), guard)) {
+  for (const id of planEnforcement(node, tasks, (serviceId) => tx.services.get(serviceId), tryKey)) {
     stopTask(tx, id, 'constraint enforcer', 'assigned node no longer meets constraints')
   }
   return tasks.length
@@ -60,13 +60,13 @@ export function planEnforcement(
   node: Node,
   tasks: readonly Task[],
   serviceOf: (id: string) => Service | undefined,
-  guard = unguarded,
+  tryKey = noBoundary,
 ): readonly string[] {
   if ((node.spec.Availability ?? 'active') !== 'active' || node.status.state === 'down') return []
   const free = freeResources(node)
   const victims: string[] = []
   for (const task of tasks.filter(isActiveTask).sort(inOrderOfKeeping)) {
-    const fits = guard(
+    const fits = tryKey(
       task.id,
       () =>
         constraintsHold(node, task, serviceOf) &&

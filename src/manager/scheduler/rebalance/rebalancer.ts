@@ -1,5 +1,5 @@
 import type { Env } from '../../../env/env.js'
-import { unguarded } from '../../../env/error-boundary.js'
+import { noBoundary } from '../../../env/error-boundary.js'
 import { inSlices } from '../../../env/turns.js'
 import type { WorkQueue } from '../../../env/work-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
@@ -85,7 +85,7 @@ class Rebalancer implements Loop {
     this.#unread = []
     try {
       for (const [taskId, serviceId] of this.#moving)
-        await work.guard(this.#followUp, taskId, () => this.#followMove(taskId, serviceId))
+        await work.tryKey(this.#followUp, taskId, () => this.#followMove(taskId, serviceId))
       await this.#beginMoves(work)
     } catch (error) {
       // The services that we were checking are no longer queued in `#due`. Requeue every service that needs
@@ -201,7 +201,7 @@ class Rebalancer implements Loop {
       const service = view.services.get(id)
       // A service that is already moving a task can be skipped, because it is requeued when that move ends.
       if (service === undefined || !this.#needsRebalancing(service) || busy.has(id)) continue
-      this.#due.errors.guard(id, () => {
+      this.#due.errors.tryKey(id, () => {
         const waitMs = this.#obstructedForMs(service, facts)
         if (waitMs === undefined) ready.push(service)
         else if (waitMs === Infinity) done.push(id)
@@ -241,10 +241,10 @@ class Rebalancer implements Loop {
     signal: AbortSignal,
   ): Promise<readonly Move[]> {
     if (services.length === 0) return []
-    const { guard } = this.#due.errors
+    const { tryKey } = this.#due.errors
     const room = maxMovesAtOnce - this.#moving.size
     const nodes =
-      room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal, guard) : new NodeSet()
+      room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal, tryKey) : new NodeSet()
     const nowMs = this.#store.clock.nowMs()
     const moves: Move[] = []
     const check = (service: Service) => {
@@ -259,7 +259,7 @@ class Rebalancer implements Loop {
       else if (!isAsked && !planner.hasSettled(tasks)) this.#mark(service.id, retryMs)
       else done.push(service.id)
     }
-    await inSlices(this.#env, services, (service) => guard(service.id, () => check(service)), signal)
+    await inSlices(this.#env, services, (service) => tryKey(service.id, () => check(service)), signal)
     return moves
   }
 }
@@ -271,13 +271,13 @@ export async function nodesAsTheyWillBe(
   env: Env,
   view: View,
   signal: AbortSignal,
-  guard = unguarded,
+  tryKey = noBoundary,
 ): Promise<NodeSet> {
   const nodes = new NodeSet()
   const all = view.nodes.list()
-  await inSlices(env, all, (node) => guard(node.id, () => nodes.setNode(node)), signal)
+  await inSlices(env, all, (node) => tryKey(node.id, () => nodes.setNode(node)), signal)
   const count = (task: Task) => {
-    if (task.requested?.moveTo === undefined) guard(task.id, () => nodes.setTask(task))
+    if (task.requested?.moveTo === undefined) tryKey(task.id, () => nodes.setTask(task))
   }
   await inSlices(env, all, ({ id }) => view.tasks.by('node', id).forEach(count), signal)
   return nodes
