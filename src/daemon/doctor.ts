@@ -9,7 +9,7 @@ import { freeSpace, syncTime } from '../worker/doctor/measure/disk.js'
 import { engineState, leftovers } from '../worker/doctor/measure/engine.js'
 import { findMissedRules } from '../worker/doctor/measure/firewall.js'
 import { managerLink } from '../worker/doctor/measure/managers.js'
-import { findClashes, portHolder } from '../worker/doctor/measure/network.js'
+import { findClashes, findListener } from '../worker/doctor/measure/network.js'
 import { DockerEngine, type HostEngine } from '../worker/engine/index.js'
 import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
@@ -51,13 +51,13 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
         host: '0.0.0.0',
         port: defaultClusterPort,
       }
-      return { port: address.port, isNeeded: isManager, ...(await holderOf(programs, 'tcp', address)) }
+      return { port: address.port, isNeeded: isManager, ...(await findPortOwner(programs, 'tcp', address)) }
     },
     async dataPort() {
       if (network === undefined) return undefined
       const port = network.port ?? defaultDataPort
-      const holder = await holderOf(programs, 'udp', { host: '0.0.0.0', port })
-      return { port, isNeeded: node.membership !== undefined, ...holder }
+      const owner = await findPortOwner(programs, 'udp', { host: '0.0.0.0', port })
+      return { port, isNeeded: node.membership !== undefined, ...owner }
     },
     packets: async () => examiner?.examine(),
     swarmError() {
@@ -108,9 +108,9 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
   return new Doctor(env, gauges, () => dataPath?.networks().map(({ id }) => id) ?? [])
 }
 
-async function holderOf(programs: HostPrograms, protocol: 'tcp' | 'udp', address: HostPort) {
-  const holder = await portHolder(programs, protocol, address)
-  return holder && { holder }
+async function findPortOwner(programs: HostPrograms, protocol: 'tcp' | 'udp', address: HostPort) {
+  const owner = await findListener(programs, protocol, address)
+  return owner && { owner }
 }
 
 async function networkState(

@@ -20,10 +20,10 @@ export async function servicesWithFoundData(
   const nodes = sources.length === 0 ? [] : await findPaths(sources)
   return fresh.flatMap((spec) => {
     const [nodeId] = listSources(spec).flatMap((source) => {
-      const holders = nodes
+      const nodesWithData = nodes
         .filter(({ withData = [] }) => withData.includes(source))
         .map((node) => node.nodeId)
-      return holders.includes(managerId) ? [] : holders
+      return nodesWithData.includes(managerId) ? [] : nodesWithData
     })
     return nodeId === undefined ? [] : { spec, nodeId, isRemoved: true, data: [] }
   })

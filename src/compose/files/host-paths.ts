@@ -101,9 +101,9 @@ async function homeOf(
   // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
   if (writers.length === 0 || services.some((spec) => getConstraints(spec).length > 0)) return undefined
   const sources = writers.map((writer) => writer.source)
-  const holders = nodes.filter(({ paths }) => paths?.some((path) => sources.includes(path)) ?? true)
-  if (holders.length === 0) return compare('/')
-  return holders.length === 1 && holders[0]?.paths !== undefined ? holders[0] : undefined
+  const nodesWithData = nodes.filter(({ paths }) => paths?.some((path) => sources.includes(path)) ?? true)
+  if (nodesWithData.length === 0) return compare('/')
+  return nodesWithData.length === 1 && nodesWithData[0]?.paths !== undefined ? nodesWithData[0] : undefined
 }
 
 /** Keeps a service away from the nodes that lack a path, because they would reject its tasks again and again. */

@@ -13,8 +13,8 @@ import { hasReached, type RotationStep } from '../../model/cluster/key-rotation.
 import type { RootCa } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import type { Tx } from '../../store/store.js'
-import { heldKeys, nextStep, type KeyHolder } from '../keys/inventory.js'
-import { rootObstacle, stateHolders } from '../keys/own-keys.js'
+import { heldKeys, nextStep, type KeySource } from '../keys/inventory.js'
+import { rootObstacle, listNodesWithState } from '../keys/own-keys.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
@@ -36,10 +36,10 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
 }
 
 /** @returns false if the step is done already. @throws {SwarmError} FailedPrecondition if it is too early for it. */
-export function isDue(holder: KeyHolder, step: RotationStep, nowMs: number): boolean {
-  const { view } = holder
+export function isDue(source: KeySource, step: RotationStep, nowMs: number): boolean {
+  const { view } = source
   if (hasReached(existingCluster(view).keyRotation, step)) return false
-  const next = nextStep(view, heldKeys(holder, nowMs))
+  const next = nextStep(view, heldKeys(source, nowMs))
   if (next?.step !== step) throw wrongState(`the step ${next?.step ?? 'root'} must come before ${step}`)
   if (next.waitsFor.length > 0) throw wrongState(`the step ${step} waits for ${next.waitsFor.join('; ')}`)
   return true
@@ -48,7 +48,7 @@ export function isDue(holder: KeyHolder, step: RotationStep, nowMs: number): boo
 function start(env: Env, tx: Tx): void {
   const cluster = existingCluster(tx)
   const { id, rootCa } = cluster
-  const absent = stateHolders(tx).find(({ status }) => status.state === 'down')
+  const absent = listNodesWithState(tx).find(({ status }) => status.state === 'down')
   if (absent !== undefined) {
     const name = nodeArgument(tx, absent)
     throw errorWithRemedies(

@@ -7,26 +7,11 @@ import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
 import { wrongState } from '../../model/errors.js'
-import {
-  isChosen,
-  isTemplate,
-  readsPath,
-  volumeKey,
-  type LocalMount,
-  type VolumeName,
-} from '../../model/volumes/local-volumes.js'
+import { isChosen, isTemplate, readsPath, volumeKey, type LocalMount, type VolumeName } from '../../model/volumes/local-volumes.js'
 import { getHostname, type Node } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
-import {
-  listCopies,
-  findCopy,
-  isAbandoned,
-  isUnknown,
-  serviceOfReplica,
-  tasksUsing,
-  wasPruned,
-} from './copies.js'
+import { listCopies, findCopy, isAbandoned, isUnknown, serviceOfReplica, tasksUsing, wasPruned } from './copies.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 
@@ -124,13 +109,13 @@ function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all:
   const answers = all.filter(
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )
-  const holdersAmong = (some: readonly Answer[]) =>
-    summarizeSearch(view, volume, some).holders.flatMap(({ node, facts }) =>
+  const listNodesWithData = (some: readonly Answer[]) =>
+    summarizeSearch(view, volume, some).withData.flatMap(({ node, facts }) =>
       mayHaveData(facts) ? getHostname(node) : [],
     )
   const [hostnames, excluded] = [
-    holdersAmong(answers),
-    holdersAmong(all.filter((node) => !answers.includes(node))),
+    listNodesWithData(answers),
+    listNodesWithData(all.filter((node) => !answers.includes(node))),
   ]
   const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? getHostname(node) : []))
   const [mustKnow, ...others] = volume.type === 'volume' ? uses : oneCopy

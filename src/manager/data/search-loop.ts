@@ -81,7 +81,7 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
           const volume = volumes.get(key)
           if (volume === undefined) return 0
           const finding = summarizeSearch(view, volume, answers.get(key) ?? [])
-          if (finding.holders.length > 1 || finding.unsearched.length > 0) queue.addAfter(allTasks, repeatMs)
+          if (finding.withData.length > 1 || finding.unsearched.length > 0) queue.addAfter(allTasks, repeatMs)
           const changes = recordAnswers(tx, volume, answers.get(key) ?? [])
           findings.set(key, finding)
           return changes
@@ -120,8 +120,8 @@ function planQuestions(view: View, task: Task): readonly Question[] {
 /** Updates the records of found copies from the nodes' answers. Returns an upper bound for the number of changes. */
 function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): number {
   if (!isUnknown(tx, volume) && !listCopies(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
-  const { holders } = summarizeSearch(tx, volume, answers)
-  const holds = new Set(holders.map(({ node }) => node.id))
+  const { withData } = summarizeSearch(tx, volume, answers)
+  const holds = new Set(withData.map(({ node }) => node.id))
   const answered = new Set(answers.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
   for (const { id, nodeId, marker, formerUsers } of listCopies(tx, volume).filter(({ isFound }) => isFound)) {
     const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
@@ -139,7 +139,7 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
         marker: { atMs: 0, ...copy.marker, hasFiles: mayHaveData(facts) },
       })
   }
-  for (const { node, facts } of holders) {
+  for (const { node, facts } of withData) {
     const copy = ensureCopy(tx, volume, node.id)
     if (copy.isFound !== true || copy.marker?.hasFiles !== facts.hasFiles)
       tx.update('localVolumes', copy.id, { isFound: true, marker: toMarker(facts) })

@@ -54,7 +54,7 @@ export async function askNodes(
 /** The result of a search: where a task should start. */
 interface Finding {
   /** The nodes that have files. If none has, those that have an empty folder, unless all have one. */
-  readonly holders: readonly (Answer & { readonly facts: DataFacts })[]
+  readonly withData: readonly (Answer & { readonly facts: DataFacts })[]
   /** The nodes that may have files, but did not answer. */
   readonly unsearched: readonly Node[]
 }
@@ -78,7 +78,7 @@ export function summarizeSearch(view: View, volume: VolumeName, all: readonly An
   const isShared = withFiles.length === 0 && given.some(({ facts }) => !facts.isLocal)
   const empty = isShared || existing.length === given.length ? [] : existing
   return {
-    holders: withFiles.length > 0 ? withFiles : empty,
+    withData: withFiles.length > 0 ? withFiles : empty,
     unsearched: isShared
       ? []
       : answers.flatMap(({ node, facts }) => (facts === undefined && mayAnswer(node) ? node : [])),

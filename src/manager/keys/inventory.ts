@@ -28,7 +28,7 @@ const ofCore: KeyPart['keys'] = {
   'variables and options': given.specValues,
 }
 
-export interface KeyHolder {
+export interface KeySource {
   readonly view: View
   readonly parts: readonly KeyPart[]
 }
@@ -36,7 +36,7 @@ export interface KeyHolder {
 export type HeldKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'> & { readonly kind: KeyKind }
 
 /** Lists the keys that this swarm has, with the progress of their rotation. @param nowMs Unix ms. */
-export function heldKeys({ view, parts }: KeyHolder, nowMs: number): readonly HeldKey[] {
+export function heldKeys({ view, parts }: KeySource, nowMs: number): readonly HeldKey[] {
   const finders = parts.reduce((all, { keys }) => ({ ...all, ...keys }), { ...ofCore })
   const cluster = existingCluster(view)
   const reached = (step: RotationStep) => hasReached(cluster.keyRotation, step)

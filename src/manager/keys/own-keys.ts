@@ -5,7 +5,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { View } from '../../store/schema.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { type Remedy } from '../problems/problem.js'
+import type { Remedy } from '../problems/problem.js'
 import { renewalCommand } from '../problems/users.js'
 import { sorted, type KeyFinder } from './key-state.js'
 
@@ -22,7 +22,7 @@ export function rootObstacle({ rootCa, spec }: Cluster): string | undefined {
 }
 
 /** Lists the nodes that have the swarm's state, or are about to get it. */
-export function stateHolders(view: View): readonly Node[] {
+export function listNodesWithState(view: View): readonly Node[] {
   return view.nodes
     .list()
     .filter(({ role, spec, witness }) => [role, spec.Role].includes('manager') && !witness)
@@ -77,7 +77,7 @@ export const unlockKey: KeyFinder = ({ cluster }) =>
 
 export const dataKeys: KeyFinder = ({ view }) => ({
   step: 'managers',
-  names: sorted(stateHolders(view).map(getHostname)),
+  names: sorted(listNodesWithState(view).map(getHostname)),
 })
 
 export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } }) => {

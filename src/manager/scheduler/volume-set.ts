@@ -170,8 +170,8 @@ export class VolumeSet {
     const others = (volume.publishStatus ?? []).filter(
       ({ nodeId }) => nodeId !== node.id && !this.#released.has(`${volume.id} ${nodeId}`),
     )
-    const holder = holderOf(volume, uses, mount, others)
-    if (holder !== undefined) return this.#holderText(holder)
+    const owner = findOwner(volume, uses, mount, others)
+    if (owner !== undefined) return this.#describeOwner(owner)
     const { Scope, Sharing } = spec.AccessMode ?? {}
     if (Scope !== 'multi' && uses.some(({ nodeId }) => nodeId !== node.id)) return 'is in use on another node'
     if (Sharing === undefined || Sharing === 'none') {
@@ -184,7 +184,7 @@ export class VolumeSet {
     return undefined
   }
 
-  #holderText(status: VolumePublishStatus): string {
+  #describeOwner(status: VolumePublishStatus): string {
     const node = this.#view.nodes.get(status.nodeId)
     const name = node === undefined ? status.nodeId : getHostname(node)
     if (node?.status.state === 'down' && status.state !== 'pending-controller-unpublish')
@@ -194,7 +194,7 @@ export class VolumeSet {
 }
 
 /** Finds another node that may still write to the volume, and so must release it before `mount` can use it. */
-function holderOf(
+function findOwner(
   volume: Volume,
   uses: readonly Use[],
   mount: ClusterMount,

@@ -37,7 +37,7 @@ const volumesShape = new Shape(
   Type.Object({ Volumes: Type.Optional(Type.Array(Type.Object({ Name: text, Driver: text }))) }),
 )
 
-const holderLabel = 'skep.migration'
+const migrationLabel = 'skep.migration'
 const serviceIdLabel = 'com.docker.swarm.service.id'
 const stopMarginMs = 60_000
 
@@ -91,7 +91,7 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
   const body = {
     Image: first.ImageID,
     Entrypoint: ['none'],
-    Labels: { [holderLabel]: planId },
+    Labels: { [migrationLabel]: planId },
     HostConfig: { NetworkMode: 'none', Mounts },
   }
   await tolerating([409], engine.send('POST', `/containers/create?name=skep-migration-${planId}`, body))
@@ -102,7 +102,7 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
  * name, so the engine does not treat them as anonymous volumes to delete.
  */
 export async function releaseVolumes(engine: DockerApi): Promise<void> {
-  for (const { Id } of await listContainers(engine, { label: [holderLabel] }))
+  for (const { Id } of await listContainers(engine, { label: [migrationLabel] }))
     await tolerating([404], engine.send('DELETE', `/containers/${Id}?v=1`))
 }
 

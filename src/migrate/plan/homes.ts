@@ -116,8 +116,8 @@ export function moveHomes(
     const all = replicaData.filter(({ service }) => service === home.name)
     if (home.replicas === 0) {
       // No constraint can give each future replica its own node.
-      const holders = [...new Set([...nodeIds, ...all.map(({ nodeId }) => nodeId)])]
-      return { ...home, nodeIds: holders.length === 1 ? holders : [] }
+      const nodesWithData = [...new Set([...nodeIds, ...all.map(({ nodeId }) => nodeId)])]
+      return { ...home, nodeIds: nodesWithData.length === 1 ? nodesWithData : [] }
     }
     const recorded = all.slice(0, home.replicas)
     if (recorded.length <= (current?.nodeIds.length ?? 0)) return home

@@ -21,7 +21,7 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
   const usedKeys = new Set(
     started.flatMap(({ Spec }) => listSpecMounts({ TaskTemplate: Spec })).map(volumeKey),
   )
-  const holdersOf = ({ type, source }: VolumeName) =>
+  const listNodesWithData = ({ type, source }: VolumeName) =>
     [...inventories]
       .filter(([, { paths, volumes }]) => (type === 'bind' ? paths : volumes).includes(source))
       .map(([nodeId]) => nodeId)
@@ -33,7 +33,7 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
         .filter(
           (volume) => !isTemplate(volume) && (volume.type === 'bind' || !usedKeys.has(volumeKey(volume))),
         )
-        .map((volume) => ({ service: spec.Name ?? '', volume, nodeIds: holdersOf(volume) })),
+        .map((volume) => ({ service: spec.Name ?? '', volume, nodeIds: listNodesWithData(volume) })),
     )
 }
 

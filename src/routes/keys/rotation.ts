@@ -1,7 +1,7 @@
 import { isDue } from '../../manager/control/keys.js'
-import { heldKeys, nextStep, type KeyHolder } from '../../manager/keys/inventory.js'
+import { heldKeys, nextStep, type KeySource } from '../../manager/keys/inventory.js'
 import type { RotationRequest } from '../../manager/keys/key-state.js'
-import { stateHolders } from '../../manager/keys/own-keys.js'
+import { listNodesWithState } from '../../manager/keys/own-keys.js'
 import { existingCluster } from '../../model/cluster/cluster-of.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { getHostname } from '../../model/objects.js'
@@ -15,7 +15,7 @@ import type { KeyList } from '../schema/keys.js'
 /** Does the part of a step that comes before its write, if that step is due. @throws {SwarmError} */
 export async function prepareStep(
   { env, backend: { swarm } }: RouteContext,
-  manager: KeyHolder,
+  manager: KeySource,
   request: RotationRequest,
 ): Promise<void> {
   const { view, parts } = manager
@@ -27,7 +27,7 @@ export async function prepareStep(
 
 /** Takes one manager at a time, because each rewrites its whole database. */
 async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
-  for (const node of stateHolders(view)) {
+  for (const node of listNodesWithState(view)) {
     await swarm
       .getCallee(node.id)
       .call(dataKeyCall, null, { purpose: 'skep keys rotate' })
@@ -38,7 +38,7 @@ async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
   }
 }
 
-export function keyList(manager: KeyHolder, nowMs: number): KeyList {
+export function keyList(manager: KeySource, nowMs: number): KeyList {
   const { view } = manager
   const keys = heldKeys(manager, nowMs)
   const { keyRotation } = existingCluster(view)

@@ -52,7 +52,7 @@ import {
   type HeldPorts,
   type PublishedPort,
 } from './plan/published.js'
-import { HeldRecordSchema, PortHolder } from './ports/holder.js'
+import { HeldRecordSchema, PortBinder } from './ports/binder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'
 import { KeptPorts } from './ports/kept-ports.js'
@@ -163,7 +163,7 @@ export class KernelDataPath implements DataPath {
    */
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
-  readonly #ports: PortHolder
+  readonly #ports: PortBinder
   /** The last complete reservation. Undefined if the host's addresses or the IPv6 proxy may have changed since. */
   #reservation: Reservation | undefined
   readonly #proxy: Ipv6Proxy
@@ -198,7 +198,7 @@ export class KernelDataPath implements DataPath {
     })
     this.#parts = new Parts(env, kernel, (id) => this.#plan(id), this.#watch)
     this.#proxy = new Ipv6Proxy(env, stateDir)
-    this.#ports = new PortHolder({
+    this.#ports = new PortBinder({
       env,
       proxy: this.#proxy,
       file: new BootFile(env, join(stateDir, 'ports.json'), HeldRecordSchema),

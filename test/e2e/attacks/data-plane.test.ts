@@ -36,7 +36,7 @@ import { needs } from '../../lib/needs.js'
 import { endpoint, networkTable, service } from '../../lib/fakes/network-tables.js'
 import type { NodeNetworkCalls } from '../../lib/network/node-network-process.js'
 import { enterOwnNetwork } from '../../lib/runner/own-network.js'
-import type { PortHolderCalls } from '../../lib/network/port-holder-process.js'
+import type { PortBinderCalls } from '../../lib/network/port-binder-process.js'
 import { skepdPath } from '../../lib/cluster/programs.js'
 import { seededRandom } from '../../lib/fakes/simulated-env.js'
 import { firstSeed } from '../../sim/seeds.js'
@@ -135,16 +135,16 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
   const { folder, gaugeOf } = await installGauges(t)
   await serve(t, '127.0.0.1', 7, (input) => input)
 
-  const holder = new CallProcess<PortHolderCalls>(here, helper('network/port-holder-process'))
-  t.after(() => endProcess(holder.pid, 'SIGKILL'))
+  const binder = new CallProcess<PortBinderCalls>(here, helper('network/port-binder-process'))
+  t.after(() => endProcess(binder.pid, 'SIGKILL'))
   const claim = { port: 8080, at: [], isHostMode: true, to: { host: '127.0.0.1', port: 7 } }
-  await holder.call('hold', [
+  await binder.call('hold', [
     { ...claim, protocol: 'tcp' },
     { ...claim, protocol: 'udp' },
   ])
   const reserved = { host: '127.0.0.1', port: 8080 }
   await fuzz(t, 'published port', {
-    gauges: [await gaugeOf(holder.pid)],
+    gauges: [await gaugeOf(binder.pid)],
     attacks: allOf(
       streamAttacks(dial(reserved), anyStream, 0),
       datagramAttacks(reserved.host, reserved.port, anyBytes),

@@ -240,9 +240,9 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
 
   test('a program uses the port that a promoted node needs', async () => {
     const host = hosts.host(2)
-    const holder = await host.serve(2377)
+    const listener = await host.serve(2377)
     await fix(await finds(host, 'cluster port', /^perl \(process \d+\) uses TCP port 2377/), host)
-    await holder.exit()
+    await listener.exit()
     await isHealthy(host)
   })
 

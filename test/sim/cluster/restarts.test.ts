@@ -70,7 +70,7 @@ for (const role of ['witness', 'manager'] as const) {
   )
 }
 
-const holderOf = ({ storage }: Cluster) => storage?.disks.get(writerName)?.mountedOn
+const findOwner = ({ storage }: Cluster) => storage?.disks.get(writerName)?.mountedOn
 const idOf = ({ membership }: Machine) => membership?.identity.nodeId ?? ''
 
 async function converge(cluster: Cluster): Promise<void> {
@@ -125,9 +125,9 @@ async function moveWriterTo(
 ): Promise<void> {
   for (const machine of cluster.machines)
     if (machine !== target) await operator.updateNode(idOf(machine), { Availability: 'drain' })
-  await cluster.until(120_000, () => holderOf(cluster) === target)
+  await cluster.until(120_000, () => findOwner(cluster) === target)
   await converge(cluster)
-  assert.equal(holderOf(cluster), target)
+  assert.equal(findOwner(cluster), target)
 }
 
 function activateVolume(cluster: Cluster): Promise<unknown> {
@@ -163,7 +163,7 @@ history(
     await moveWriterTo(cluster, operator, unknown)
     unknown.kill()
     await restore()
-    assert.equal(holderOf(cluster), unknown)
+    assert.equal(findOwner(cluster), unknown)
     assert.match(
       volumeProblems(cluster),
       /joined after the backup.*docker volume update --availability active writer/s,
@@ -174,7 +174,7 @@ history(
 history('a task that has kept its volume since the backup runs on', async (cluster, operator) => {
   const restore = await backUpWriter(cluster, operator)
   const containers = () =>
-    holderOf(cluster)
+    findOwner(cluster)
       ?.engine.containers()
       .map(({ id, state }) => `${id} ${state}`)
   const before = containers()
@@ -196,7 +196,7 @@ history(
     for (const machine of cluster.machines)
       if (machine !== later && machine !== lagging)
         await operator.updateNode(idOf(machine), { Availability: 'drain' })
-    assert.ok(await cluster.until(120_000, () => holderOf(cluster) === later))
+    assert.ok(await cluster.until(120_000, () => findOwner(cluster) === later))
     const lostIds = [first, second].map(idOf)
     for (const machine of [first, second]) machine.losePower()
     cluster.observers.length = 0

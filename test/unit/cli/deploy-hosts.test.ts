@@ -196,14 +196,14 @@ test('a misplaced label is reported with its line, and with the key that it belo
 
 test('a new service is not constrained to the manager if only another node has files at its path', async () => {
   const specs = specsOf('volumes: ["/var/run/docker.sock:/var/run/docker.sock", "/mnt/x:/d"]')
-  const constraintsWith = async (...holders: readonly string[]) => {
+  const constraintsWith = async (...nodesWithData: readonly string[]) => {
     const findPaths = (paths: readonly string[]) =>
       Promise.resolve(
         ['here', 'there'].map((nodeId) => ({
           nodeId,
           hostname: nodeId,
           paths,
-          withData: holders.includes(nodeId) ? paths : [],
+          withData: nodesWithData.includes(nodeId) ? paths : [],
         })),
       )
     const found = await servicesWithFoundData(specs, 'here', { deployed: [], findPaths })

@@ -132,10 +132,10 @@ test('a node that cannot delete its files says so, and is inactive once it can',
 })
 
 test('a promoted node whose port is taken can be demoted', { timeout: 60_000 }, async (t) => {
-  const holder = createServer().listen(0, '127.0.0.1')
-  t.after(() => holder.close())
-  await once(holder, 'listening')
-  const addr = `127.0.0.1:${(holder.address() as AddressInfo).port}`
+  const listener = createServer().listen(0, '127.0.0.1')
+  t.after(() => listener.close())
+  await once(listener, 'listening')
+  const addr = `127.0.0.1:${(listener.address() as AddressInfo).port}`
   const [one, two] = [newNode(t), newNode(t)]
   await one.init(anyPort)
   const { view, control } = await one.manager()

@@ -7,16 +7,16 @@ import type { Kernel } from './kernel.js'
  * Keeps a container from inheriting conntrack entries with its address. Packets of an entry pass all rules, so they
  * would reach that container on any port.
  *
- * It needs no notice of a removal: it compares the holders of each plan with those of the last, and the first plan with
+ * It needs no notice of a removal: it compares the owners of each plan with those of the last, and the first plan with
  * the kernel's table. So a free address needs no search.
  */
 export class StaleConnections {
   readonly #name: string | undefined
   readonly #kernel: Kernel
-  #holders: AddressUse['holders'] = new Map()
+  #owners: AddressUse['owners'] = new Map()
   /** False while the kernel may have entries of containers that only an earlier skepd knew. */
   #isSwept = false
-  /** The addresses that may have entries of a former holder. */
+  /** The addresses that may have entries of a former owner. */
   readonly #dirty = new Set<string>()
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
@@ -38,14 +38,14 @@ export class StaleConnections {
   }
 
   /**
-   * Deletes the entries of former holders. Call it after the rules that pointed to them are gone.
-   * @param use undefined if the holders are not known.
+   * Deletes the entries of former owners. Call it after the rules that pointed to them are gone.
+   * @param use undefined if the owners are not known.
    */
   async forget(use: AddressUse | undefined): Promise<void> {
     if (use !== undefined) {
-      for (const [address, holder] of this.#holders)
-        if (use.holders.get(address) !== holder) this.#dirty.add(address)
-      this.#holders = use.holders
+      for (const [address, owner] of this.#owners)
+        if (use.owners.get(address) !== owner) this.#dirty.add(address)
+      this.#owners = use.owners
     }
     const dirty = [...this.#dirty]
     const isUnheld = use === undefined || this.#isSwept ? undefined : matchUnused(use)
@@ -61,9 +61,9 @@ export class StaleConnections {
   }
 }
 
-function matchUnused({ subnets, holders }: AddressUse): AddressTest {
+function matchUnused({ subnets, owners }: AddressUse): AddressTest {
   const pools = subnets.flatMap((text) => parseIpSubnet(text) ?? [])
-  const isHeld = isOneOf(holders.keys())
+  const isHeld = isOneOf(owners.keys())
   return (text) => {
     const address = isHeld(text) ? undefined : parseIp(text)
     return address !== undefined && pools.some((pool) => isInSubnet(pool, address))

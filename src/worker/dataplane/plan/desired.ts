@@ -17,7 +17,7 @@ export interface DesiredNamespace extends DesiredEntries {
    * applied last time. If two groups have an entry for the same destination, the newer one wins.
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
-  /** When an address loses or changes its holder, its conntrack entries are deleted. */
+  /** When an address loses or changes its owner, its conntrack entries are deleted. */
   readonly addressUse?: AddressUse
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
@@ -39,14 +39,12 @@ export interface AddressUse {
   /** The subnets from which containers get their addresses. */
   readonly subnets: readonly string[]
   /** For each address in use, a token that identifies the container that has it. */
-  readonly holders: ReadonlyMap<string, string>
+  readonly owners: ReadonlyMap<string, string>
 }
 
-/** Returns entries for `AddressUse.holders`. */
-export const heldBy = (
-  holder: string,
-  addresses: readonly string[],
-): readonly (readonly [string, string])[] => addresses.map((address) => [address, holder])
+/** Returns entries for `AddressUse.owners`. */
+export const heldBy = (owner: string, addresses: readonly string[]): readonly (readonly [string, string])[] =>
+  addresses.map((address) => [address, owner])
 
 export interface DesiredEntries {
   /** Values by key, such as `net.ipv4.ip_forward` → `1`. The key of a per-device setting contains the device's name. */

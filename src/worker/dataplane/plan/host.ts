@@ -38,11 +38,11 @@ export function planHost({
     return { ...emptyNamespace, nftables: betweenNodes.join(''), iptables: tunnelRules }
   const { device, subnets } = gateway
   const translated = hostViewOf(ports, gateway)
-  const holders = new Map(subnets.flatMap(({ router }) => heldBy(device, [router])))
+  const owners = new Map(subnets.flatMap(({ router }) => heldBy(device, [router])))
   // The host's entries are still right for a new container that has the same address and the same ports.
   for (const port of ports.filter(({ isHostMode }) => isHostMode))
     for (const target of port.targets)
-      holders.set(target, `${holders.get(target) ?? ''}${claimKey(port)}:${port.targetPort} `)
+      owners.set(target, `${owners.get(target) ?? ''}${claimKey(port)}:${port.targetPort} `)
   return {
     ...emptyNamespace,
     sysctls: {
@@ -59,7 +59,7 @@ export function planHost({
       splitSubnet(subnet).map((destination) => routeTo(destination, device, router)),
     ),
     neighbours: subnets.map(({ router }) => ({ device, address: router, mac: uplinkMac })),
-    addressUse: { subnets: subnets.map(({ subnet }) => subnet), holders },
+    addressUse: { subnets: subnets.map(({ subnet }) => subnet), owners },
     nftables: [
       portRules(translated, held, gateway, idleTimeouts),
       translationRules(gateway),

@@ -142,7 +142,7 @@ export function planMesh(input: MeshInput): DesiredNamespace {
     ],
     addressUse: {
       subnets: [...subnets.map(({ subnet }) => subnet), taskSubnet, ...(ipv6 ? [taskSubnet6] : [])],
-      holders: new Map([
+      owners: new Map([
         ...subnets.flatMap(({ gateway, router }) => heldBy(uplinkDevice, [gateway, router])),
         ...gatewayEndpoints.flatMap(({ device, addresses }) => heldBy(device, addresses)),
         ...remote.flatMap(({ id, addresses }) => heldBy(id, addresses)),

@@ -75,7 +75,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
     udpDestinations,
     addressUse: {
       subnets: network.subnets.map(({ subnet }) => subnet).filter(usable),
-      holders: new Map([
+      owners: new Map([
         ...heldBy(gatewayDevice, gateways),
         ...remote.flatMap(({ endpoint }) => heldBy(endpoint.id, endpoint.addresses.filter(usable))),
         ...local.flatMap(({ device, address }) => heldBy(device, [address])),

@@ -76,9 +76,9 @@ export const networkChecks = [
   ),
 ]
 
-function judgePort(protocol: string, { port, holder, isNeeded }: PortState): Verdict {
-  if (holder === undefined) return ok(`${protocol} port ${port} is free for skepd`)
-  const measured = `${holder.program} (process ${holder.pid}) uses ${protocol} port ${port}`
-  const fix = `End that program: \`kill ${holder.pid}\``
+function judgePort(protocol: string, { port, owner, isNeeded }: PortState): Verdict {
+  if (owner === undefined) return ok(`${protocol} port ${port} is free for skepd`)
+  const measured = `${owner.program} (process ${owner.pid}) uses ${protocol} port ${port}`
+  const fix = `End that program: \`kill ${owner.pid}\``
   return isNeeded ? fail(measured, fix) : warn(`${measured}, which this node may need later`, fix)
 }

@@ -10,11 +10,11 @@ import type { Address } from './managers.js'
  * Returns the program that is using a port on this host, unless that is skepd itself or the kernel.
  * @param host the address on which the port is needed.
  */
-export async function portHolder(
+export async function findListener(
   programs: Programs,
   protocol: 'tcp' | 'udp',
   { host, port }: Address,
-): Promise<PortState['holder']> {
+): Promise<PortState['owner']> {
   return (await hostListeners(programs)).find(
     (listener) =>
       listener.protocol === protocol &&

@@ -179,8 +179,8 @@ function overlapProblem({ Config }: GatewaySettings, networks: readonly NetworkS
       IPAM?.Driver !== 'null' &&
       IPAM?.Config?.some(({ Subnet = '' }) => subnets.some((subnet) => doOverlap(subnet, Subnet))),
   )
-  const holder = other === undefined ? 'another network' : `network ${other.Name}`
-  return `${holder} overlaps with ${gatewayNetworkName} (${subnets.join(', ')}): remove it, or create ${gatewayNetworkName} with another subnet`
+  const owner = other === undefined ? 'another network' : `network ${other.Name}`
+  return `${owner} overlaps with ${gatewayNetworkName} (${subnets.join(', ')}): remove it, or create ${gatewayNetworkName} with another subnet`
 }
 
 /** Returns the settings of a network, without those that `withSkepDriver` adds. */

@@ -2,7 +2,7 @@ import { networkInterfaces } from 'node:os'
 import { doSubnetsOverlap, parseIpSubnet } from '../../../model/networks/ip.js'
 
 /** A subnet that is already in use, and a description of the network or interface that uses it. */
-export interface SubnetHolder {
+export interface UsedSubnet {
   readonly subnet: string
   readonly what: string
 }
@@ -14,7 +14,7 @@ export function doOverlap(a: string, b: string): boolean {
 }
 
 /** Returns the subnets that this host's interfaces are directly connected to. */
-export function subnetsOfHost(): readonly SubnetHolder[] {
+export function subnetsOfHost(): readonly UsedSubnet[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses.flatMap(({ cidr, internal }) =>
       cidr === null || internal ? [] : [{ subnet: cidr, what: `interface ${name}` }],

@@ -32,7 +32,7 @@ import type { Attacher } from './attacher.js'
 import { readConfiguration } from './config-only.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
-import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
+import { doOverlap, subnetsOfHost, type UsedSubnet } from './host-subnets.js'
 import { SharedCall } from './shared-call.js'
 
 /** From this API version on, a container can be created with several networks. */
@@ -80,7 +80,7 @@ export interface EngineNetworksOptions {
   /** If absent, overlay networks fall back to bridges that connect only this node's containers. */
   readonly dataPath?: DataPath
   readonly gateway?: GatewayNetwork
-  readonly hostSubnets?: () => readonly SubnetHolder[]
+  readonly hostSubnets?: () => readonly UsedSubnet[]
 }
 
 /**
@@ -98,7 +98,7 @@ export class EngineNetworks implements Attacher {
    * still knows the existing `docker_gwbridge` network, and can keep using it.
    */
   readonly #hadEndpoints: boolean
-  readonly #hostSubnets: () => readonly SubnetHolder[]
+  readonly #hostSubnets: () => readonly UsedSubnet[]
   #problem: string | undefined
   /** The tasks that were set up while `#problem` kept them off the data path, by ID. */
   readonly #onFallback = new Map<string, AssignedTask>()
@@ -423,10 +423,10 @@ export class EngineNetworks implements Attacher {
     const ownName = driver === bridgeDriver ? sharedName : (attachment.privateName ?? sharedName)
     const own =
       driver === dataPathDriver && attachment.privateName !== undefined ? privateIpam(attachment) : undefined
-    const holder = own && all.find(({ IPAM }) => IPAM?.Config?.some(({ IPRange }) => IPRange === own.IPRange))
-    if (holder !== undefined) {
+    const owner = own && all.find(({ IPAM }) => IPAM?.Config?.some(({ IPRange }) => IPRange === own.IPRange))
+    if (owner !== undefined) {
       // A task that has ended keeps its network while it is in the history, but the managers have reused its address.
-      await this.#remove(holder)
+      await this.#remove(owner)
       throw new TaskError("the network of an earlier task still has this task's address", {
         temporary: true,
       })
@@ -466,17 +466,17 @@ export class EngineNetworks implements Attacher {
         temporary: isBackingNetwork(other),
       })),
     )
-    const ofHost = (driver.sharesRoutes ? this.#hostSubnets() : []).map((holder) => ({
-      ...holder,
+    const ofHost = (driver.sharesRoutes ? this.#hostSubnets() : []).map((owner) => ({
+      ...owner,
       temporary: false,
     }))
     for (const { subnet } of ipam?.configs ?? []) {
-      const holder = [...ofEngine, ...ofHost].find((other) => doOverlap(subnet, other.subnet))
-      if (holder === undefined) continue
+      const owner = [...ofEngine, ...ofHost].find((other) => doOverlap(subnet, other.subnet))
+      if (owner === undefined) continue
       throw new TaskError(
         `cannot create network ${spec.Name} on this node: its subnet ${subnet} overlaps with ` +
-          `${holder.subnet} of ${holder.what}`,
-        { temporary: holder.temporary },
+          `${owner.subnet} of ${owner.what}`,
+        { temporary: owner.temporary },
       )
     }
   }

@@ -54,14 +54,14 @@ export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
 }
 
 /** Whether a container or `HostConfig` mounts a relay socket, which proxies to skepd's API. */
-export const mountsRelay = (holder: WithMounts): boolean =>
-  bindSources(holder).some((source) => userSource(source) !== source)
+export const mountsRelay = (config: WithMounts): boolean =>
+  bindSources(config).some((source) => userSource(source) !== source)
 
 /** Replaces the source of each bind mount. Targets and options are unchanged. */
-export function mapBindSources<T extends WithMounts>(holder: T, map: (source: string) => string): T {
-  const { Binds, Mounts } = holder
+export function mapBindSources<T extends WithMounts>(config: T, map: (source: string) => string): T {
+  const { Binds, Mounts } = config
   return {
-    ...holder,
+    ...config,
     ...(Binds && { Binds: Binds.map((bind) => bind.replace(bindSource, map)) }),
     ...(Mounts && {
       Mounts: Mounts.map((mount) =>

@@ -360,13 +360,13 @@ test('a service avoids the nodes that lack a path that it reads', async () => {
 })
 
 test('the reader and the writer of an absolute path share a node from their first deployment on', async () => {
-  for (const [holder, expected] of [
+  for (const [nodeWithData, expected] of [
     ['ann', 'n1'],
     ['n2', 'n2'],
   ]) {
     for (const reader of ['/mnt/x:/src:ro', '/mnt:/src:ro', '/mnt/x/dumps:/src:ro']) {
       const world = new World()
-      world.files.add(`${holder}:/mnt/x`)
+      world.files.add(`${nodeWithData}:/mnt/x`)
       for (const place of [laptop, managerB]) {
         await world.deploy(place, ['/mnt/x:/d', reader])
         assert.deepEqual(world.ties, [[expected], [expected]], reader)

@@ -120,22 +120,22 @@ class Chaos {
   }
 }
 
-/** Fails if an address or port in the store has two holders, or is invalid for its holder. */
+/** Fails if an address or port in the store has two owners, or is invalid for its owner. */
 function checkHoldings(view: View, context: string): void {
   const addresses = new Map<string, string>()
-  const hold = (networkId: string, cidr: string, holder: string) => {
+  const hold = (networkId: string, cidr: string, owner: string) => {
     const network = view.networks.get(networkId)
     if (network === undefined || cidr === '') return
     const [text = '', prefixLength] = cidr.split('/')
-    const address = parseIp(text) ?? assert.fail(`${context}: ${holder} holds ${cidr}`)
+    const address = parseIp(text) ?? assert.fail(`${context}: ${owner} holds ${cidr}`)
     const config = network.ipam?.configs.find(({ subnet }) => {
       const parsed = parseIpSubnet(subnet)
       return parsed?.prefixLength === Number(prefixLength) && isInSubnet(parsed, address)
     })
-    assert.ok(config !== undefined && config.gateway !== text, `${context}: ${holder} holds ${cidr}`)
+    assert.ok(config !== undefined && config.gateway !== text, `${context}: ${owner} holds ${cidr}`)
     const key = `${networkId} ${cidr}`
-    assert.equal(addresses.get(key), undefined, `${context}: ${key} of ${holder}`)
-    addresses.set(key, holder)
+    assert.equal(addresses.get(key), undefined, `${context}: ${key} of ${owner}`)
+    addresses.set(key, owner)
   }
   const ports = new Map<string, string>()
   for (const { id, endpoint } of view.services.list()) {

@@ -27,7 +27,7 @@ import { Parts } from '../../../../src/worker/dataplane/parts.js'
 import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
 import { claimKey, type HostPortClaim } from '../../../../src/worker/dataplane/plan/published.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
-import { PortHolder } from '../../../../src/worker/dataplane/ports/holder.js'
+import { PortBinder } from '../../../../src/worker/dataplane/ports/binder.js'
 import { Ipv6Proxy } from '../../../../src/worker/dataplane/ports/ipv6-proxy.js'
 import { DriftWatch } from '../../../../src/worker/dataplane/watch/drift-watch.js'
 import { dualStackGateway, gatewaySettings } from '../../../lib/network/gateway.js'
@@ -225,7 +225,7 @@ const http = { protocol: 'tcp', hostPort: 8080, containerPort: 80 } as const
 /** Reserves every port without a socket. */
 const holdAll = (t: TestContext) =>
   t.mock.method(
-    PortHolder.prototype,
+    PortBinder.prototype,
     'hold',
     async (claims: readonly HostPortClaim[]) =>
       new Map(claims.map((claim) => [claimKey(claim), ['0.0.0.0']])),
@@ -334,7 +334,7 @@ test("ports are reserved again after the host's addresses are read, and while on
   const { dataPath, hold, start } = await aPublishingHost(t)
   await dataPath.reconcile()
   assert.equal(hold.mock.callCount(), 1)
-  t.mock.getter(PortHolder.prototype, 'conditions', () => [{ text: 'taken', isFault: true }])
+  t.mock.getter(PortBinder.prototype, 'conditions', () => [{ text: 'taken', isFault: true }])
   await start(1)
   assert.ok(hold.mock.callCount() > 1)
 })
@@ -354,7 +354,7 @@ test('a container is refused if another container or program has its host port',
   const { dataPath } = await aHost(t)
   holdAll(t)
   await dataPath.openGateway(gatewaySettings())
-  t.mock.method(PortHolder.prototype, 'problem', ({ port }: HostPortClaim) =>
+  t.mock.method(PortBinder.prototype, 'problem', ({ port }: HostPortClaim) =>
     port === 22 ? 'sshd has it' : undefined,
   )
   await dataPath.attach({ ...gateway, id: 'plain' })
@@ -378,7 +378,7 @@ test('a container is refused if another container or program has its host port',
   )
 })
 
-test('a container gets an address only without the endpoint and the connections of its last holder', async (t) => {
+test('a container gets an address only without the endpoint and the connections of its last owner', async (t) => {
   const { kernel, dataPath } = await aHost(t)
   await dataPath.openGateway(gatewaySettings())
   await dataPath.attach(gateway)
@@ -622,7 +622,7 @@ test('each sweep plans the host again while it has a tunnel, a port that is take
   const { env, dataPath } = await aHost(t)
   const has = { tunnel: false, port: false, proxy: false }
   t.mock.getter(Tunnel.prototype, 'isNeeded', () => has.tunnel)
-  t.mock.getter(PortHolder.prototype, 'conditions', () =>
+  t.mock.getter(PortBinder.prototype, 'conditions', () =>
     has.port ? [{ text: 'taken', isFault: true }] : [],
   )
   t.mock.method(Ipv6Proxy.prototype, 'hasDied', async () => has.proxy)

@@ -107,8 +107,8 @@ const udp = [{ Protocol: 'udp', TargetPort: 53, PublishedPort: 53 }]
 
 /** Returns the addresses that containers hold in a plan. */
 const heldIn = ({ addressUse }: Pick<ReturnType<typeof planMesh>, 'addressUse'>) =>
-  [...(addressUse?.holders ?? [])].flatMap(([address, holder]) =>
-    ['uplink', 'docker_gwbridge'].includes(holder) ? [] : address,
+  [...(addressUse?.owners ?? [])].flatMap(([address, owner]) =>
+    ['uplink', 'docker_gwbridge'].includes(owner) ? [] : address,
   )
 
 test('every nftables object is well-formed, defined if it is used, and used if it is defined', () => {

@@ -308,8 +308,8 @@ test('a task gets an IPv6 route in the mesh only if its node has IPv6', () => {
     tasks: [task(2, 2), task(3, 3)],
   })
   const { addressUse } = planMesh({ ...input, gateway: dualStackGateway })
-  const targets = [...(addressUse?.holders ?? [])].flatMap(([address, holder]) =>
-    holder === 'uplink' ? [] : address,
+  const targets = [...(addressUse?.owners ?? [])].flatMap(([address, owner]) =>
+    owner === 'uplink' ? [] : address,
   )
   assert.deepEqual(
     targets.map((address) => address.includes(':')),

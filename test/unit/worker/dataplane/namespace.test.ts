@@ -86,18 +86,18 @@ test('an entry for a missing device is skipped', async () => {
   assert.ok(kernel.take().every((call) => !call.includes('skg2')))
 })
 
-/** @param holders by the last byte of the address. */
-const useOf = (holders: Record<number, string>) => ({
+/** @param owners by the last byte of the address. */
+const useOf = (owners: Record<number, string>) => ({
   subnets: ['242.0.0.0/24'],
-  holders: new Map(Object.entries(holders).map(([last, holder]) => [`242.0.0.${last}`, holder])),
+  owners: new Map(Object.entries(owners).map(([last, owner]) => [`242.0.0.${last}`, owner])),
 })
 
-test('an address loses its conntrack entries with its holder, although nobody reports a removal', async () => {
+test('an address loses its conntrack entries with its owner, although nobody reports a removal', async () => {
   const { kernel, namespace } = await setUp()
   const addresses = ['242.0.0.2', '242.0.0.3', '242.0.0.4', '242.0.0.5', '172.17.0.2']
   kernel.tracked = addresses.map((address) => aConnection('udp', address))
-  const forgotten = async (holders: Record<number, string>) => {
-    await namespace.apply({ ...desired([], 11), addressUse: useOf(holders) })
+  const forgotten = async (owners: Record<number, string>) => {
+    await namespace.apply({ ...desired([], 11), addressUse: useOf(owners) })
     return kernel.take().flatMap((call) => /forget udp (.*):/.exec(call)?.[1] ?? [])
   }
   namespace.stale.handOut(['242.0.0.4'])

@@ -96,7 +96,7 @@ test('a network connects a local container and one on another node', () => {
     rules: [],
     addressUse: {
       subnets: dualStackNetwork.subnets.map(({ subnet }) => subnet),
-      holders: new Map([
+      owners: new Map([
         ['10.0.2.1', 'gw0'],
         ['fd00:2::1', 'gw0'],
         ['10.0.2.11', 'sko11'],
@@ -192,7 +192,7 @@ test('silent peers are targets only when there is no other', () => {
 
 test('a container loses its route and its connections only when it is both given up and silent', () => {
   const isKept = (changes: Partial<typeof input>) =>
-    planOverlay({ ...input, ...changes }).addressUse?.holders.has('10.0.2.12')
+    planOverlay({ ...input, ...changes }).addressUse?.owners.has('10.0.2.12')
   const endpoints = byId({ ...endpoint(2, 12), isGivenUp: true as const })
   const silent = new Set([node(2).id])
   assert.deepEqual([{ endpoints }, { silent }, { endpoints, silent }].map(isKept), [true, true, false])

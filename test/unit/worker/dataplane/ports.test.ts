@@ -10,7 +10,7 @@ import { PassThrough } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import type { HostPortClaim } from '../../../../src/worker/dataplane/plan/published.js'
-import { PortHolder } from '../../../../src/worker/dataplane/ports/holder.js'
+import { PortBinder } from '../../../../src/worker/dataplane/ports/binder.js'
 import { Ipv6Proxy } from '../../../../src/worker/dataplane/ports/ipv6-proxy.js'
 import type { Forwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -26,7 +26,7 @@ const info = (address: string): NetworkInterfaceInfo => ({
 })
 
 /** Lets TCP servers listen without the kernel. Binding one of the `taken` addresses fails with its error code. */
-function aHolder(t: TestContext, ...addresses: string[]) {
+function aBinder(t: TestContext, ...addresses: string[]) {
   const env = new SimulatedEnv()
   const taken = new Map<string, string>()
   const bound = new Map<Server, string>()
@@ -51,7 +51,7 @@ function aHolder(t: TestContext, ...addresses: string[]) {
     return sockets.map(({ address }) => taken.get(address) ?? '')
   }
   const saved: { held?: Readonly<Record<string, readonly string[]>> | undefined } = {}
-  const holder = new PortHolder({
+  const binder = new PortBinder({
     env,
     file: {
       read: async () => saved.held,
@@ -61,21 +61,21 @@ function aHolder(t: TestContext, ...addresses: string[]) {
     proxy: { update },
     interfaces: () => ({ down: undefined, eth0: addresses.map(info) }),
   })
-  const hold = async (...claims: HostPortClaim[]) => Object.fromEntries(await holder.hold(claims))
+  const hold = async (...claims: HostPortClaim[]) => Object.fromEntries(await binder.hold(claims))
   return {
     env,
     taken,
     saved,
     proxied,
     addresses,
-    holder,
+    binder,
     hold,
     bound: () => [...bound.values()],
     restoreClose: () => close.mock.restore(),
   }
 }
 
-const warningsOf = ({ conditions }: PortHolder) => conditions.map(({ text }) => text)
+const warningsOf = ({ conditions }: PortBinder) => conditions.map(({ text }) => text)
 
 const http: HostPortClaim = {
   protocol: 'tcp',
@@ -86,7 +86,7 @@ const http: HostPortClaim = {
 }
 
 test('a port is reserved only at the addresses that all of its lists have', async (t) => {
-  const { hold, proxied } = aHolder(t, '10.0.0.1', '192.0.2.1', 'fd00::1')
+  const { hold, proxied } = aBinder(t, '10.0.0.1', '192.0.2.1', 'fd00::1')
   const heldAt = async (at: string[], ...limits: string[][]) =>
     Object.values(await hold({ ...http, at, limits })).join()
   assert.equal(await heldAt(['eth0'], ['10.0.0.0/8']), '10.0.0.1')
@@ -97,74 +97,74 @@ test('a port is reserved only at the addresses that all of its lists have', asyn
 })
 
 test('one socket reserves a port on all IPv4 addresses, until it is released', async (t) => {
-  const { holder, hold, bound, proxied } = aHolder(t, '10.0.0.1')
+  const { binder, hold, bound, proxied } = aBinder(t, '10.0.0.1')
   const first = await hold(http)
   assert.deepEqual(first, { 'tcp/80': ['0.0.0.0'] })
   assert.equal((await hold(http))['tcp/80'], first['tcp/80'], 'rules are cached by identity')
   assert.deepEqual(
-    [bound(), proxied, warningsOf(holder), holder.problem(http)],
+    [bound(), proxied, warningsOf(binder), binder.problem(http)],
     [['0.0.0.0 80'], [], [], undefined],
   )
   await hold({ ...http, port: 81 })
-  assert.deepEqual([bound(), holder.problem(http)], [['0.0.0.0 81'], undefined])
-  holder.close()
+  assert.deepEqual([bound(), binder.problem(http)], [['0.0.0.0 81'], undefined])
+  binder.close()
   assert.deepEqual(bound(), [])
 })
 
 test('the proxy holds the IPv6 addresses, follows the port’s container, and stays while claims may be missing', async (t) => {
-  const { taken, holder, hold, proxied } = aHolder(t, '10.0.0.1', '::1')
+  const { taken, binder, hold, proxied } = aBinder(t, '10.0.0.1', '::1')
   assert.deepEqual([await hold(http), [...proxied]], [{ 'tcp/80': ['0.0.0.0', '::'] }, [':: 172.18.0.2']])
   await hold({ ...http, to: { host: '172.18.0.9', port: 80 } })
-  await holder.hold([], false)
+  await binder.hold([], false)
   assert.deepEqual(proxied, [':: 172.18.0.9'])
   taken.set('::', 'another program has it')
   assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
-  assert.deepEqual(warningsOf(holder), ['Port 80/tcp is not published at ::: another program has it.'])
+  assert.deepEqual(warningsOf(binder), ['Port 80/tcp is not published at ::: another program has it.'])
 })
 
 test('a port that another program has on one address is reserved on the others, and retried', async (t) => {
-  const { taken, addresses, holder, hold, bound } = aHolder(t, '10.0.0.1', '10.0.0.2', '10.0.0.3')
+  const { taken, addresses, binder, hold, bound } = aBinder(t, '10.0.0.1', '10.0.0.2', '10.0.0.3')
   for (const address of ['0.0.0.0', '10.0.0.2']) taken.set(address, 'EADDRINUSE')
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.1', '10.0.0.3'] })
-  assert.deepEqual(warningsOf(holder), ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
+  assert.deepEqual(warningsOf(binder), ['Port 80/tcp is not published at 10.0.0.2: another program has it.'])
   assert.deepEqual(
-    holder.conditions.map(({ port, isFault }) => [port, isFault]),
+    binder.conditions.map(({ port, isFault }) => [port, isFault]),
     [['80/tcp', true]],
   )
-  assert.equal(holder.problem(http), undefined)
+  assert.equal(binder.problem(http), undefined)
   taken.clear()
   addresses.shift()
   assert.deepEqual(await hold(http), { 'tcp/80': ['10.0.0.3', '10.0.0.2'] })
-  assert.deepEqual([bound(), warningsOf(holder)], [['10.0.0.3 80', '10.0.0.2 80'], []])
+  assert.deepEqual([bound(), warningsOf(binder)], [['10.0.0.3 80', '10.0.0.2 80'], []])
 })
 
 test('a program that binds a published port while skepd restarts does not get its clients', async (t) => {
-  const { taken, saved, holder, hold } = aHolder(t, '10.0.0.1')
+  const { taken, saved, binder, hold } = aBinder(t, '10.0.0.1')
   saved.held = { 'tcp/80': ['0.0.0.0'] }
   for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EADDRINUSE')
-  await holder.hold([], false)
+  await binder.hold([], false)
   for (let round = 0; round < 2; round++) assert.deepEqual(await hold(http), { 'tcp/80': ['0.0.0.0'] })
-  assert.match(warningsOf(holder).join(), /^Another program listens on the published port 80\/tcp/)
+  assert.match(warningsOf(binder).join(), /^Another program listens on the published port 80\/tcp/)
   await hold()
   assert.deepEqual([saved.held, await hold(http)], [undefined, {}])
   taken.clear()
-  assert.deepEqual([await hold(http), warningsOf(holder)], [saved.held, []])
+  assert.deepEqual([await hold(http), warningsOf(binder)], [saved.held, []])
 })
 
 test('a port that cannot be reserved anywhere is reported until it can', async (t) => {
-  const { taken, holder, hold } = aHolder(t, '10.0.0.1')
+  const { taken, binder, hold } = aBinder(t, '10.0.0.1')
   for (const address of ['0.0.0.0', '10.0.0.1']) taken.set(address, 'EACCES')
   assert.deepEqual(await hold(http), {})
   assert.deepEqual(
-    [holder.problem(http), warningsOf(holder)],
+    [binder.problem(http), warningsOf(binder)],
     ['listen EACCES', ['Port 80/tcp is not published on this node: listen EACCES.']],
   )
   taken.clear()
-  assert.deepEqual([await hold(http), warningsOf(holder)], [{ 'tcp/80': ['0.0.0.0'] }, []])
+  assert.deepEqual([await hold(http), warningsOf(binder)], [{ 'tcp/80': ['0.0.0.0'] }, []])
 })
 
 test("a claim binds only its own addresses, and a container's address need not be listed", async (t) => {
-  const { addresses, hold, bound } = aHolder(t, '10.0.0.1', '192.168.0.1')
+  const { addresses, hold, bound } = aBinder(t, '10.0.0.1', '192.168.0.1')
   const claims = [
     { ...http, at: ['10.0.0.0/8'] },
     { ...http, at: ['172.17.0.1'], isHostMode: true },
@@ -179,14 +179,14 @@ test("a claim binds only its own addresses, and a container's address need not b
 })
 
 test('a service gets its port at the address of an idle bridge, but not at that of another node', async (t) => {
-  const { taken, holder, hold, bound } = aHolder(t, '10.0.0.1')
+  const { taken, binder, hold, bound } = aBinder(t, '10.0.0.1')
   taken.set('10.0.0.2', 'EADDRNOTAVAIL')
   await hold({ ...http, at: ['172.17.0.1', '10.0.0.2'] })
-  assert.deepEqual([bound(), warningsOf(holder)], [['172.17.0.1 80'], []])
+  assert.deepEqual([bound(), warningsOf(binder)], [['172.17.0.1 80'], []])
 })
 
 test('an SCTP port needs no socket, but a kernel that tracks its connections', async (t) => {
-  const { holder, hold, bound } = aHolder(t, '10.0.0.1')
+  const { binder, hold, bound } = aBinder(t, '10.0.0.1')
   const exists = t.mock.method(fs, 'existsSync', () => true)
   shareBuiltinMocks(t)
   const sctp = { ...http, protocol: 'sctp' } as const
@@ -196,14 +196,14 @@ test('an SCTP port needs no socket, but a kernel that tracks its connections', a
   })
   exists.mock.mockImplementation(() => false)
   assert.deepEqual([await hold(sctp), bound()], [{}, []])
-  assert.equal(holder.problem(sctp), 'the kernel cannot translate SCTP connections')
+  assert.equal(binder.problem(sctp), 'the kernel cannot translate SCTP connections')
 })
 
 test('a UDP port is reserved with a UDP socket', async (t) => {
   const other = createSocket('udp4').bind(0, '127.0.0.1')
   await once(other, 'listening')
-  const { holder, hold } = aHolder(t)
-  t.after(() => [other.close(), holder.close()])
+  const { binder, hold } = aBinder(t)
+  t.after(() => [other.close(), binder.close()])
   const { port } = other.address()
   const held = await hold({ ...http, protocol: 'udp', port, at: ['127.0.0.1', '127.0.0.77'] })
   assert.deepEqual(Object.values(held), [['127.0.0.77']])
@@ -307,7 +307,7 @@ test("the proxy's program keeps the sockets that stay, refuses invalid requests,
     changes.map(({ mock }) => mock.calls[0]?.arguments),
     [[0o177], [[]], [65_521], [65_521]],
   )
-  const { bound, restoreClose } = aHolder(t)
+  const { bound, restoreClose } = aBinder(t)
 
   const ask = (request: string) => text(connect(path).end(request))
   const line = (port: number) => `tcp/::/${port}/172.18.0.2/80\n`

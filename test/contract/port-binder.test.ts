@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { PortHolder } from '../../src/worker/dataplane/ports/holder.js'
+import { PortBinder } from '../../src/worker/dataplane/ports/binder.js'
 import { Ipv6Proxy } from '../../src/worker/dataplane/ports/ipv6-proxy.js'
 import { realEnv } from '../lib/cluster/real-env.js'
 import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
@@ -31,20 +31,20 @@ function openSockets(): readonly number[] {
 
 test('a port moves to other addresses while a starting program still has its socket', { skip }, async () => {
   const env = new SimulatedEnv()
-  const holder = new PortHolder({ env, proxy: { update: async () => [] } })
+  const binder = new PortBinder({ env, proxy: { update: async () => [] } })
   const claim = { protocol: 'tcp', port: 8080, isHostMode: false, to: { host: '', port: 0 } } as const
   const others = openSockets()
-  await holder.hold([{ ...claim, at: [] }])
+  await binder.hold([{ ...claim, at: [] }])
   const sockets = openSockets().filter((fd) => !others.includes(fd))
   const program = spawn('sleep', ['600'], { stdio: ['ignore', 'ignore', 'ignore', ...sockets] })
   let isDone = false
-  const held = holder.hold([{ ...claim, at: ['127.0.0.1'] }]).finally(() => (isDone = true))
+  const held = binder.hold([{ ...claim, at: ['127.0.0.1'] }]).finally(() => (isDone = true))
   await eventually('the first attempt', () => isDone || env.nextDueMs() !== undefined)
   program.kill()
   await once(program, 'exit')
   await env.advanceAsync(100)
   const addresses = [...(await held).values()]
-  holder.close()
+  binder.close()
   assert.deepEqual(addresses, [['127.0.0.1']])
 })
 

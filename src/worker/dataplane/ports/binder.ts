@@ -22,7 +22,7 @@ import type { KeptPorts } from './kept-ports.js'
 import { isOnLoopback } from './listening-sockets.js'
 import { bindProblem, isOwnAddress, reserve, takenProblem } from './sockets.js'
 
-export interface PortHolderOptions {
+export interface PortBinderOptions {
   readonly env: Env
   /** Holds the ports on the host's IPv6 addresses. */
   readonly proxy: Pick<Ipv6Proxy, 'update'>
@@ -59,10 +59,10 @@ const release = { waitMs: 1000, pauseMs: 5 }
  * Reserves published ports by binding sockets to them, so that no other program can take them. Also detects ports that
  * another program already uses: `--publish 22:22` must not cut off ssh.
  */
-export class PortHolder {
+export class PortBinder {
   readonly #env: Env
-  readonly #proxy: PortHolderOptions['proxy']
-  readonly #file: PortHolderOptions['file']
+  readonly #proxy: PortBinderOptions['proxy']
+  readonly #file: PortBinderOptions['file']
   readonly #kept: KeptPorts | undefined
   /** The content of `#file`. Undefined until it has been read. */
   #saved: HeldRecord | undefined
@@ -72,7 +72,7 @@ export class PortHolder {
   /** The monotonic time until which each just-released port may still appear to be in use, keyed by `portText`. */
   readonly #releasedUntilMs = new Map<string, number>()
 
-  constructor({ env, proxy, file, kept, interfaces = networkInterfaces }: PortHolderOptions) {
+  constructor({ env, proxy, file, kept, interfaces = networkInterfaces }: PortBinderOptions) {
     this.#env = env
     this.#proxy = proxy
     this.#file = file
