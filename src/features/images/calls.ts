@@ -15,10 +15,10 @@ const Digests = Type.Array(Digest)
 const CopyRequestSchema = Type.Object({
   image: Digest,
   manifest: Type.Optional(Digest),
-  /** `store` makes the node a holder. With `both`, it stores the blobs as they pass to its engine. */
+  /** `store` makes the node a storage node. With `both`, it stores the blobs as they pass to its engine. */
   into: Type.Enum(['engine', 'store', 'both']),
   /** The source of the blobs. Without it, the node uses only what it has, or replies `missing`. */
-  holder: Type.Optional(NodeId),
+  source: Type.Optional(NodeId),
 })
 export type CopyRequest = Static<typeof CopyRequestSchema>
 
@@ -31,7 +31,7 @@ export type CopyState = Static<typeof CopyStateSchema>
 
 const RequestStateSchema = Type.Object({
   ...CopyStateSchema.properties,
-  /** The digest of the image's config, once a holder has the image. */
+  /** The digest of the image's config, once a storage node has the image. */
   image: Type.Optional(Digest),
 })
 export type RequestState = Static<typeof RequestStateSchema>
@@ -99,7 +99,7 @@ export const fetchBlobCall = defineCall({
   name: 'fetch-blob',
   callers: ['manager', 'worker'],
   servedBy: 'manager',
-  request: Type.Object({ image: Digest, blob: Digest, holder: NodeId }),
+  request: Type.Object({ image: Digest, blob: Digest, source: NodeId }),
   reply: Type.Null(),
   // `perPeer` is more than one stack's copies can use, so that other stacks are not blocked.
   limits: { ...small, timeoutMs: 30_000, perPeer: 32 },

@@ -5,8 +5,8 @@ export type EngineImage = Omit<FoundImage, 'nodeId'>
 
 export interface FindOptions {
   /**
-   * `plan` only looks. The others make this node a holder. `stage` keeps the image for an hour, so that a deployment
-   * can follow.
+   * `plan` only looks. The others make this node a storage node. `stage` keeps the image for an hour, so that a
+   * deployment can follow.
    */
   readonly use: 'plan' | 'stage' | 'deploy'
   /** Called with the size of each chunk that is stored. */

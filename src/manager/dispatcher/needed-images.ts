@@ -18,11 +18,11 @@ export function neededImages(view: View, names: readonly string[]): string[] {
   return names.filter((name) => needed.has(name))
 }
 
-/** Records that a holder has deleted images for `skep prune`. */
+/** Records that a storage node has deleted images for `skep prune`. */
 export function recordPruned(tx: Tx, nodeId: string, digests: readonly string[]): void {
   for (const digest of digests) {
-    if (tx.localImages.get(digest)?.holders.includes(nodeId) !== true) continue
-    setPresence(tx, digest, 'holders', nodeId, false)
+    if (tx.localImages.get(digest)?.storedOn.includes(nodeId) !== true) continue
+    setPresence(tx, digest, 'storedOn', nodeId, false)
     tx.update('localImages', digest, { wasPruned: true })
   }
 }

@@ -11,26 +11,29 @@ import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 
 /** The lists of a `LocalImage` that name the nodes that have it. */
-export type PresenceField = 'holders' | 'cachedOn'
+export type PresenceField = 'storedOn' | 'cachedOn'
 
 /** Records local images in the store. Call it in the same transaction that writes the services that use them. */
 export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
   for (const image of images) {
-    recordHolder(tx, image)
+    recordStorageNode(tx, image)
     setPresence(tx, image.digest, 'cachedOn', image.nodeId, true)
   }
 }
 
 /** Records that a manager has stored an image. @returns the record as it was before, or as it was created. */
-export function recordHolder(tx: Tx, { digest: id, platform, manifest, nodeId }: FoundImage): LocalImage {
+export function recordStorageNode(
+  tx: Tx,
+  { digest: id, platform, manifest, nodeId }: FoundImage,
+): LocalImage {
   const image =
     tx.localImages.get(id) ??
-    tx.create('localImages', { id, platform, holders: [], cachedOn: [], copies: {}, failures: {} })
+    tx.create('localImages', { id, platform, storedOn: [], cachedOn: [], copies: {}, failures: {} })
   if (manifest === undefined) return image
   // Engines compress differently, so one image can have several manifests. The swarm keeps one that it can reach.
-  if (manifest === image.manifest) setPresence(tx, id, 'holders', nodeId, true)
-  else if (!holdersOf(tx, image).some(acceptsImageCalls))
-    tx.update('localImages', id, { manifest, holders: [nodeId] })
+  if (manifest === image.manifest) setPresence(tx, id, 'storedOn', nodeId, true)
+  else if (!listStorageNodes(tx, image).some(acceptsImageCalls))
+    tx.update('localImages', id, { manifest, storedOn: [nodeId] })
   return image
 }
 
@@ -47,8 +50,8 @@ export function setPresence(
   tx.update('localImages', digest, { [field]: has ? [...ids, nodeId] : ids.filter((id) => id !== nodeId) })
 }
 
-export function holdersOf(view: View, image: LocalImage | undefined): readonly Node[] {
-  return image?.holders.flatMap((id) => view.nodes.get(id) ?? []) ?? []
+export function listStorageNodes(view: View, image: LocalImage | undefined): readonly Node[] {
+  return image?.storedOn.flatMap((id) => view.nodes.get(id) ?? []) ?? []
 }
 
 /** Whether the leader can ask this node to send or receive an image. */
@@ -78,7 +81,7 @@ export function awaitedImage(view: View, service: Service): AwaitedImage | undef
   const { id, spec } = service
   const image = view.localImages.get(getLocalDigest(spec))
   if (image === undefined) return undefined
-  const isLost = holdersOf(view, image).every(({ status }) => status.state === 'down')
+  const isLost = listStorageNodes(view, image).every(({ status }) => status.state === 'down')
   const config = isRollback(service) ? spec.RollbackConfig : spec.UpdateConfig
   if (config?.Order === 'start-first' && !isLost) return undefined
   const constraints = parseStoredConstraints(spec.TaskTemplate?.Placement)

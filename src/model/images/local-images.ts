@@ -11,8 +11,8 @@ export const builtImageLabel = 'skep.built'
 /** The placeholder registry in the image tags that Skep creates. No DNS server resolves `.invalid`. */
 export const ownRegistry = 'skep.invalid'
 
-/** Two holders let an image survive the loss of any one node. */
-export const minHolders = 2
+/** Two storage nodes let an image survive the loss of any one node. */
+export const minStorageNodes = 2
 
 export const DigestSchema = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
 

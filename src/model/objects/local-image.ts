@@ -11,14 +11,14 @@ export interface LocalImage extends Meta {
   /** The digest of its manifest. Absent only in a dry run, which stores nothing. */
   readonly manifest?: string
   /** The IDs of the nodes that keep its blobs in Skep's own data. */
-  readonly holders: readonly string[]
+  readonly storedOn: readonly string[]
   /** The IDs of the nodes whose engines had it at the last check. A prune can remove it there at any time. */
   readonly cachedOn: readonly string[]
   /** The running copies, by the ID of the receiving node. Only these nodes may fetch its blobs. */
   readonly copies: Readonly<Record<string, CopyProgress>>
   /** The error of the last failed attempt to copy the image to each node, by node ID. */
   readonly failures: Readonly<Record<string, string>>
-  /** Set if `skep prune` has deleted a copy. The image then gets new holders only while a recent spec has it. */
+  /** Set if `skep prune` has deleted a copy. The image then gets new storage nodes only while a recent spec has it. */
   readonly wasPruned?: true
   /** Set for a registry's image that the leader copied from a node: the verified values of `PinnedImage.cacheKey`. */
   readonly cacheKeys?: readonly string[]

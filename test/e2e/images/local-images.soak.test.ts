@@ -86,7 +86,7 @@ suite('images are copied between the classic store, the containerd store and Pod
     await lab.on(containerd, `service create -d --name web --replicas 0 ${localFlags} web`)
     await lab.build(podman, 'web', 'new')
     await lab.on(podman, 'service update -d --no-resolve-image --image web web')
-    await eventually('two holders of each image', async () => (await heldCount(...all)) === 6)
+    await eventually('two storage nodes of each image', async () => (await heldCount(...all)) === 6)
     const pruneAll = () => Promise.all(all.map((node) => lab.prune(node)))
     await pruneAll()
     for (const node of all) assert.deepEqual(await lab.tags(node), [])

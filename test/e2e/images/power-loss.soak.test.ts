@@ -34,7 +34,10 @@ for (const [index, [store, options]] of Object.entries(imageStores).entries()) {
       )
       await interrupt(name)
       for (const node of [builder, receiver]) await lab.runs(node, name, name)
-      await eventually('both holders', async () => (await lab.stored(receiver, 'held')).length === count)
+      await eventually(
+        'both storage nodes',
+        async () => (await lab.stored(receiver, 'held')).length === count,
+      )
       assert.deepEqual(await lab.stored(receiver, 'unflushed'), [])
       await lab.on(
         builder,

@@ -57,7 +57,7 @@ async function called(peer: ClusterPeer, name: string): Promise<string> {
       image: digest,
       blob: digest,
       key: digest,
-      holder: '',
+      source: '',
     })
   } catch (error) {
     if (!(error instanceof SwarmError)) throw error

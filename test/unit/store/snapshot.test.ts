@@ -17,7 +17,7 @@ async function filled() {
     tx.create('localImages', {
       id: 'i',
       platform: {},
-      holders: ['n'],
+      storedOn: ['n'],
       cachedOn: [],
       copies: {},
       failures: {},

@@ -593,7 +593,7 @@ test('a table cannot be written before the cluster version has its feature', asy
       tx.create('localImages', {
         id: 'i',
         platform: {},
-        holders: [],
+        storedOn: [],
         cachedOn: [],
         copies: {},
         failures: {},

@@ -123,10 +123,10 @@ export class BackupAttempt {
     const { view } = this.#context.store
     if (awaitsBackupKey(view))
       throw new Error("the old backup key would reveal the swarm's new keys: finish 'skep keys rotate'")
-    const missing = () => imagesToSave(view).filter(({ holders }) => !holders.includes(this.#nodeId))
+    const missing = () => imagesToSave(view).filter(({ storedOn }) => !storedOn.includes(this.#nodeId))
     const args = { ...this.#task, swarmId: existingCluster(view).id, key: this.#target.key }
     for (let copies = 1; ; copies++) {
-      await this.#waitAWhile(() => missing().every(({ holders }) => holders.length === 0))
+      await this.#waitAWhile(() => missing().every(({ storedOn }) => storedOn.length === 0))
       const [known, [absent]] = [imagesToSave(view).map(({ id }) => id), missing()]
       const draft = await this.#copy('copying', this.#signal, (options) =>
         this.#callee.call(backupCalls.saveSwarm, args, options),

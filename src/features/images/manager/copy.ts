@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { getHostname, type CopyProgress, type LocalImage, type Node } from '../../../model/objects.js'
-import { acceptsImageCalls, holdersOf, setPresence } from '../../../manager/policy/local-images.js'
+import { acceptsImageCalls, setPresence, listStorageNodes } from '../../../manager/policy/local-images.js'
 import type { Store, Tx } from '../../../store/store.js'
 import { copyPollMs, imageCalls } from '../calls.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -17,17 +17,17 @@ export interface ImageContext {
 /** A copy fails if `minProgressBytes` take this long. That leaves an engine time to unpack a large layer. */
 const stallTimeoutMs = 10 * 60_000
 const minProgressBytes = 2 ** 20
-/** The time limit of an attempt with one holder. */
+/** The time limit of an attempt with one source. */
 const maxCopyHours = 6
 
-/** One attempt to copy an image to a node. It tries what the node may have, and then each holder once. */
+/** One attempt to copy an image to a node. It tries what the node may have, and then each storage node once. */
 export class ImageCopy {
   readonly desired: DesiredCopy
   /** Monotonic time. */
   readonly startedAtMs: number
   readonly #context: ImageContext
   readonly #signal: AbortSignal
-  #holder: Node | undefined
+  #source: Node | undefined
 
   constructor(context: ImageContext, desired: DesiredCopy, signal: AbortSignal) {
     this.#context = context
@@ -36,30 +36,30 @@ export class ImageCopy {
     this.startedAtMs = context.env.monotonicMs()
   }
 
-  /** IDs of the nodes involved in this transfer: the target, and the current holder if there is one. */
+  /** IDs of the nodes involved in this transfer: the target, and the current source if there is one. */
   get nodeIds(): readonly string[] {
-    return [this.desired.nodeId, ...(this.#holder === undefined ? [] : [this.#holder.id])]
+    return [this.desired.nodeId, ...(this.#source === undefined ? [] : [this.#source.id])]
   }
 
-  /** Copies the image, and records that the node has it. @throws {Error} with the reasons why the holders failed. */
+  /** Copies the image, and records that the node has it. @throws {Error} with the reasons why the sources failed. */
   async run(): Promise<void> {
     const { store, env } = this.#context
     const image = store.view.localImages.get(this.desired.image)
     if (image === undefined) throw new Error(lostText)
     const { nodeId } = this.desired
-    const holders = holdersOf(store.view, image).filter(({ id }) => id !== nodeId)
-    const mayHave = [...image.holders, ...image.cachedOn, ...Object.keys(image.copies)].includes(nodeId)
-    if ((mayHave || !holders.some(acceptsImageCalls)) && (await this.#copy(image))) return
-    const reasons = holders
+    const storageNodes = listStorageNodes(store.view, image).filter(({ id }) => id !== nodeId)
+    const mayHave = [...image.storedOn, ...image.cachedOn, ...Object.keys(image.copies)].includes(nodeId)
+    if ((mayHave || !storageNodes.some(acceptsImageCalls)) && (await this.#copy(image))) return
+    const reasons = storageNodes
       .filter((node) => !acceptsImageCalls(node))
       .map((node) => `${getHostname(node)} has the image, but is ${node.status.state}`)
-    // Managers come first, because they need no relay. The random order spreads the load, and keeps one slow holder
-    // from delaying every attempt.
-    const ranked = holders
+    // Managers come first, because they need no relay. The random order spreads the load, and keeps one slow storage
+    // node from delaying every attempt.
+    const ranked = storageNodes
       .filter(acceptsImageCalls)
       .map((node) => ({ node, rank: (node.role === 'manager' ? 0 : 1000) + env.randomInt(1000) }))
     for (const { node } of ranked.sort((a, b) => a.rank - b.rank)) {
-      this.#holder = node
+      this.#source = node
       try {
         // This entry allows the node to fetch the blobs.
         await this.#setProgress({ doneBytes: 0, totalBytes: 0 })
@@ -72,13 +72,13 @@ export class ImageCopy {
     throw new Error([...new Set(reasons)].slice(0, 3).join('; ') || lostText)
   }
 
-  /** @returns false if the node needs a holder. */
+  /** @returns false if the node needs a source. */
   async #copy({ manifest }: LocalImage): Promise<boolean> {
     const { env, store, getCallee } = this.#context
     const { image, nodeId, into } = this.desired
     const signal = this.#signal
-    const holder = this.#holder?.id
-    const request = { image, into, ...(manifest && { manifest }), ...(holder && { holder }) }
+    const source = this.#source?.id
+    const request = { image, into, ...(manifest && { manifest }), ...(source && { source }) }
     let progress = { doneBytes: 0, atMs: env.monotonicMs() }
     const untilMs = progress.atMs + maxCopyHours * 3600_000
     for (;;) {
@@ -91,14 +91,14 @@ export class ImageCopy {
           // After `both`, `missing` does not say whether the engine has the image.
           if (into === 'engine' || (into === 'both' && state === 'done'))
             setPresence(tx, image, 'cachedOn', nodeId, state === 'done')
-          if (into !== 'engine') setPresence(tx, image, 'holders', nodeId, state === 'done')
+          if (into !== 'engine') setPresence(tx, image, 'storedOn', nodeId, state === 'done')
           if (state === 'done') endCopy(tx, image, nodeId, undefined)
           if (state === 'done' && into !== 'store') endRequest(tx, image, nodeId)
         })
         if (bytes.doneBytes > 0) {
           const ms = Math.round(env.monotonicMs() - this.startedAtMs)
           env.log.info(
-            { image, into, from: holder, to: nodeId, bytes: bytes.doneBytes, ms },
+            { image, into, from: source, to: nodeId, bytes: bytes.doneBytes, ms },
             'copied an image',
           )
         }

@@ -13,15 +13,15 @@ import { Sweeper } from './sweeper.js'
 /** The concurrency limit per node. Two copies at a time let a small image pass a large one. */
 const copyLimits: CopyLimits = { maxConcurrent: 2, waitPerCopyMs: 2000 }
 /**
- * Spreads the load of many copies on the holders. A copy counts only during its first `startMs`, so that slow or silent
- * nodes cannot use up the limit.
+ * Spreads the load of many copies on the storage nodes. A copy counts only during its first `startMs`, so that slow or
+ * silent nodes cannot use up the limit.
  */
 const maxStarting = 16
 const startMs = 5000
-/** A node that takes this long to store an image becomes the last choice as a holder. */
+/** A node that takes this long to store an image becomes the last choice as a storage node. */
 const slowMs = 60_000
 /** The most nodes that store one image at once. Without a limit, retries of a slow copy would spread it to every node. */
-const maxNewHolders = 2
+const maxNewStorageNodes = 2
 /**
  * A new service's tasks appear just after its image. So a copy into the store that is younger than this is restarted as
  * a copy into both store and engine.
@@ -55,9 +55,9 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
       const nowMs = env.monotonicMs()
       const countFailures = (copy: DesiredCopy) => queue.failures(getQueueKey(copy))
       let room = maxStarting - queue.startedWithin(startMs)
-      const toHolders = [...runningCopies].filter(({ desired }) => desired.into !== 'engine')
+      const toStores = [...runningCopies].filter(({ desired }) => desired.into !== 'engine')
       const slow = new Set(
-        toHolders.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
+        toStores.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
       )
       const copies = [
         ...desiredCopies(store.view, use, countFailures, slow, queue.errors.tryKey),
@@ -66,11 +66,11 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
       const getOwner = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
       fairQueue.serve(copies, getOwner, (desired) => {
         if (room <= 0) return false
-        const newHolders = toHolders.filter((copy) => copy.desired.image === desired.image)
-        if (desired.into !== 'engine' && newHolders.length >= maxNewHolders) return false
+        const ofSameImage = toStores.filter((copy) => copy.desired.image === desired.image)
+        if (desired.into !== 'engine' && ofSameImage.length >= maxNewStorageNodes) return false
         const key = getQueueKey(desired)
         if (queue.isWaiting(key) || queue.isRunning(key)) return false
-        const begun = newHolders.find((copy) => copy.desired.nodeId === desired.nodeId)
+        const begun = ofSameImage.find((copy) => copy.desired.nodeId === desired.nodeId)
         if (desired.into === 'both' && begun !== undefined && nowMs - begun.startedAtMs < replaceWithinMs)
           queue.forget(getQueueKey(begun.desired))
         const running = copiesTo(desired.nodeId).map((copy) => {
@@ -131,8 +131,8 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
      */
     async function tidyRecord(image: LocalImage, { digests }: ImageUse): Promise<void> {
       const { view } = store
-      const { id, version, holders, cachedOn, copies, failures, requestedBy = [] } = image
-      const nodeIds = [...holders, ...cachedOn]
+      const { id, version, storedOn, cachedOn, copies, failures, requestedBy = [] } = image
+      const nodeIds = [...storedOn, ...cachedOn]
       const gone = [...nodeIds, ...Object.keys(failures), ...requestedBy].filter(
         (nodeId) => view.nodes.get(nodeId) === undefined,
       )
@@ -146,7 +146,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
         for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endCopy(tx, id, nodeId, undefined)
         for (const nodeId of gone) {
           endRequest(tx, id, nodeId)
-          for (const field of ['holders', 'cachedOn'] as const) setPresence(tx, id, field, nodeId, false)
+          for (const field of ['storedOn', 'cachedOn'] as const) setPresence(tx, id, field, nodeId, false)
         }
       })
     }

@@ -1,21 +1,14 @@
 import { memoize } from '../../../env/memoize.js'
 import type { Control } from '../../../manager/control/interface.js'
-import { holdersOf } from '../../../manager/policy/local-images.js'
 import { confinedLabel } from '../../../model/access/access.js'
 import { SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/images/image-reference.js'
-import {
-  imageSourceLabel,
-  getLocalDigest,
-  localImageTag,
-  ownRegistry,
-  usesLocalImage,
-  type FoundImage,
-} from '../../../model/images/local-images.js'
+import { imageSourceLabel, getLocalDigest, localImageTag, ownRegistry, usesLocalImage, type FoundImage } from '../../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Service } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'
 import type { ImageSource, FindOptions } from '../image-source.js'
+import { listStorageNodes } from '../../../manager/policy/local-images.js'
 
 /** Looks up local images on the engine of the manager that received the client's request. */
 interface ImageFinder {
@@ -93,9 +86,9 @@ async function pinAll(
   return { specs, found: images.length === 0 ? {} : { images } }
 }
 
-/** Stores an image that has lost its holders again, if this manager's engine still has it. */
+/** Stores an image that has lost its storage nodes again, if this manager's engine still has it. */
 async function takeBack({ view, nodeId, images }: ImageFinder, known: LocalImage): Promise<FoundImage[]> {
-  const isHeld = holdersOf(view, known).some(({ status }) => status.state !== 'down')
+  const isHeld = listStorageNodes(view, known).some(({ status }) => status.state !== 'down')
   if (isHeld) return []
   for (const reference of [localImageTag(known.id), known.id]) {
     const image = await images.find(reference, { use: 'deploy' }).catch((error: unknown) => {
@@ -154,8 +147,8 @@ function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platfor
 export function checkImageExists(view: View, { spec }: Service, current?: ServiceSpec): void {
   const digest = getLocalDigest(spec)
   if (digest === undefined || digest === getLocalDigest(current)) return
-  const { holders = [], cachedOn = [] } = view.localImages.get(digest) ?? {}
-  const nodes = [...new Set([...holders, ...cachedOn])].flatMap((id) => view.nodes.get(id) ?? [])
+  const { storedOn = [], cachedOn = [] } = view.localImages.get(digest) ?? {}
+  const nodes = [...new Set([...storedOn, ...cachedOn])].flatMap((id) => view.nodes.get(id) ?? [])
   if (nodes.some(({ status }) => status.state !== 'down')) return
   const down = nodes.map(getHostname).sort().join(' or ')
   const reason = down ? `only nodes that are down have: bring ${down} back, or` : 'no node has any longer:'

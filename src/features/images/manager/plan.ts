@@ -1,10 +1,10 @@
 import { tasksStoppedBy } from '../../../manager/data/moves.js'
-import { acceptsImageCalls, awaitedDigest, awaitedImage, holdersOf, imagesToSave, isDrained } from '../../../manager/policy/local-images.js'
+import { acceptsImageCalls, awaitedDigest, awaitedImage, imagesToSave, isDrained, listStorageNodes } from '../../../manager/policy/local-images.js'
 import { recentSpecs } from '../../../manager/policy/revisions.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { cleanAbovePercent } from '../../../model/nodes/disk.js'
-import { getLocalDigest, minHolders } from '../../../model/images/local-images.js'
+import { getLocalDigest, minStorageNodes } from '../../../model/images/local-images.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { getPinnedImage, pinnedImageOfTask, type PinnedImage } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
@@ -22,15 +22,15 @@ const maxSources = 32
 
 /** The local images (those not pulled from a registry) that services use or could roll back to, and those services. */
 export interface ImageUse {
-  /** The images that holders keep. */
+  /** The images that storage nodes keep. */
   readonly digests: ReadonlySet<string>
   /** The images of `recentSpecs`, which engines keep too. */
   readonly recent: ReadonlySet<string>
   /** The current images of jobs and of services without replicas. No failing task would reveal their loss. */
   readonly idle: ReadonlySet<string>
   /**
-   * The images that are kept only in case their registry is down. One holder is enough, because other nodes have pulled
-   * them.
+   * The images that are kept only in case their registry is down. One storage node is enough, because other nodes have
+   * pulled them.
    */
   readonly standIns: ReadonlySet<string>
   /** Whether any record has cache keys. */
@@ -135,7 +135,8 @@ export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node):
 /**
  * Returns which images to copy to which nodes, in the order in which each node should get them. A node whose task is
  * waiting for an image is included even if the store says that its engine has it, because a prune may have removed it.
- * @param failuresOf returns how many attempts of a copy failed in a row. A new holder is another node if possible.
+ * @param failuresOf returns how many attempts of a copy failed in a row. A new storage node is another node if
+ * possible.
  * @param slow the IDs of nodes that are taking long to store an image.
  */
 export function desiredCopies(
@@ -169,22 +170,24 @@ export function desiredCopies(
   const listRedundantCopies = (digest: string): DesiredCopy[] => {
     if (use.standIns.has(digest)) return []
     const image = view.localImages.get(digest)
-    // A node that is reconnecting still counts as a holder.
-    const holders = holdersOf(view, image).filter(({ status }) => status.state !== 'down')
+    // A node that is reconnecting still counts as a storage node.
+    const storageNodes = listStorageNodes(view, image).filter(({ status }) => status.state !== 'down')
     // A drained node may be about to leave, so its copy counts only if no other node can take one.
-    const staying = holders.filter((node) => !isDrained(node))
-    if (image === undefined || staying.length >= minHolders || !holders.some(acceptsImageCalls)) return []
+    const staying = storageNodes.filter((node) => !isDrained(node))
+    if (image === undefined || staying.length >= minStorageNodes || !storageNodes.some(acceptsImageCalls))
+      return []
     if (image.wasPruned === true && !use.recent.has(digest)) return []
     const candidates = nodes.filter(
       (node) =>
-        (holders.length < minHolders || !isDrained(node)) && imagesToHold(view, use, node).has(digest),
+        (storageNodes.length < minStorageNodes || !isDrained(node)) &&
+        imagesToHold(view, use, node).has(digest),
     )
     const copyTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
-    const holder = chooseHolder(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
-    return holder === undefined ? [] : [copyTo(holder.id)]
+    const chosen = chooseStorageNode(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
+    return chosen === undefined ? [] : [copyTo(chosen.id)]
   }
   const spare = [...use.digests].flatMap((digest) => tryKey(digest, () => listRedundantCopies(digest)) ?? [])
-  // A new holder that also runs the image fills its store and its engine in one transfer. Separate copies are the
+  // A new storage node that also runs the image fills its store and its engine in one transfer. Separate copies are the
   // fallback.
   const isNeeded = (copy: DesiredCopy) =>
     urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)
@@ -196,26 +199,28 @@ export function desiredCopies(
 export function copiesForBackups(view: View, nodeId: string): readonly DesiredCopy[] {
   if (view.nodes.get(nodeId)?.status.state !== 'ready') return []
   return imagesToSave(view)
-    .filter((image) => !image.holders.includes(nodeId) && holdersOf(view, image).some(acceptsImageCalls))
+    .filter(
+      (image) => !image.storedOn.includes(nodeId) && listStorageNodes(view, image).some(acceptsImageCalls),
+    )
     .map(({ id }) => ({ image: id, nodeId, into: 'store' }))
 }
 
 /**
- * Chooses a further holder. Prefers, in this order: nodes without disk pressure, nodes that are not slow, nodes with
- * fewer failed copies, nodes that are not drained, nodes that hold more images and so probably have most layers, and
- * managers.
+ * Chooses a further storage node. Prefers, in this order: nodes without disk pressure, nodes that are not slow, nodes
+ * with fewer failed copies, nodes that are not drained, nodes that hold more images and so probably have most layers,
+ * and managers.
  */
-function chooseHolder(
+function chooseStorageNode(
   view: View,
   image: LocalImage,
   nodes: readonly Node[],
   slow: ReadonlySet<string>,
   failuresOf: (nodeId: string) => number,
 ): Node | undefined {
-  const others = nodes.filter(({ id }) => !image.holders.includes(id))
+  const others = nodes.filter(({ id }) => !image.storedOn.includes(id))
   if (others.length === 0) return undefined
   const held = new Map<string, number>()
-  for (const id of view.localImages.unsorted().flatMap(({ holders }) => holders))
+  for (const id of view.localImages.unsorted().flatMap(({ storedOn: storageNodes }) => storageNodes))
     held.set(id, (held.get(id) ?? 0) + 1)
   const costs: readonly ((node: Node) => number)[] = [
     ({ diskPressure }) => Number(diskPressure !== undefined),

@@ -1,10 +1,10 @@
-import { getLocalDigest, minHolders } from '../../../model/images/local-images.js'
+import { getLocalDigest, minStorageNodes } from '../../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Node, type Service } from '../../../model/objects.js'
 import { argv, commandLine } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
-import { copyText, holdersOf, isDrained, storesImages } from '../../../manager/policy/local-images.js'
+import { copyText, isDrained, storesImages, listStorageNodes } from '../../../manager/policy/local-images.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
@@ -13,15 +13,15 @@ import { problemId, type Problem, type Warning } from '../../../manager/problems
 export function missingImage(view: View, service: Service): readonly Problem[] {
   const spec = specsInUse(view, service).find((spec) => {
     const needed = getLocalDigest(spec)
-    return needed !== undefined && !holdersOf(view, view.localImages.get(needed)).some(isLive)
+    return needed !== undefined && !listStorageNodes(view, view.localImages.get(needed)).some(isLive)
   })
   if (spec === undefined) return []
   const digest = getLocalDigest(spec)
-  const holders = holdersOf(view, view.localImages.get(digest))
+  const storageNodes = listStorageNodes(view, view.localImages.get(digest))
   const { Name: name } = spec
   const image = getImageName(spec)
   const stack = getStackName({ spec })
-  const down = holders
+  const down = storageNodes
     .map((node) => nodeArgument(view, node))
     .sort()
     .join(' or ')
@@ -69,7 +69,7 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
   const cannotRollBack =
     previous !== undefined &&
     previous !== digest &&
-    !holdersOf(view, view.localImages.get(previous)).some(isLive)
+    !listStorageNodes(view, view.localImages.get(previous)).some(isLive)
   return [
     ...new Set(risks),
     ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
@@ -77,11 +77,11 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
 }
 
 function describeRisk(view: View, image: LocalImage): string | undefined {
-  const live = holdersOf(view, image).filter(isLive)
+  const live = listStorageNodes(view, image).filter(isLive)
   const [only] = live
   if (only === undefined) return undefined
-  const isLeaving = live.length >= minHolders && live.every(isDrained)
-  if (live.length >= minHolders && !isLeaving) return undefined
+  const isLeaving = live.length >= minStorageNodes && live.every(isDrained)
+  if (live.length >= minStorageNodes && !isLeaving) return undefined
   const others = view.nodes
     .list()
     .filter((node) => !live.includes(node) && storesImages(node) && !(isLeaving && isDrained(node)))

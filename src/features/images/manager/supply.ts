@@ -1,15 +1,10 @@
 import type { Static } from 'typebox'
 import { inTime, withDeadline } from '../../../env/deadline.js'
-import { acceptsImageCalls, holdersOf, recordHolder } from '../../../manager/policy/local-images.js'
+import { acceptsImageCalls, listStorageNodes, recordStorageNode } from '../../../manager/policy/local-images.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { getLocalDigest } from '../../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Node } from '../../../model/objects.js'
-import {
-  hashImageName,
-  getPinnedImage,
-  provenConfigs,
-  type PinnedImage,
-} from '../../../model/images/pinned-images.js'
+import { hashImageName, getPinnedImage, provenConfigs, type PinnedImage } from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
 import { awaitState, type View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -30,7 +25,7 @@ interface Import {
 
 /**
  * Answers the nodes that ask the leader for an image. The leader first gets a pinned image from a node that has pulled
- * it, verifies it, and becomes its holder. The image loop then copies it like a built image.
+ * it, verifies it, and becomes its storage node. The image loop then copies it like a built image.
  */
 export class ImageSupply {
   readonly #context: ImageContext
@@ -71,7 +66,7 @@ export class ImageSupply {
   #held({ cacheKey }: PinnedImage, node: Node): LocalImage | undefined {
     const { view } = this.#context.store
     return this.#findRecords(cacheKey).find(
-      (image) => hasPlatform(node, [image.platform]) && holdersOf(view, image).some(acceptsImageCalls),
+      (image) => hasPlatform(node, [image.platform]) && listStorageNodes(view, image).some(acceptsImageCalls),
     )
   }
 
@@ -165,7 +160,7 @@ export class ImageSupply {
         .finally(() => output.destroy())
     })
     await store.update((tx) => {
-      const { cacheKeys = [] } = recordHolder(tx, { ...image, nodeId: this.#own.nodeId })
+      const { cacheKeys = [] } = recordStorageNode(tx, { ...image, nodeId: this.#own.nodeId })
       if (!cacheKeys.includes(cacheKey))
         tx.update('localImages', image.digest, { cacheKeys: [...cacheKeys, cacheKey] })
     })
@@ -179,19 +174,20 @@ interface BlobServer {
 }
 
 /**
- * Returns a holder's stream of a blob for the calling node. The holder checks that the blob belongs to the image.
+ * Returns a storage node's stream of a blob for the calling node. The storage node checks that the blob belongs to the
+ * image.
  * @throws {SwarmError} PermissionDenied unless the leader is copying the image to the caller.
  */
 export async function serveBlob(
   { view, getCallee, images }: BlobServer,
   nodeIds: { readonly own: string; readonly caller: string },
-  { image, blob, holder }: Static<typeof fetchBlobCall.request.schema>,
+  { image, blob, source }: Static<typeof fetchBlobCall.request.schema>,
   signal: AbortSignal,
 ): Promise<AsyncIterable<Buffer>> {
-  const { copies = {}, holders = [] } = view.localImages.get(image) ?? {}
+  const { copies = {}, storedOn = [] } = view.localImages.get(image) ?? {}
   if (!Object.hasOwn(copies, nodeIds.caller))
     throw new SwarmError('PermissionDenied', `this node does not need the image ${image}`)
-  if (!holders.includes(holder)) throw new SwarmError('NotFound', `node ${holder} no longer holds the image`)
-  if (holder === nodeIds.own) return images.readBlob(image, blob)
-  return (await getCallee(holder).open(imageCalls.sendBlob, { image, blob }, { signal })).output
+  if (!storedOn.includes(source)) throw new SwarmError('NotFound', `node ${source} no longer holds the image`)
+  if (source === nodeIds.own) return images.readBlob(image, blob)
+  return (await getCallee(source).open(imageCalls.sendBlob, { image, blob }, { signal })).output
 }

@@ -33,7 +33,7 @@ export class Sweeper {
     const images = store.view.localImages.unsorted()
     this.#queue.take()
     if (!hasImages(store.view)) return
-    const listNodes = ({ holders, cachedOn }: LocalImage) => [...holders, ...cachedOn]
+    const listNodes = ({ storedOn, cachedOn }: LocalImage) => [...storedOn, ...cachedOn]
     const involved = new Set(images.flatMap(listNodes))
     const urgent = new Set(
       images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(listNodes),
@@ -63,16 +63,16 @@ export class Sweeper {
     const { digests, recent } = use
     const { store, getCallee } = this.#context
     const before = store.view.localImages.unsorted()
-    // For an image without a holder, an engine has the only copy.
-    const unheld = before.flatMap(({ id, holders }) => (digests.has(id) && holders.length === 0 ? id : []))
+    // For an image without a storage node, an engine has the only copy.
+    const unheld = before.flatMap(({ id, storedOn }) => (digests.has(id) && storedOn.length === 0 ? id : []))
     const request = { used: [...imagesToHold(store.view, use, node)], wanted: [...recent, ...unheld] }
     const reply = await getCallee(nodeId).call(imageCalls.sweep, request, { signal })
     const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
     const corrections = before.flatMap((image) => {
-      // A worker that names itself as a holder would get no blobs, but keep other nodes from getting a copy.
-      const mayHold = role === 'manager' || image.holders.includes(nodeId)
+      // A worker that names itself as a storage node would get no blobs, but keep other nodes from getting a copy.
+      const mayHold = role === 'manager' || image.storedOn.includes(nodeId)
       const facts = [
-        { field: 'holders', has: mayHold && held.has(image.manifest ?? '') },
+        { field: 'storedOn', has: mayHold && held.has(image.manifest ?? '') },
         { field: 'cachedOn', has: cached?.has(image.id) ?? image.cachedOn.includes(nodeId) },
       ] as const
       return facts

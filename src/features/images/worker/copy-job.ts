@@ -9,9 +9,9 @@ import type { BlobStore, Chunks } from './blob-store.js'
 import type { EngineCache } from './engine-cache.js'
 import { listBlobs, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
 
-/** Streams a blob of an image from one of its holders. Neither its length nor its content can be trusted. */
+/** Streams a blob of an image from one of its storage nodes. Neither its length nor its content can be trusted. */
 export type FetchBlob = (
-  request: { readonly image: string; readonly blob: string; readonly holder: string },
+  request: { readonly image: string; readonly blob: string; readonly source: string },
   signal: AbortSignal,
 ) => Promise<AsyncIterable<Buffer>>
 
@@ -61,13 +61,13 @@ export class CopyJob {
 
   async #run(): Promise<'done' | 'missing'> {
     const { blobs, cache } = this.#context
-    const { image, into, holder } = this.request
+    const { image, into, source } = this.request
     const found = blobs.find(image)
     const held = found?.digest === this.request.manifest ? found : undefined
     const lacksInEngine = into !== 'store' && !(await cache.has(image))
     const lacksInStore = into !== 'engine' && held === undefined
     if (!lacksInEngine && !lacksInStore) return 'done'
-    if (held === undefined && holder === undefined) return 'missing'
+    if (held === undefined && source === undefined) return 'missing'
     const manifest = held ?? (await this.#fetchManifest())
     if (lacksInStore) await blobs.add(() => this.#store(manifest, lacksInEngine))
     else await this.#load(manifest, false)
@@ -126,13 +126,13 @@ export class CopyJob {
   }
 
   async #fetch({ digest, size }: BlobId): Promise<AsyncIterable<Buffer>> {
-    const { image, holder = '' } = this.request
-    const chunks = await this.#context.fetch({ image, blob: digest, holder }, this.#abort.signal)
+    const { image, source = '' } = this.request
+    const chunks = await this.#context.fetch({ image, blob: digest, source }, this.#abort.signal)
     let receivedBytes = 0
     return observed(chunks, ({ length }) => {
       receivedBytes += length
       if (receivedBytes > size)
-        throw new SwarmError('FailedPrecondition', 'the holder sent more than the blob')
+        throw new SwarmError('FailedPrecondition', 'the source node sent more than the blob')
     })
   }
 

@@ -5,7 +5,7 @@ import { NodeImages } from './node-images.js'
 
 export const imagesOnWorker: NewWorkerPart = ({ env, engine, swarmFolder, managers, stopping }) => {
   const store = new NodeImages(env, engine, join(swarmFolder, 'images'), async (request, signal) => {
-    return (await managers.calleeNear(request.holder).open(fetchBlobCall, request, { signal })).output
+    return (await managers.calleeNear(request.source).open(fetchBlobCall, request, { signal })).output
   })
   stopping.addEventListener('abort', () => store.stop())
   return {

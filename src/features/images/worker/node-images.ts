@@ -230,11 +230,11 @@ export class NodeImages extends ImageSource {
     const { image } = request
     this.#keep(image, 'deploy')
     const running = this.#jobs.get(image)
-    // A new leader takes over a running copy. Its first request names no holder.
+    // A new leader takes over a running copy. Its first request names no source.
     const isSame =
       running?.request.into === request.into &&
       running.request.manifest === request.manifest &&
-      (request.holder ?? running.request.holder) === running.request.holder
+      (request.source ?? running.request.source) === running.request.source
     if (!isSame) running?.stop()
     const end = () => {
       job.stop()

@@ -121,7 +121,7 @@ test('an upload must have the layers that its config names', async (context) => 
     await assert.rejects(upload(config), /names its layers twice/)
 })
 
-test('an archive for an engine breaks off if a holder sends other content', async () => {
+test('an archive for an engine breaks off if a storage node sends other content', async () => {
   const manifest = writeManifest({ config: blobOf(Buffer.from('genuine')), layers: [] }, [])
   const archive = (content: string) =>
     buffer(streamArchive({ manifest, read: () => Promise.resolve([Buffer.from(content)]) }, 'app:1'))

@@ -126,13 +126,13 @@ async function setUp(t: TestContext) {
     pass: async (ms: number) => {
       for (let passedMs = 0; passedMs < ms; passedMs += 2000) await env.advanceAsync(2000)
     },
-    /** Waits until both the disks and the store show exactly these holders. */
+    /** Waits until both the disks and the store show exactly these storage nodes. */
     heldBy: (digest: string, expected: string) =>
       until(`${expected} to hold the image`, () => {
         const actual = Object.entries(nodes).flatMap(([id, { files }]) =>
           files.size(`images/held/${stripAlgorithm(digest)}`) && files.size(blobPath(digest)) ? id : [],
         )
-        const recorded = store.view.localImages.get(digest)?.holders.toSorted() ?? []
+        const recorded = store.view.localImages.get(digest)?.storedOn.toSorted() ?? []
         return actual.join('') === expected && recorded.join('') === expected
       }),
     cachedOn: (digest: string, expected: string) =>
@@ -270,7 +270,7 @@ test('only the engine of a task gets the image, and the next one while the task 
   assert.deepEqual([nodes.b.stored.list(), nodes.c.files.list('images/blobs')], [[], []])
 })
 
-test('a new holder gets an image once for its store and its engine, even if its task comes late', async (t) => {
+test('a new storage node gets an image once for its store and its engine, even if its task comes late', async (t) => {
   const { env, store, nodes, build, deploy, digest, heldBy, cachedOn, addTask } = await setUp(t)
   await store.update((tx) => tx.remove('nodes', 'c'))
   const read = nodes.a.images.readBlob.bind(nodes.a.images)
@@ -283,7 +283,7 @@ test('a new holder gets an image once for its store and its engine, even if its 
   const localReads = t.mock.method(nodes.b.files, 'stream')
   await build('first')
   await deploy()
-  await eventually('the copy for the holder', async () => {
+  await eventually('the copy for the storage node', async () => {
     await env.advanceAsync(0)
     return store.view.localImages.get(digest())?.copies['b']
   })
@@ -302,7 +302,7 @@ test('a node gets blobs only during its own copy, and only those of that image',
   await deploy()
   await heldBy(digest(), 'ab')
   const fetch = (image: string) =>
-    fetchAs('c', { image, blob: secret, holder: 'a' }, new AbortController().signal)
+    fetchAs('c', { image, blob: secret, source: 'a' }, new AbortController().signal)
   await assert.rejects(fetch(secret), { code: 'PermissionDenied' })
   const copies = { c: { doneBytes: 0, totalBytes: 0 } }
   await store.update((tx) => tx.update('localImages', digest(), { copies }))
@@ -312,7 +312,7 @@ test('a node gets blobs only during its own copy, and only those of that image',
   ])
 })
 
-test('a node without room is passed over as a holder', async (t) => {
+test('a node without room is passed over as a storage node', async (t) => {
   const { store, nodes, build, deploy, digest, heldBy } = await setUp(t)
   t.mock.method(nodes.b.files, 'space', () => ({
     freeBytes: 50,
@@ -354,7 +354,7 @@ test("a stack's endless copies do not keep another stack's image from the same n
     await build(Name)
     const spec = specOf('app:latest', { ...local, 'com.docker.stack.namespace': stack })
     await control.createService({ spec: { ...spec, Name } })
-    await until('a second holder', () => images(Name)[0]?.holders.length === 2)
+    await until('a second storage node', () => images(Name)[0]?.storedOn.length === 2)
   }
   const names = ['hog_1', 'hog_2', 'hog_3', 'shop_web']
   for (const name of names) await create(name.split('_')[0] ?? '', name)
@@ -410,7 +410,7 @@ test('a task is rejected with the reason if the node with the image is down', as
   assert.equal(await rejection('t1'), `No such image: app:latest@${digest()} (a has the image, but is down)`)
 })
 
-test('a holder cannot substitute other content', async (t) => {
+test('a storage node cannot substitute other content', async (t) => {
   const { nodes, build, deploy, digest, addTask, rejection } = await setUp(t)
   const read = nodes.a.images.readBlob.bind(nodes.a.images)
   t.mock.method(nodes.a.images, 'readBlob', (image: string, blob: string) =>
@@ -426,7 +426,7 @@ test('a holder cannot substitute other content', async (t) => {
   )
 })
 
-test('a holder notices a damaged blob when it reads it, and gets it again', async (t) => {
+test('a storage node notices a damaged blob when it reads it, and gets it again', async (t) => {
   const { nodes, build, deploy, digest, heldBy, cachedOn, addTask, until, pass } = await setUp(t)
   await build('first')
   await deploy()
@@ -488,7 +488,7 @@ test("a leader's copy does not shorten the hour of a staged image", async (t) =>
   assert.ok(nodes.a.files.size(blobPath(image)))
 })
 
-test('a drained holder gets a successor', async (t) => {
+test('a drained storage node gets a successor', async (t) => {
   const { store, build, deploy, digest, heldBy } = await setUp(t)
   await build('first')
   await deploy()
@@ -499,7 +499,7 @@ test('a drained holder gets a successor', async (t) => {
   await heldBy(digest(), 'abc')
 })
 
-test("an update takes an image without holders back from the manager's engine", async (t) => {
+test("an update takes an image without storage nodes back from the manager's engine", async (t) => {
   const { nodes, build, deploy, spec, digest, heldBy } = await setUp(t)
   await build('first')
   await deploy()
@@ -511,7 +511,7 @@ test("an update takes an image without holders back from the manager's engine", 
   await heldBy(digest(), 'ab')
 })
 
-test('another node overtakes a new holder that trickles, and that copy fails later', async (t) => {
+test('another node overtakes a new storage node that trickles, and that copy fails later', async (t) => {
   const { store, build, deploy, digest, pass } = await setUp(t)
   await store.update((tx) => {
     for (const id of ['b', 'c']) tx.update('nodes', id, { role: 'worker' })
@@ -521,14 +521,14 @@ test('another node overtakes a new holder that trickles, and that copy fails lat
   await deploy()
   const image = () => store.view.localImages.get(digest())
   await pass(50_000)
-  assert.deepEqual(image()?.holders, ['a'])
+  assert.deepEqual(image()?.storedOn, ['a'])
   await pass(50_000)
-  assert.deepEqual(image()?.holders, ['a', 'b'])
+  assert.deepEqual(image()?.storedOn, ['a', 'b'])
   await pass(10 * 60_000)
   assert.deepEqual(image()?.failures, { trickling: 'the copy makes no progress' })
 })
 
-test('a holder that is short of room gives up the images of older revisions', async (t) => {
+test('a storage node that is short of room gives up the images of older revisions', async (t) => {
   const { store, nodes, build, deploy, digest, heldBy, pass } = await setUp(t)
   await store.update((tx) => tx.remove('nodes', 'c'))
   const digests: string[] = []

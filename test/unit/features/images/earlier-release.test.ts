@@ -23,8 +23,8 @@ test("the running release's built image follows a move, is backed up, and is mis
     ]
     tx.create('volumeMoves', { id: 'move', volumes: ['files'], from, to, replace: false, ...newMove })
     const record = { platform: {}, cachedOn: [], copies: {}, failures: {} }
-    tx.create('localImages', { id: digest(1), holders: [], ...record })
-    tx.create('localImages', { id: digest(2), holders: [target], ...record })
+    tx.create('localImages', { id: digest(1), storedOn: [], ...record })
+    tx.create('localImages', { id: digest(2), storedOn: [target], ...record })
     const backupTarget = { url: 's3:bucket', credentials: '', key: 'key', image: 'restic' }
     for (const { id } of tx.clusters.list()) tx.update('clusters', id, { backupTarget })
   })

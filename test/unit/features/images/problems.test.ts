@@ -10,14 +10,14 @@ const statusAfter = (write: (tx: Tx) => unknown) => statusOf(write, { parts: [im
 const problemsAfter = async (write: (tx: Tx) => unknown) => (await statusAfter(write)).open
 
 test('an image is missing if no live node has it, even without replicas', async () => {
-  const withHolders = (holders: readonly string[], role: Node['role'] = 'worker') =>
+  const withStorageNodes = (storedOn: readonly string[], role: Node['role'] = 'worker') =>
     problemsAfter((tx) => {
       addDatabase(tx, 0, { Labels: { 'skep.image': 'local', 'com.docker.stack.namespace': 'shop' } })
       tx.create('localImages', {
         id: 'sha256:1',
         manifest: 'm',
         platform: {},
-        holders,
+        storedOn,
         cachedOn: ['id-a'],
         copies: {},
         failures: {},
@@ -26,10 +26,10 @@ test('an image is missing if no live node has it, even without replicas', async 
       tx.update('nodes', 'id-b', { status: down })
     }).then((problems) => outline(problems).slice(1))
   const commands = ['skep deploy shop', 'docker service update --detach --image db:1 db']
-  assert.deepEqual(await withHolders(['id-a', 'id-b']), [])
-  assert.deepEqual(await withHolders(['id-b']), [['image-missing', undefined, ...commands]])
-  assert.deepEqual(await withHolders([]), [['image-missing', ...commands]])
-  assert.deepEqual(await withHolders([], 'manager'), [
+  assert.deepEqual(await withStorageNodes(['id-a', 'id-b']), [])
+  assert.deepEqual(await withStorageNodes(['id-b']), [['image-missing', undefined, ...commands]])
+  assert.deepEqual(await withStorageNodes([]), [['image-missing', ...commands]])
+  assert.deepEqual(await withStorageNodes([], 'manager'), [
     ['image-missing', ...commands, 'docker service update --detach db'],
   ])
 })
@@ -39,15 +39,15 @@ test('an image with one copy is a warning, and so is a rollback without an image
   const warningsOf = async (fields: Partial<LocalImage>, write: (tx: Tx) => unknown = () => undefined) => {
     const { open, warnings } = await statusAfter((tx) => {
       addDatabase(tx, 0, { Labels })
-      const nowhere = { holders: [], cachedOn: [], copies: {}, failures: {} }
+      const nowhere = { storedOn: [], cachedOn: [], copies: {}, failures: {} }
       tx.create('localImages', { id: 'sha256:1', platform: {}, ...nowhere, ...fields })
       write(tx)
     })
     assert.deepEqual(open, [])
     return warnings.map(({ text }) => text)
   }
-  const two = { manifest: 'm', holders: ['id-a', 'id-b'] }
-  const one = { manifest: 'm', holders: ['id-a'], cachedOn: ['id-b'], failures: { 'id-b': 'no room' } }
+  const two = { manifest: 'm', storedOn: ['id-a', 'id-b'] }
+  const one = { manifest: 'm', storedOn: ['id-a'], cachedOn: ['id-b'], failures: { 'id-b': 'no room' } }
   assert.deepEqual(await warningsOf(two), [])
   const drainAll = (tx: Tx) => {
     for (const { id, spec } of tx.nodes.list())

@@ -81,9 +81,9 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
       handleStream(imageCalls.export, () =>
         Promise.resolve({ reply: null, output: archiveOf(offer ?? assert.fail()) }),
       ),
-      handle(imageCalls.copy, ({ image, holder }) => {
+      handle(imageCalls.copy, ({ image, source }) => {
         if (target.fault !== '') throw wrongState(target.fault)
-        target.copies.push(`${image} from ${holder} to ${nodeId}`)
+        target.copies.push(`${image} from ${source} to ${nodeId}`)
         return { state: 'done' as const, doneBytes: 0, totalBytes: 0 }
       }),
     ]

@@ -43,7 +43,7 @@ test('a second manifest of an image replaces the first only if no ready node hol
   const after = async (nodeId: string, manifest: string) => {
     await store.update((tx) => recordImages(tx, [{ digest, platform, manifest, nodeId }]))
     const image = store.view.localImages.get(digest)
-    return [image?.manifest, image?.holders.join(), image?.cachedOn.join()]
+    return [image?.manifest, image?.storedOn.join(), image?.cachedOn.join()]
   }
   assert.deepEqual(await after('a', 'second'), ['first', 'builder', 'builder,a'])
   await store.update((tx) => tx.update('nodes', 'builder', inState('down')))
@@ -52,7 +52,7 @@ test('a second manifest of an image replaces the first only if no ready node hol
 
   const { appliedIndex } = store
   await after('b', 'second')
-  await store.update((tx) => setPresence(tx, 'sha256:unknown', 'holders', 'a', true))
+  await store.update((tx) => setPresence(tx, 'sha256:unknown', 'storedOn', 'a', true))
   assert.equal(store.appliedIndex, appliedIndex, 'reports without news write nothing')
 })
 
