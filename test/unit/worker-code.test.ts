@@ -19,7 +19,7 @@ const shared = [
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
   /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,
-  /^src\/manager\/policy\/(holder|deployments|good-release|equal|same-spec|publish-options)\./,
+  /^src\/manager\/policy\/(current-task|deployments|good-release|equal|same-spec|publish-options)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
   /^src\/manager\/data\/(anonymous|copies|leases|mounts|moves)\./,

@@ -1,11 +1,6 @@
 // Knows whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
 import { imageKey } from '../../model/images/image-reference.js'
-import {
-  listTaskMounts,
-  parseServiceName,
-  volumeKey,
-  type LocalMount,
-} from '../../model/volumes/local-volumes.js'
+import { listTaskMounts, parseServiceName, volumeKey, type LocalMount } from '../../model/volumes/local-volumes.js'
 import { createdClusterMs, type LocalVolume, type Service, type Task } from '../../model/objects.js'
 import { dataTargets, writableMounts } from '../../model/volumes/service-data.js'
 import { argv, inline } from '../../model/text/shell.js'
@@ -16,9 +11,9 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 import { openDeployment } from '../policy/deployments.js'
-import { mayHaveStarted } from '../policy/holder.js'
 import { findCopy, tasksUsing } from './copies.js'
 import { mountsCopy, nonLocalMounts } from './mounts.js'
+import { mayHaveStarted } from '../policy/current-task.js'
 
 type Spec = Service['spec']
 

@@ -123,7 +123,8 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const unplaced = homes.filter(
     (home) => home.isShared && requiredCopies(home).every(({ isFound }) => isFound),
   )
-  // A holder and its candidate must not wait for each other's start. Without data yet, they stay together instead.
+  // A current task and its candidate must not wait for each other's start. Without data yet, they stay together
+  // instead.
   const mate = placed(replicaName(task)).find(
     (other) => other.serviceId === task.serviceId && isActiveTask(other) && !hasStarted(other),
   )

@@ -29,7 +29,7 @@ import {
 import { earlierReleases } from '../../model/services/releases.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../store/store.js'
-import { releaseAfter } from '../policy/holder.js'
+import { releaseAfter } from '../policy/current-task.js'
 import { interruptTask } from '../policy/stop-task.js'
 
 /**

@@ -1,24 +1,13 @@
-import {
-  isChosen,
-  isTemplate,
-  listTaskMounts,
-  buildReplicaIdentity,
-  parseServiceName,
-  parseSlot,
-  replicaName,
-  volumeKey,
-  type LocalMount,
-  type VolumeName,
-} from '../../model/volumes/local-volumes.js'
+import { isChosen, isTemplate, listTaskMounts, buildReplicaIdentity, parseServiceName, parseSlot, replicaName, volumeKey, type LocalMount, type VolumeName } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, Service, Task } from '../../model/objects.js'
 import { earlierReleases, getRelease } from '../../model/services/releases.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isLive, mayRun } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
-import { holderOf } from '../policy/holder.js'
 import type { View } from '../../store/schema.js'
 import { listCopies, serviceOfReplica, exposes } from './copies.js'
+import { findCurrentTask } from '../policy/current-task.js'
 
 /** Returns the spec whose labels decide about a task's mounts. A change of labels replaces no task. */
 export function declaringSpec(view: View, task: Task): ServiceSpec {
@@ -85,10 +74,10 @@ export function mountsCopy(service: Service, replica: string, copy: VolumeName):
 /** Returns the service with the spec of an earlier release, as long as the replica runs that. */
 export function asRunBy(view: View, service: Service, replica: string): Service {
   if (earlierReleases(service).length === 0) return service
-  const holder = holderOf(
+  const current = findCurrentTask(
     view.tasks.by('service', service.id).filter((task) => replicaName(task) === replica),
   )
-  return holder && isLive(holder) ? { ...service, spec: getRelease(service, holder).spec } : service
+  return current && isLive(current) ? { ...service, spec: getRelease(service, current).spec } : service
 }
 
 /**

@@ -15,7 +15,7 @@ import { addService } from '../control/services/create.js'
 import { deleteService } from '../control/services/remove.js'
 import { findNeededResource } from '../control/stacks/prune.js'
 import { protectionObstacle, withCommonAccessRules } from '../orchestrator/update/rollback-spec.js'
-import { mayHaveStarted } from '../policy/holder.js'
+import { mayHaveStarted } from '../policy/current-task.js'
 import { stopService } from '../policy/stop-service.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
 

@@ -1,5 +1,5 @@
 import type { DeploymentCause, Stage } from '../../model/stacks/deployment.js'
-import { type Service, type Task } from '../../model/objects.js'
+import type { Service, Task } from '../../model/objects.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import {
   endedByItself,
@@ -26,7 +26,7 @@ import { slotFacts } from '../orchestrator/status/slot-state.js'
 import { findStage, hasReached, hasSlotFailed } from '../orchestrator/status/stage.js'
 import { mustComplete } from '../policy/completion.js'
 import { openDeployment } from '../policy/deployments.js'
-import { findCandidate, holderOf } from '../policy/holder.js'
+import { findCandidate, findCurrentTask } from '../policy/current-task.js'
 
 export type ReleaseVerdict =
   | { readonly state: 'done' | 'running' }
@@ -115,8 +115,8 @@ export function judgeReplicas(view: View, service: Service, nowMs: number): Rele
 
 /** Returns the failed candidate that keeps a user's restart of this slot from going on. */
 function failedRestart(tasks: readonly Task[]): Task | undefined {
-  const [holder, candidate] = [holderOf(tasks), findCandidate(tasks)]
-  if (!holder?.requested?.restart || !runsAsDesired(holder)) return undefined
+  const [current, candidate] = [findCurrentTask(tasks), findCandidate(tasks)]
+  if (!current?.requested?.restart || !runsAsDesired(current)) return undefined
   // Another restart asks for a fresh candidate.
   if (candidate?.restart === undefined || candidate.requested?.retry || isRunning(candidate)) return undefined
   return newestTask(tasks.filter((task) => isCandidate(task) && hasFailed(task)))

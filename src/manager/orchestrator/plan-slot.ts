@@ -19,7 +19,6 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { awaitsVerdict, isPaused } from '../../model/services/update-state.js'
-import { findCandidate, holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { isPrepared } from '../policy/successors.js'
 import { isInvalidNode, hasSlotOnNode, meetsConstraints } from './node.js'
 import {
@@ -45,6 +44,7 @@ import {
   fillSlot,
 } from './slot.js'
 import type { NewTaskOptions } from './task.js'
+import { findCandidate, findCurrentTask, releaseOfSlot, wouldGiveBack } from '../policy/current-task.js'
 
 export interface SlotView extends SlotContext {
   readonly tasks: readonly Task[]
@@ -68,7 +68,7 @@ export interface SlotView extends SlotContext {
 export type SlotAction =
   | { readonly kind: 'start' | 'stop' | 'remove'; readonly task: Task }
   | { readonly kind: 'create'; readonly options: NewTaskOptions }
-  /** Makes the candidate the holder. See `TaskRollout.returnsTo`. */
+  /** Makes the candidate the current task. See `TaskRollout.returnsTo`. */
   | { readonly kind: 'commit'; readonly task: Task; readonly returnsTo: number | undefined }
   /** Plans the slot again after this time, even if nothing changes. */
   | { readonly kind: 'wait'; readonly forMs: number }
@@ -86,8 +86,9 @@ const stopMarginMs = 10_000
 const budgetCheckMs = 500
 
 /**
- * Decides what must happen in one slot, without writing anything. The holder and the candidate are planned apart: the
- * holder heals whatever the update does, and its crashes do not cancel the candidate. They meet only in the commit.
+ * Decides what must happen in one slot, without writing anything. The current task and the candidate are planned apart:
+ * the current task heals whatever the update does, and its crashes do not cancel the candidate. They meet only in the
+ * commit.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Unlike in swarmkit, a replacement keeps its slot's
  * release, a new task waits at least for the old task's grace period, and a serving task on a draining node stays until
@@ -95,17 +96,17 @@ const budgetCheckMs = 500
  */
 export function planSlot(view: SlotView): Actions {
   const live = view.tasks.filter(isLive)
-  const holder = holderOf(view.tasks)
+  const current = findCurrentTask(view.tasks)
   const candidate = findCandidate(live)
   // The slot is new, or is being removed. Whether it needs a task is decided for the whole service.
-  if (holder === undefined) return live.map(stop)
+  if (current === undefined) return live.map(stop)
 
-  const ofCandidate = candidate === undefined ? [] : planCandidate(candidate, holder, view)
+  const ofCandidate = candidate === undefined ? [] : planCandidate(candidate, current, view)
   const isDisplaced = ofCandidate.some(({ kind }) => kind === 'commit')
   const actions = [
-    ...(isDisplaced ? [stop(holder)] : planHolder(holder, view)),
+    ...(isDisplaced ? [stop(current)] : planCurrentTask(current, view)),
     ...ofCandidate,
-    ...live.filter((task) => task !== holder && task !== candidate).map(stop),
+    ...live.filter((task) => task !== current && task !== candidate).map(stop),
   ]
   // A start waits for the tasks that are stopping, so it must also wait for those that stop now.
   const stopsAny = actions.some((action) => action.kind === 'stop' && mayRun(action.task))
@@ -113,34 +114,34 @@ export function planSlot(view: SlotView): Actions {
 }
 
 /** Keeps the slot's release running. */
-function planHolder(holder: Task, view: SlotView): Actions {
+function planCurrentTask(current: Task, view: SlotView): Actions {
   const { service, nodeOf } = view
-  const release = nextRelease(service, holder)
+  const release = nextRelease(service, current)
   const afresh = { release, desiredState: TaskState.Ready }
-  if (holder.requested?.retry === true) return [stop(holder), create(afresh)]
+  if (current.requested?.retry === true) return [stop(current), create(afresh)]
 
   // A drain or an enforcer has stopped it, or its restart policy has given up.
-  if (!isLive(holder))
-    return staysDown(service, holder) ? [] : [create({ ...afresh, ...movedRestart(release, holder) })]
+  if (!isLive(current))
+    return staysDown(service, current) ? [] : [create({ ...afresh, ...movedRestart(release, current) })]
 
-  if (wouldGiveBack(service, holder)) {
+  if (wouldGiveBack(service, current)) {
     // The earlier release made room for a program that has not started. It returns at once, whatever its restart policy.
-    if (isDead(holder) || hasLostNode(holder, view) || !isStillWanted(holder, view))
-      return [stop(holder), create(afresh)]
+    if (isDead(current) || hasLostNode(current, view) || !isStillWanted(current, view))
+      return [stop(current), create(afresh)]
     // Once it is told to run, the slot can no longer return. So its node must first show that it can start.
-    return standsBy(holder) ? start(holder, view) : []
+    return standsBy(current) ? start(current, view) : []
   }
 
   // On a drained node, it runs on until the rollout has moved its slot.
-  const awaitsMove = isDrained(holder, nodeOf) && !view.isTied(holder)
-  if (isDead(holder) || (hasLostNode(holder, view) && !awaitsMove))
-    return replace(holder, { release: releaseOfSlot(service, holder) }, view)
-  return start(holder, view)
+  const awaitsMove = isDrained(current, nodeOf) && !view.isTied(current)
+  if (isDead(current) || (hasLostNode(current, view) && !awaitsMove))
+    return replace(current, { release: releaseOfSlot(service, current) }, view)
+  return start(current, view)
 }
 
-/** Whether a holder that has not started should keep the slot: its update goes on, and it is not stuck. */
-function isStillWanted(holder: Task, view: SlotView): boolean {
-  return !isStuck(holder) && !isHeldBack(view.service) && !isOutdated(holder, view.service, view)
+/** Whether a current task that has not started should keep the slot: its update goes on, and it is not stuck. */
+function isStillWanted(current: Task, view: SlotView): boolean {
+  return !isStuck(current) && !isHeldBack(view.service) && !isOutdated(current, view.service, view)
 }
 
 /** Whether a task waits for something that an earlier release may not need, such as room on a node or its image. */
@@ -153,10 +154,10 @@ function isStuck({ status: { state, err = '', dataWait, data }, notBeforeMs }: T
 }
 
 /** Brings a candidate to its commit. If it ends before that, the slot is as it was. */
-function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
+function planCandidate(candidate: Task, current: Task, view: SlotView): Actions {
   const { service, nodeOf } = view
   // It is all that serves in this slot, so it stays even if its update has just been paused or replaced.
-  if (isServing(candidate) && !servesAsDesired(holder) && !hasLostNode(candidate, view))
+  if (isServing(candidate) && !servesAsDesired(current) && !hasLostNode(candidate, view))
     return commit(candidate)
 
   // Another service has halted the update. This task may be migrating a database, so it finishes its start.
@@ -164,11 +165,11 @@ function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
   if (isHalted && isStarting(candidate, service) && !hasLostNode(candidate, view))
     return isServing(candidate) ? commit(candidate) : []
 
-  const release = getTargetRelease(service, holder)
-  const mustLeave = isLeaving(holder, nodeOf)
-  const needsUpdate = !isHeldBack(service) && isOutdated(holder, service, view)
-  // The spec has changed again, the update is held back, or the holder may stay after all.
-  if (isOutdated(candidate, release, view) || !(needsUpdate || mustLeave || hasEnded(holder)))
+  const release = getTargetRelease(service, current)
+  const mustLeave = isLeaving(current, nodeOf)
+  const needsUpdate = !isHeldBack(service) && isOutdated(current, service, view)
+  // The spec has changed again, the update is held back, or the current task may stay after all.
+  if (isOutdated(candidate, release, view) || !(needsUpdate || mustLeave || hasEnded(current)))
     return [stop(candidate)]
 
   const { isRollback } = candidate.rollout ?? {}
@@ -178,12 +179,12 @@ function planCandidate(candidate: Task, holder: Task, view: SlotView): Actions {
   if (isDead(candidate) || hasLostNode(candidate, view)) return replace(candidate, next, view, mustLeave)
 
   if (isServing(candidate)) {
-    // A canary is compared with the old release, of which the holder may be the only task.
+    // A canary is compared with the old release, of which the current task may be the only task.
     return awaitsVerdict(service) && needsUpdate ? [] : commit(candidate)
   }
-  return runsAsDesired(holder)
-    ? succeedRunning(candidate, holder, view)
-    : succeedIdle(candidate, holder, view)
+  return runsAsDesired(current)
+    ? succeedRunning(candidate, current, view)
+    : succeedIdle(candidate, current, view)
 }
 
 /** Whether a task of a deployment's newest release has begun its start, and has not ended. */
@@ -192,46 +193,47 @@ function isStarting(task: Task, service: Release): boolean {
   return hasBegun && isMonitored(task) && task.specVersion === service.specVersion
 }
 
-/** Decides when a candidate takes over from a holder that runs. */
-function succeedRunning(candidate: Task, holder: Task, view: SlotView): Actions {
-  const order = chooseUpdateOrder(holder, view, candidate)
+/** Decides when a candidate takes over from a current task that runs. */
+function succeedRunning(candidate: Task, current: Task, view: SlotView): Actions {
+  const order = chooseUpdateOrder(current, view, candidate)
   if (order === undefined) return []
   if (order === 'start-first') return start(candidate, view)
 
-  if (!isPrepared(candidate, view.nodeOf(candidate.nodeId)) && !lacksOnlyAddress(holder, candidate, view))
+  if (!isPrepared(candidate, view.nodeOf(candidate.nodeId)) && !lacksOnlyAddress(current, candidate, view))
     return []
   // Only a drain is an order. An update or a restart must not take down more slots than its settings allow.
-  if (isServing(holder) && !isDrained(holder, view.nodeOf) && !view.mayStop()) return [wait(budgetCheckMs)]
-  return commitWhenDue(candidate, holder, view)
+  if (isServing(current) && !isDrained(current, view.nodeOf) && !view.mayStop()) return [wait(budgetCheckMs)]
+  return commitWhenDue(candidate, current, view)
 }
 
-/** Decides when a candidate takes over from a holder that has ended, or has yet to run. */
-function succeedIdle(candidate: Task, holder: Task, view: SlotView): Actions {
+/** Decides when a candidate takes over from a current task that has ended, or has yet to run. */
+function succeedIdle(candidate: Task, current: Task, view: SlotView): Actions {
   const { service } = view
   // There is nothing to keep: the slot would heal with the candidate's release, or not at all.
-  if (releaseOfSlot(service, holder) === getRelease(service, candidate) || hasEndedForGood(service, holder))
+  if (releaseOfSlot(service, current) === getRelease(service, candidate) || hasEndedForGood(service, current))
     return commit(candidate)
-  return standsBy(candidate) || lacksOnlyAddress(holder, candidate, view)
-    ? commitWhenDue(candidate, holder, view)
+  return standsBy(candidate) || lacksOnlyAddress(current, candidate, view)
+    ? commitWhenDue(candidate, current, view)
     : []
 }
 
 /**
- * Whether a candidate in a full subnet lacks only the holder's address. The scheduler lets the two share a port or room,
- * but they cannot share that. So the holder stops before the candidate is prepared, as in Docker.
+ * Whether a candidate in a full subnet lacks only the current task's address. The scheduler lets the two share a port
+ * or room, but they cannot share that. So the current task stops before the candidate is prepared, as in Docker.
  */
-function lacksOnlyAddress(holder: Task, candidate: Task, view: SlotView): boolean {
-  if (!lacksAddress(candidate) || isDead(holder) || holder.networks.length === 0) return false
+function lacksOnlyAddress(current: Task, candidate: Task, view: SlotView): boolean {
+  if (!lacksAddress(candidate) || isDead(current) || current.networks.length === 0) return false
   return (
-    isDeepStrictEqual(holder.spec.Networks, candidate.spec.Networks) && view.fitsInsteadOf(candidate, holder)
+    isDeepStrictEqual(current.spec.Networks, candidate.spec.Networks) &&
+    view.fitsInsteadOf(candidate, current)
   )
 }
 
 /** Commits a candidate before its start, once its own restart delay is over. */
-function commitWhenDue(candidate: Task, holder: Task, { service, nowMs }: SlotView): Actions {
+function commitWhenDue(candidate: Task, current: Task, { service, nowMs }: SlotView): Actions {
   const delayMs = remainingMs(candidate.notBeforeMs, nowMs)
   if (delayMs > 0) return [wait(delayMs)]
-  const earlier = releaseOfSlot(service, holder)
+  const earlier = releaseOfSlot(service, current)
   return commit(candidate, earlier === getRelease(service, candidate) ? undefined : earlier.specVersion)
 }
 
@@ -248,7 +250,7 @@ function start(task: Task, view: SlotView): Actions {
 
 /**
  * Stops a task that has ended or lost its node, and creates the next one if its restart policy says so.
- * @param isNeeded overrides the policy, because the slot's holder must leave its node.
+ * @param isNeeded overrides the policy, because the slot's current task must leave its node.
  */
 function replace(
   task: Task,

@@ -2,21 +2,15 @@ import { groupBy } from '../../env/group-by.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Release, Service, Task } from '../../model/objects.js'
 import { isHeldBack } from '../../model/services/releases.js'
-import {
-  isDead,
-  isDesired,
-  isStopping,
-  runsAsDesired,
-  runsOnlyOnce,
-} from '../../model/tasks/task-predicates.js'
+import { isDead, isDesired, isStopping, runsAsDesired, runsOnlyOnce } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback, isRollingBack, isUpdating } from '../../model/services/update-state.js'
-import { holderOf, releaseOfSlot, wouldGiveBack } from '../policy/holder.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'
 import { isFinal } from './restart-policy.js'
 import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
 import type { NewTaskOptions, SlotId } from './task.js'
+import { findCurrentTask, releaseOfSlot, wouldGiveBack } from '../policy/current-task.js'
 
 export interface SlotContext {
   readonly service: Service
@@ -29,14 +23,14 @@ export function isOutdated(task: Task, release: Release, { nodeOf }: Pick<SlotCo
 }
 
 /** Returns the release of a slot's candidate. While the update is held back, a rollout only moves and restarts slots. */
-export function getTargetRelease(service: Service, holder: Task | undefined): Release {
-  return isHeldBack(service) ? releaseOfSlot(service, holder) : service
+export function getTargetRelease(service: Service, current: Task | undefined): Release {
+  return isHeldBack(service) ? releaseOfSlot(service, current) : service
 }
 
-/** Returns the release of the task that follows a holder. */
-export function nextRelease(service: Service, holder: Task): Release {
+/** Returns the release of the task that follows a current task. */
+export function nextRelease(service: Service, current: Task): Release {
   // A program that has ended for good, such as an old migration, never heals.
-  return hasEndedForGood(service, holder) ? service : releaseOfSlot(service, holder)
+  return hasEndedForGood(service, current) ? service : releaseOfSlot(service, current)
 }
 
 /** Describes the task for a slot without `fillingTasks`. */
@@ -44,21 +38,21 @@ export function fillSlot(
   tasks: readonly Task[],
   { service, nodeOf }: SlotContext,
 ): NewTaskOptions & { readonly release: Release } {
-  const holder = holderOf(tasks)
-  const release = holder === undefined ? releaseOfSlot(service, holder) : nextRelease(service, holder)
+  const current = findCurrentTask(tasks)
+  const release = current === undefined ? releaseOfSlot(service, current) : nextRelease(service, current)
   // New replicas try the newest release first if they come in the same write, or if no other one has proved good.
   const triesNewest =
     (service.updateStatus === undefined || service.good === undefined) && !isHeldBack(service)
-  if (holder === undefined && release !== service && triesNewest)
+  if (current === undefined && release !== service && triesNewest)
     return { release: service, returnsTo: release.specVersion, desiredState: TaskState.Ready }
   const waits = tasks.some((task) => blocksSuccessor(task, nodeOf))
   return { release, desiredState: waits ? TaskState.Ready : TaskState.Running }
 }
 
-/** Whether the holder has ended, and neither its restart policy nor a user asks for another task. */
-export function hasEndedForGood(service: Service, holder: Task): boolean {
-  if ((isDesired(holder) && !isDead(holder)) || holder.requested?.retry === true) return false
-  return isFinal(holder) && !wouldGiveBack(service, holder)
+/** Whether the current task has ended, and neither its restart policy nor a user asks for another task. */
+export function hasEndedForGood(service: Service, current: Task): boolean {
+  if ((isDesired(current) && !isDead(current)) || current.requested?.retry === true) return false
+  return isFinal(current) && !wouldGiveBack(service, current)
 }
 
 /** Returns the key of a slot in indexes and work queues. */
@@ -93,15 +87,15 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
   // Most slots have only one task, so avoid allocating a new list.
   const desired = tasks.every(isDesired) ? tasks : tasks.filter(isDesired)
   if (desired.length > 0) return desired
-  const holder = holderOf(tasks)
-  return holder !== undefined && staysDown(service, holder) ? [holder] : []
+  const current = findCurrentTask(tasks)
+  return current !== undefined && staysDown(service, current) ? [current] : []
 }
 
-/** Whether the restart policy leaves a stopped holder in its slot. A rollback overrides that policy. */
-export function staysDown(service: Service, holder: Task): boolean {
+/** Whether the restart policy leaves a stopped current task in its slot. A rollback overrides that policy. */
+export function staysDown(service: Service, current: Task): boolean {
   const rollsBack = isRollback(service) && isUpdating(service)
-  if (rollsBack && holder.specVersion !== service.specVersion) return false
-  return isFinal(holder) && !wouldGiveBack(service, holder)
+  if (rollsBack && current.specVersion !== service.specVersion) return false
+  return isFinal(current) && !wouldGiveBack(service, current)
 }
 
 /** Whether the next task in the slot must wait for this one: it is stopping, and its node can still report its end. */

@@ -87,7 +87,8 @@ export class TaskWriter {
   }
 
   /**
-   * Makes a candidate the holder of its slot. It displaces all earlier holders, because some may be newer than it is.
+   * Makes a candidate the current task of its slot. It displaces all earlier tasks, because some may be newer than it
+   * is.
    * @param tasks all tasks of the slot.
    */
   commit(candidate: Task, returnsTo: number | undefined, tasks: readonly Task[]): void {

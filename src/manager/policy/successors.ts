@@ -30,8 +30,8 @@ export function findPredecessor(view: View, successor: Task): Task | undefined {
 }
 
 /**
- * Returns the task whose room on a node `task` may share, because only one of the two will run at a time: the holder of
- * its slot, or a candidate that waits for its commit.
+ * Returns the task whose room on a node `task` may share, because only one of the two will run at a time: the current
+ * task of its slot, or a candidate that waits for its commit.
  */
 export function findTaskSharingResources(view: View, task: Task): Task | undefined {
   return slotMates(view, task).find(

@@ -332,8 +332,8 @@ export class Planner {
   }
 
   /**
-   * Places a task that fits only without its `findTaskSharingResources`, so that a node can prepare a candidate while the holder runs.
-   * It gets its cluster volumes later, from `#release`.
+   * Places a task that fits only without its `findTaskSharingResources`, so that a node can prepare a candidate while the current
+   * task runs. It gets its cluster volumes later, from `#release`.
    * @param nodeId the node, if the task's data has decided that.
    */
   #placeInstead(task: Task, requirements: Requirements, nodeId?: string): Assignment | undefined {
@@ -355,7 +355,7 @@ export class Planner {
     this.nodes.assume(task, state.node.id, generics)
     return {
       ...toAssignment({ task, nodeId: state.node.id, generics, volumes: [] }),
-      // A holder that heals does not wait for the candidate. The candidate waits for it.
+      // A current task that heals does not wait for the candidate. The candidate waits for it.
       ...(isCandidate(old) ? { aheadOf: old.id } : { insteadOf: old.id }),
     }
   }

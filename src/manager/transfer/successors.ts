@@ -14,7 +14,7 @@ import { rehearseCall } from '../../wire/calls/rehearse-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { holdsData } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
-import { releaseAfter } from '../policy/holder.js'
+import { releaseAfter } from '../policy/current-task.js'
 
 /**
  * The rule of `policy/successors.ts` for the stops of moves, restores and backups. Their successors cannot exist before

@@ -10,7 +10,7 @@ findPastFaults({
   'an update stops a task while its successor still pulls the image': {
     patches: [
       ['manager/policy/successors.js', 'successor.status.state === TaskState.Ready', 'true'],
-      ['manager/orchestrator/plan-slot.js', 'standsBy(holder)', 'true'],
+      ['manager/orchestrator/plan-slot.js', 'standsBy(current)', 'true'],
     ],
     until: /was stopped before its successor was prepared/,
     from: 1,

@@ -80,6 +80,6 @@ export class SlotOracle {
   #checkRoles(live: readonly Task[]): void {
     const candidates = live.filter(({ rollout }) => rollout?.role === 'candidate').length
     if (candidates > 1 || live.length - candidates > 1)
-      this.violations.push(`a slot has too many holders or candidates: ${live.map(imageOf).join()}`)
+      this.violations.push(`a slot has too many current tasks or candidates: ${live.map(imageOf).join()}`)
   }
 }

@@ -12,14 +12,9 @@ import { sameRelease } from '../../orchestrator/dirty.js'
 import { sameValue } from '../../policy/equal.js'
 import { fillingTasks } from '../../orchestrator/slot.js'
 import { serviceState, listSlots } from '../../orchestrator/status/service-state.js'
-import {
-  hasFaultPassed,
-  heldReleases,
-  isUnfinished,
-  lastGoodRelease,
-} from '../../orchestrator/update/good-release.js'
+import { hasFaultPassed, heldReleases, isUnfinished, lastGoodRelease } from '../../orchestrator/update/good-release.js'
 import { hasChanged, runningDeployment } from '../../policy/deployments.js'
-import { holderOf, releaseOfSlot } from '../../policy/holder.js'
+import { findCurrentTask, releaseOfSlot } from '../../policy/current-task.js'
 
 type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: string | undefined }
 
@@ -81,11 +76,11 @@ function isReturning(tx: Tx, service: Service): boolean {
 function noteScaling(tx: Tx, service: Service, { Mode }: ServiceSpec): Patch<Service> {
   if (service.updateStatus === undefined) return {}
   const { isScaled: _before, ...status } = service.updateStatus
-  // An added slot has no holder.
-  const holders = [undefined, ...listSlots(tx, service).map(holderOf)]
+  // An added slot has no current task.
+  const currentTasks = [undefined, ...listSlots(tx, service).map(findCurrentTask)]
   const isScaled =
     !sameValue(Mode, service.spec.Mode) &&
-    holders.every((holder) => releaseOfSlot(service, holder) !== service)
+    currentTasks.every((current) => releaseOfSlot(service, current) !== service)
   return { updateStatus: { ...status, ...(isScaled && { isScaled }) } }
 }
 

@@ -5,9 +5,9 @@ import { isAssigned, isDead, isLive, isMarkedForRemoval } from '../../../model/t
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { isSameContainer, findLastOwner } from '../../data/anonymous.js'
-import { holderOf } from '../../policy/holder.js'
 import { findFirstFailure } from '../restart-policy.js'
 import { restartRules, statusTimeMs } from '../spec.js'
+import { findCurrentTask } from '../../policy/current-task.js'
 
 /** Default number of tasks kept per slot, including the current one. */
 const defaultHistoryLimit = 5
@@ -45,8 +45,8 @@ export interface HistoryPlan {
 /**
  * Selects the tasks to delete from a slot because it exceeds the task history limit. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, it keeps the slot's holder, which says
- * whether the slot restarts, and with which release. It also keeps a task that has ended but is still meant
+ * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, it keeps the slot's current task, which
+ * says whether the slot restarts, and with which release. It also keeps a task that has ended but is still meant
  * to run, until that task is replaced.
  * @param limit a negative value keeps all tasks.
  * @param mustStay whether a task stays in addition to the limit.
@@ -64,14 +64,14 @@ export function planHistory(
   const counted = tasks.filter((task) => !mustStay(task))
   const surplus = counted.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
-  const holder = holderOf(tasks)
+  const current = findCurrentTask(tasks)
   // The node deletes anonymous volumes with their last task.
   const owner = findLastOwner(tasks)
   const isAwaited = (task: Task) =>
     task === owner &&
     tasks.some((next) => next !== task && isLive(next) && isSameContainer(next.spec, task.spec))
   const over = counted
-    .filter((task) => task !== holder && !isAwaited(task) && isOver(task) && !isLive(task))
+    .filter((task) => task !== current && !isAwaited(task) && isOver(task) && !isLive(task))
     .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
   // The first failure of a crash loop stays longer than all but the latest task, which explains the service's state.
   const first = findFirstFailure(tasks)

@@ -23,7 +23,7 @@ import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
 import { isPaused, isUpdating, lacksVerdict } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { Tx, View } from '../../../store/store.js'
-import { holderOf, mayHaveStarted, releaseOfSlot } from '../../policy/holder.js'
+import { findCurrentTask, mayHaveStarted, releaseOfSlot } from '../../policy/current-task.js'
 import { hasDoneItsWork } from '../completion.js'
 import { sameButPlacement } from '../../policy/same-spec.js'
 import { hasUnfinishedUpdate, isTaskDirty } from '../dirty.js'
@@ -106,11 +106,13 @@ export function heldReleases(
   // A stopped release must not start by itself, and one that has never had a node may have unmet dependencies.
   if (good === undefined && (runsNoTasks(service) || !tasks.some(isAssigned))) return undefined
   const needed = new Set([good?.versionOnData])
-  for (const holder of [...groupBy(tasks, slotKey).values()].flatMap((slot) => holderOf(slot) ?? [])) {
-    needed.add(releaseOfSlot(service, holder).specVersion)
+  for (const current of [...groupBy(tasks, slotKey).values()].flatMap(
+    (slot) => findCurrentTask(slot) ?? [],
+  )) {
+    needed.add(releaseOfSlot(service, current).specVersion)
     // A start that is under way may succeed, or give the slot back.
-    if (isActiveTask(holder)) needed.add(holder.specVersion)
-    if (holder.status.state < TaskState.Running) needed.add(holder.rollout?.returnsTo)
+    if (isActiveTask(current)) needed.add(current.specVersion)
+    if (current.status.state < TaskState.Running) needed.add(current.rollout?.returnsTo)
   }
   const held = liveReleases(service)
     .filter(

@@ -7,11 +7,11 @@ import { isRollingBack } from '../../../model/services/update-state.js'
 import type { Tx, View } from '../../../store/store.js'
 import { findChangedFiles } from '../../data/changed-files.js'
 import { openDeployment } from '../../policy/deployments.js'
-import { holderOf } from '../../policy/holder.js'
 import { keepRevision, listRevisions } from '../../policy/revisions.js'
 import { hasNamedRelease } from '../dirty.js'
 import { listSlots } from '../status/service-state.js'
 import { obstacleToSpec } from './rollback-spec.js'
+import { findCurrentTask } from '../../policy/current-task.js'
 
 /**
  * Brings the new release back after the old one has failed too. It may have migrated a database, and may yet recover.
@@ -74,15 +74,15 @@ function rollForward(
 ): Service {
   const { id, spec, specVersion, registryAuth, updateStatus } = service
   for (const tasks of listSlots(tx, service)) {
-    const holder = holderOf(tasks)
+    const current = findCurrentTask(tasks)
     if (
-      holder === undefined ||
-      !isLive(holder) ||
-      isServing(holder) ||
-      holder.specVersion === undone.specVersion
+      current === undefined ||
+      !isLive(current) ||
+      isServing(current) ||
+      current.specVersion === undone.specVersion
     )
       continue
-    tx.update('tasks', holder.id, { rollout: { returnsTo: undone.specVersion, wasToldToRun: undefined } })
+    tx.update('tasks', current.id, { rollout: { returnsTo: undone.specVersion, wasToldToRun: undefined } })
   }
   const { cause, startedAtMs } = updateStatus ?? {}
   const untilMs =

@@ -15,7 +15,6 @@ import {
 } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isRollback, isRollingBack } from '../../../model/services/update-state.js'
-import { findCandidate, holderOf } from '../../policy/holder.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
 import { followsRound, movedRestart } from '../restart-policy.js'
 import {
@@ -34,6 +33,7 @@ import { statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
 import { isSite } from '../../../model/services/sites.js'
 import { isBetweenRounds, isUnplaceable } from './budget.js'
+import { findCandidate, findCurrentTask } from '../../policy/current-task.js'
 
 /** A slot and all its tasks. */
 export interface RolloutSlot {
@@ -132,7 +132,7 @@ export function getSlotProgress(
     if (isInvalidNode(node)) return { kind: 'unplaceable' }
   }
   const filling = fillingTasks(service, tasks)
-  const release = getTargetRelease(service, holderOf(tasks))
+  const release = getTargetRelease(service, findCurrentTask(tasks))
   const updated = filling.find(
     (task) => !isOutdated(task, release, context) && !leaves(slotId, task, context),
   )
@@ -164,19 +164,19 @@ export function getSlotProgress(
 
 /** Gives a slot its candidate, in order to update, move or restart it. `planSlot` does the rest. */
 export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotContext): SlotUpdate {
-  const holder = holderOf(tasks)
-  const release = getTargetRelease(context.service, holder)
+  const current = findCurrentTask(tasks)
+  const release = getTargetRelease(context.service, current)
   const live = tasks.filter(isLive)
-  const isCurrent = (task: Task) => !isOutdated(task, release, context)
-  if (holder === undefined || live.some((task) => isCurrent(task) && !leaves(slotId, task, context)))
+  const isUpToDate = (task: Task) => !isOutdated(task, release, context)
+  if (current === undefined || live.some((task) => isUpToDate(task) && !leaves(slotId, task, context)))
     return { slotId, shutdownTaskIds: [] }
   // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
   // unless the service has ports or routes. It is then a server, and its node may just be late to notice that it listens.
   const isServer = (release.spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(release.spec.Labels)
   const [predecessor] = live.flatMap((task) => describePredecessor(task) ?? [])
   const neverListened = !isServer && live.length > 0 && live.every(isPortless)
-  const nodeId = getMoveTarget(holder, context)
-  const startsFirst = runsAsDesired(holder) && chooseUpdateOrder(holder, context) === 'start-first'
+  const nodeId = getMoveTarget(current, context)
+  const startsFirst = runsAsDesired(current) && chooseUpdateOrder(current, context) === 'start-first'
   const former = findCandidate(live)
   return {
     slotId,
@@ -188,7 +188,7 @@ export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotCont
       desiredState: startsFirst ? TaskState.Running : TaskState.Ready,
       ...(predecessor ? { predecessor } : neverListened && { predecessor: { kind: 'portless' } }),
       // A user's restart forgets earlier failures.
-      ...(isCurrent(holder) && !holder.requested?.restart && movedRestart(release, holder)),
+      ...(isUpToDate(current) && !current.requested?.restart && movedRestart(release, current)),
       ...(nodeId !== undefined && { nodeId }),
     },
   }

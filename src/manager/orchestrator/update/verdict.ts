@@ -2,38 +2,21 @@
 import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import {
-  hasHealthCheck,
-  isActiveTask,
-  isCandidate,
-  isDead,
-  isMonitored,
-  isServing,
-  mustListen,
-  runsOnlyOnce,
-  standsBy,
-} from '../../../model/tasks/task-predicates.js'
+import { hasHealthCheck, isActiveTask, isCandidate, isDead, isMonitored, isServing, mustListen, runsOnlyOnce, standsBy } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
 import { hasChanged, openDeployment } from '../../policy/deployments.js'
-import { wouldGiveBack } from '../../policy/holder.js'
 import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
 import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
-import {
-  countFailures,
-  followsRound,
-  hasEndedRound,
-  isFailure,
-  maxFailures,
-  shouldRestart,
-} from '../restart-policy.js'
+import { countFailures, followsRound, hasEndedRound, isFailure, maxFailures, shouldRestart } from '../restart-policy.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import { extraWatchMs } from '../status/stage.js'
+import { wouldGiveBack } from '../../policy/current-task.js'
 
 /** How long a new service with a closed port excuses the crashes of others. */
 const slowPortMs = 60_000

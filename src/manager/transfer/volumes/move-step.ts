@@ -231,7 +231,7 @@ export class MoveStep {
     const replicas = findCopy(store.view, parseVolumeName(name), from.nodeId)?.users ?? []
     for (const task of store.view.tasks.by('localVolume', volumeKey(parseVolumeName(name)))) {
       if (task.desiredState > TaskState.Running || !replicas.includes(replicaName(task))) continue
-      // The slot goes on with its holder's release, so a candidate need not fit.
+      // The slot goes on with its current task's release, so a candidate need not fit.
       if (isCandidate(task)) continue
       const obstacles = await obstaclesOn(env, store, task, to.nodeId, this.#signal)
       if (obstacles.length === 0) continue

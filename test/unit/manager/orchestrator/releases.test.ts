@@ -246,7 +246,7 @@ test('a rollback to a revision does not wait for the dependencies of the release
   assert.deepEqual(s.serving(), old(1))
 })
 
-test('an update goes on if its holder gets the only host port first', async (t) => {
+test('an update goes on if its current task gets the only host port first', async (t) => {
   const { h, id, ...s } = await start(t, 1, {
     EndpointSpec: { Ports: [{ PublishedPort: 80, TargetPort: 80, PublishMode: 'host' }] },
     TaskTemplate: { ContainerSpec: { Image: 'app:1' }, Placement: { Constraints: ['node.id==node001'] } },
@@ -397,7 +397,7 @@ for (const [when, isToldToRun] of [
     assert.deepEqual(s.serving(), old(isToldToRun ? 0 : 1))
   })
 
-test('a holder that has restarted during the pull does not get its slot back after a stop', async (t) => {
+test('a current task that has restarted during the pull does not get its slot back after a stop', async (t) => {
   const { h, id, ...s } = await start(t, 1, withData)
   h.behaviours.set('app:2', { localMounts: [0], pullMs: 15_000 })
   await h.updateService(id, withImage('app:2', slowMonitor))

@@ -337,7 +337,7 @@ test('a replacement does not wait for a node that is down or removed', async () 
   await h.stop()
 })
 
-test('a holder without a kept release that ends while its candidate starts gets no second successor', () => {
+test('a current task without a kept release that ends while its candidate starts gets no second successor', () => {
   const service = aService({ TaskTemplate: { ContainerSpec: { Image: 'app:2' } } }, { specVersion: 2 })
   const old = aTask(service, { specVersion: 1, spec: { ContainerSpec: { Image: 'app:1' } }, state: Failed })
   const view = {

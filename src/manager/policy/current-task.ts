@@ -1,28 +1,23 @@
-// A slot has one holder, which heals with its own release, and at most one candidate. See `orchestrator/DESIGN.md`.
+// A slot has one current task, which heals with its own release, and at most one candidate. See
+// `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
 import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
 import { neverStarted } from '../../model/tasks/task-failure.js'
-import {
-  isCandidate,
-  isLive,
-  isMarkedForRemoval,
-  isRunning,
-  newestTask,
-} from '../../model/tasks/task-predicates.js'
+import { isCandidate, isLive, isMarkedForRemoval, isRunning, newestTask } from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
 
 /**
- * Returns the task that holds a slot, which may have ended. A new slot has none, and neither has a removed one.
+ * Returns a slot's current task, which may have ended. A new slot has none, and neither has a removed one.
  * @param tasks all tasks of the slot.
  */
-export function holderOf(tasks: readonly Task[]): Task | undefined {
-  const holders = tasks.filter(({ rollout }) => rollout?.role === undefined)
-  const live = holders.filter(isLive)
+export function findCurrentTask(tasks: readonly Task[]): Task | undefined {
+  const committed = tasks.filter(({ rollout }) => rollout?.role === undefined)
+  const live = committed.filter(isLive)
   // Only `skep migrate` can bring several live ones.
-  const holder = live.find(isRunning) ?? newestTask(live) ?? newestTask(holders)
-  return holder === undefined || isMarkedForRemoval(holder) ? undefined : holder
+  const current = live.find(isRunning) ?? newestTask(live) ?? newestTask(committed)
+  return current === undefined || isMarkedForRemoval(current) ? undefined : current
 }
 
 /** @param tasks all tasks of the slot. */
@@ -31,28 +26,30 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
 }
 
 /** Returns the release that a slot heals with. */
-export function releaseOfSlot(service: Service, holder: Task | undefined): Release {
-  if (holder === undefined) {
+export function releaseOfSlot(service: Service, current: Task | undefined): Release {
+  if (current === undefined) {
     // Until a release has proved good, a new slot gets what the others have.
     if (service.good === undefined) return service.held?.[0] ?? service
     // It may get data that a newer release than the good one has upgraded.
     return getRelease(service, { specVersion: getFallbackRelease(service)?.versionOnData })
   }
-  const { rollout: { returnsTo, wasToldToRun } = {}, status } = holder
+  const { rollout: { returnsTo, wasToldToRun } = {}, status } = current
   const hasNotStarted =
     wasToldToRun === undefined || neverStarted(taskStateName(status.state), status.failure)
-  return getRelease(service, returnsTo !== undefined && hasNotStarted ? { specVersion: returnsTo } : holder)
+  return getRelease(service, returnsTo !== undefined && hasNotStarted ? { specVersion: returnsTo } : current)
 }
 
-/** Whether the slot returns to its earlier release if the holder ends now, because its program has not started. */
-export function wouldGiveBack(service: Service, holder: Task): boolean {
-  return releaseOfSlot(service, holder) !== getRelease(service, holder)
+/**
+ * Whether the slot returns to its earlier release if the current task ends now, because its program has not started.
+ */
+export function wouldGiveBack(service: Service, current: Task): boolean {
+  return releaseOfSlot(service, current) !== getRelease(service, current)
 }
 
 /** Returns the release of the task that would follow this one, or undefined if it has no service. */
 export function releaseAfter(view: View, task: Task): Release | undefined {
   const service = view.services.get(task.serviceId)
-  return service && releaseOfSlot(service, holderOf(view.tasks.by('slot', slotKey(task))))
+  return service && releaseOfSlot(service, findCurrentTask(view.tasks.by('slot', slotKey(task))))
 }
 
 /**
