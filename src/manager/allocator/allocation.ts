@@ -2,7 +2,16 @@ import { isDeepStrictEqual } from 'node:util'
 import { getStackVisibility } from '../../model/access/visibility.js'
 import { withoutPrefix } from '../../model/networks/ip.js'
 import { joinedNetworks } from '../../model/networks/joined-networks.js'
-import type { Cluster, Endpoint, Network, Node, Service, Task, TaskNetwork, VirtualIP } from '../../model/objects.js'
+import type {
+  Cluster,
+  Endpoint,
+  Network,
+  Node,
+  Service,
+  Task,
+  TaskNetwork,
+  VirtualIP,
+} from '../../model/objects.js'
 import { liveReleases, getRelease } from '../../model/services/releases.js'
 import { joinsProxyNetwork, proxyNetwork } from '../../model/services/sites.js'
 import type { EndpointSpec } from '../../model/spec/index.js'
@@ -293,7 +302,8 @@ export function getEndpoint(task: NewObject<Task>, service: Service | undefined)
 
 /** The text becomes the error of the tasks of `service`. */
 function portTaken(service: NewObject<Service>, port: number, owner: Service | undefined): string {
-  const isShown = owner !== undefined && getStackVisibility(getStackName(service)).includes(getStackName(owner))
+  const isShown =
+    owner !== undefined && getStackVisibility(getStackName(service)).includes(getStackName(owner))
   const user = isShown ? `service '${owner.spec.Name}' (${owner.id})` : 'another service'
   return `port '${port}' is already in use by ${user} as an ingress port`
 }

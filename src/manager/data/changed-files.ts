@@ -1,6 +1,11 @@
 // Knows whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
 import { imageKey } from '../../model/images/image-reference.js'
-import { listTaskMounts, parseServiceName, volumeKey, type LocalMount } from '../../model/volumes/local-volumes.js'
+import {
+  listTaskMounts,
+  parseServiceName,
+  volumeKey,
+  type LocalMount,
+} from '../../model/volumes/local-volumes.js'
 import { createdClusterMs, type LocalVolume, type Service, type Task } from '../../model/objects.js'
 import { dataTargets, writableMounts } from '../../model/volumes/service-data.js'
 import { argv, inline } from '../../model/text/shell.js'

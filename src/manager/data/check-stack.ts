@@ -7,11 +7,26 @@ import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
 import { wrongState } from '../../model/errors.js'
-import { isChosen, isTemplate, readsPath, volumeKey, type LocalMount, type VolumeName } from '../../model/volumes/local-volumes.js'
+import {
+  isChosen,
+  isTemplate,
+  readsPath,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from '../../model/volumes/local-volumes.js'
 import { getHostname, type Node } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
-import { listCopies, findCopy, isAbandoned, isUnknown, serviceOfReplica, tasksUsing, wasPruned } from './copies.js'
+import {
+  listCopies,
+  findCopy,
+  isAbandoned,
+  isUnknown,
+  serviceOfReplica,
+  tasksUsing,
+  wasPruned,
+} from './copies.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 

@@ -1,4 +1,15 @@
-import { isChosen, isTemplate, listTaskMounts, buildReplicaIdentity, parseServiceName, parseSlot, replicaName, volumeKey, type LocalMount, type VolumeName } from '../../model/volumes/local-volumes.js'
+import {
+  isChosen,
+  isTemplate,
+  listTaskMounts,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
+  replicaName,
+  volumeKey,
+  type LocalMount,
+  type VolumeName,
+} from '../../model/volumes/local-volumes.js'
 import { declaredKind, isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, Service, Task } from '../../model/objects.js'
 import { earlierReleases, getRelease } from '../../model/services/releases.js'

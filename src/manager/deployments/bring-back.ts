@@ -75,7 +75,10 @@ function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: 
       else unpublishSuccessor(tx, successor)
     }
     const id = newId(env)
-    const protectedSpec = successors.reduce((old, successor) => withCommonAccessRules(tx, successor.spec, old), spec)
+    const protectedSpec = successors.reduce(
+      (old, successor) => withCommonAccessRules(tx, successor.spec, old),
+      spec,
+    )
     if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, protectedSpec))
     create(tx, id, protectedSpec, good, deployed)
     if (resumed.includes(spec.Name) || successors.some(isSwitchedOff)) stopService(tx, findService(tx, id))

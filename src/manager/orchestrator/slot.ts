@@ -2,7 +2,13 @@ import { groupBy } from '../../env/group-by.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Release, Service, Task } from '../../model/objects.js'
 import { isHeldBack } from '../../model/services/releases.js'
-import { isDead, isDesired, isStopping, runsAsDesired, runsOnlyOnce } from '../../model/tasks/task-predicates.js'
+import {
+  isDead,
+  isDesired,
+  isStopping,
+  runsAsDesired,
+  runsOnlyOnce,
+} from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { isRollback, isRollingBack, isUpdating } from '../../model/services/update-state.js'
 import { canConnect, isDraining, type NodeOf } from './node.js'

@@ -87,8 +87,7 @@ export class TaskWriter {
   }
 
   /**
-   * Makes a candidate the current task of its slot. It displaces all earlier tasks, because some may be newer than it
-   * is.
+   * Makes a candidate the current task of its slot. It displaces all earlier tasks, because some may be newer than it.
    * @param tasks all tasks of the slot.
    */
   commit(candidate: Task, returnsTo: number | undefined, tasks: readonly Task[]): void {

@@ -1,9 +1,15 @@
-// A slot has one current task, which heals with its own release, and at most one candidate. See
-// `orchestrator/DESIGN.md`.
+// A slot has one current task, which heals with its own release, and at most one candidate.
+// See `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
 import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
 import { neverStarted } from '../../model/tasks/task-failure.js'
-import { isCandidate, isLive, isMarkedForRemoval, isRunning, newestTask } from '../../model/tasks/task-predicates.js'
+import {
+  isCandidate,
+  isLive,
+  isMarkedForRemoval,
+  isRunning,
+  newestTask,
+} from '../../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { slotKey } from '../../store/index-keys.js'
 import type { View } from '../../store/schema.js'
@@ -39,9 +45,7 @@ export function releaseOfSlot(service: Service, current: Task | undefined): Rele
   return getRelease(service, returnsTo !== undefined && hasNotStarted ? { specVersion: returnsTo } : current)
 }
 
-/**
- * Whether the slot returns to its earlier release if the current task ends now, because its program has not started.
- */
+/** Whether the slot returns to its earlier release if the current task ends now, before its process has started. */
 export function wouldGiveBack(service: Service, current: Task): boolean {
   return releaseOfSlot(service, current) !== getRelease(service, current)
 }

@@ -52,7 +52,9 @@ export function keptPorts(view: View, service: Service): readonly PortConfig[] {
   if (earlierEndpoints === undefined) return []
   const bypassesAccessRules = (port: PortConfig) =>
     listAccessRules(spec.Labels).length > 0 &&
-    liveReleases(service).some((release) => publishedRoute({ ...release.spec, EndpointSpec: { Ports: [port] } }))
+    liveReleases(service).some((release) =>
+      publishedRoute({ ...release.spec, EndpointSpec: { Ports: [port] } }),
+    )
   const all = [endpoint ?? [], earlierEndpoints].flat().flatMap(({ ports }) => ports)
   return earlierEndpoints
     .flatMap(({ ports }) => ports)

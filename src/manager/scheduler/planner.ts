@@ -3,7 +3,14 @@ import { getTaskVisibility } from '../../model/access/visibility.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
 import type { DataWait, Node, Task, TaskVolume } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
-import { awaitsScheduling, isActiveTask, isAssigned, isCandidate, isDesired, mayRun } from '../../model/tasks/task-predicates.js'
+import {
+  awaitsScheduling,
+  isActiveTask,
+  isAssigned,
+  isCandidate,
+  isDesired,
+  mayRun,
+} from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/apply.js'
 import { findTaskSharingResources, slotMates } from '../policy/successors.js'

@@ -15,7 +15,18 @@ import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
 import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
-import { awaitsBackupKey, awaitsStart, backupPlans, checkPlan, ensureBackupJob, isRebuilding, computePeriod, requestBackup, swarmPlan, type BackupPlan } from './plans.js'
+import {
+  awaitsBackupKey,
+  awaitsStart,
+  backupPlans,
+  checkPlan,
+  ensureBackupJob,
+  isRebuilding,
+  computePeriod,
+  requestBackup,
+  swarmPlan,
+  type BackupPlan,
+} from './plans.js'
 import { mayStartJob } from './concurrency.js'
 import { keepsDump, skipForDump } from './restored-dumps.js'
 

@@ -1,11 +1,37 @@
 import { groupBy } from '../../../env/group-by.js'
-import { awaitsCatalogue, listBackups, listCopies, findCopy, copyUsedBy, isRestorable, serviceOfReplica } from '../../../manager/data/copies.js'
+import {
+  awaitsCatalogue,
+  listBackups,
+  listCopies,
+  findCopy,
+  copyUsedBy,
+  isRestorable,
+  serviceOfReplica,
+} from '../../../manager/data/copies.js'
 import { asRunBy, declaringSpec } from '../../../manager/data/mounts.js'
-import { parseBackupRules, isLeftOut, getRepository, swarmJobId, swarmRepository, type BackupRules } from '../../../model/backups/backups.js'
+import {
+  parseBackupRules,
+  isLeftOut,
+  getRepository,
+  swarmJobId,
+  swarmRepository,
+  type BackupRules,
+} from '../../../model/backups/backups.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { hasReached } from '../../../model/cluster/key-rotation.js'
-import { isBelow, listTaskMounts, parseVolumeName, readsPath, replicaName, buildReplicaIdentity, parseServiceName, parseSlot, volumeKey, type VolumeName } from '../../../model/volumes/local-volumes.js'
+import {
+  isBelow,
+  listTaskMounts,
+  parseVolumeName,
+  readsPath,
+  replicaName,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
+  volumeKey,
+  type VolumeName,
+} from '../../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../../model/volumes/mount-kinds.js'
 import type { BackupJob, BackupTarget, LocalVolume, Service, Task } from '../../../model/objects.js'
 import type { Mount } from '../../../model/spec/index.js'

@@ -5,7 +5,15 @@ import type { Volume } from '../../../model/objects.js'
 import { findPublishStatus } from '../../../manager/policy/cluster-volumes.js'
 import type { LoopFactory } from '../../../manager/loop/loop.js'
 import { csiTimeoutMs } from '../calls.js'
-import { recordFailure, runStep, stepKey, planSteps, type CsiAccess, type CsiStep, type RecordOutcome } from './steps.js'
+import {
+  recordFailure,
+  runStep,
+  stepKey,
+  planSteps,
+  type CsiAccess,
+  type CsiStep,
+  type RecordOutcome,
+} from './steps.js'
 
 /** How long a new leader waits before it resumes work on a volume: the old leader may have a CSI call in flight. */
 const takeOverMs = csiTimeoutMs + 5000

@@ -4,7 +4,12 @@ import { userName, usersInSecret } from '../../../manager/policy/password-secret
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { readValidLabel, type Labels } from '../../../model/labels/index.js'
 import { createdClusterMs, getHostname, type Node, type Service, type Task } from '../../../model/objects.js'
-import { getAuthSecret, hashAccessRule, listAccessRules, type AccessRule } from '../../../model/services/sites.js'
+import {
+  getAuthSecret,
+  hashAccessRule,
+  listAccessRules,
+  type AccessRule,
+} from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isDesired, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'

@@ -5,7 +5,20 @@ import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { readValidLabel } from '../../../model/labels/index.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { liveReleases } from '../../../model/services/releases.js'
-import { closedSite, isSamePrefix, maxProtections, parseRoutes, sitePrefixes, parseTls, type ChainAndKey, type ServedSite, type UrlPrefix, type Sites, accessRuleKinds, type AccessRule } from '../../../model/services/sites.js'
+import {
+  closedSite,
+  isSamePrefix,
+  maxProtections,
+  parseRoutes,
+  sitePrefixes,
+  parseTls,
+  type ChainAndKey,
+  type ServedSite,
+  type UrlPrefix,
+  type Sites,
+  accessRuleKinds,
+  type AccessRule,
+} from '../../../model/services/sites.js'
 import { isPortless, servesAsDesired } from '../../../model/tasks/task-predicates.js'
 import { awaitsVerdict } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/store.js'
@@ -74,9 +87,7 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
   }
 }
 
-/**
- * Returns a hash for each access rule of a site. It changes with the access rule's value and with the site's routes.
- */
+/** Returns a hash for each access rule of a site. It changes with the rule's value and with the site's routes. */
 export function protectionsOf(view: View, service: Service): ReadonlyMap<AccessRule, string> {
   const values = { allow: getAllowList(view, service), auth: siteUsers(view, service) }
   const prefixes = parseRoutes(service.spec.Labels).map(({ host, path }) => host + path)

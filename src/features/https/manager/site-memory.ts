@@ -6,7 +6,14 @@ import type { Service } from '../../../model/objects.js'
 import { errorWithRemedies, otherStep } from '../../../model/problems/remedies.js'
 import { isGlobal } from '../../../model/services/service-mode.js'
 import { argv } from '../../../model/text/shell.js'
-import { defaultProxyMemoryBytes, isSamePrefix, sitePrefixes, getTlsSecret, toWildcard, type UrlPrefix } from '../../../model/services/sites.js'
+import {
+  defaultProxyMemoryBytes,
+  isSamePrefix,
+  sitePrefixes,
+  getTlsSecret,
+  toWildcard,
+  type UrlPrefix,
+} from '../../../model/services/sites.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { byteText } from '../../../model/text/units.js'

@@ -3,12 +3,31 @@ import { createHash } from 'node:crypto'
 import { groupBy } from '../../../env/group-by.js'
 import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
-import { challengePath, hasRoute, isSamePrefix, isWildcardHost, shadows, type ServedSite, type UrlPrefix, type Sites } from '../../../model/services/sites.js'
+import {
+  challengePath,
+  hasRoute,
+  isSamePrefix,
+  isWildcardHost,
+  shadows,
+  type ServedSite,
+  type UrlPrefix,
+  type Sites,
+} from '../../../model/services/sites.js'
 import { selectTargets, type Peers } from '../../../worker/dataplane/plan/balancing.js'
 import { unevenWeights } from '../uneven-weights.js'
 import { holdServiceName, siteRouterName, taskServiceName } from './counters.js'
 import { loginLimit } from './login-limit.js'
-import { dotSegmentsRule, firstPriority, fromAny, hostRule, matcher, prefixRule, computePriority, spellingsRule, type Rank } from './traefik-rules.js'
+import {
+  dotSegmentsRule,
+  firstPriority,
+  fromAny,
+  hostRule,
+  matcher,
+  prefixRule,
+  computePriority,
+  spellingsRule,
+  type Rank,
+} from './traefik-rules.js'
 
 export interface SiteInput extends Pick<Sites, 'trusted'> {
   /** The tasks in the proxy network. */
@@ -207,8 +226,7 @@ function* routeEntries(
 
 function* onSitePorts(name: string, { tls }: ServedSite, router: Router): Generator<TraefikEntry> {
   if (tls !== 'off') yield ['routers', `${name}-443`, { ...router, entryPoints: ['websecure'], tls: {} }]
-  // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So the access rules must follow
-  // it.
+  // The redirect lets a request pass if a trusted balancer says that it came by HTTPS. So access rules come after it.
   const middlewares = [...(tls === 'off' ? [] : ['skep-redirect']), ...router.middlewares]
   yield ['routers', `${name}-80`, { ...router, entryPoints: ['web'], middlewares }]
 }

@@ -1,7 +1,22 @@
 import { groupBy } from '../../../env/group-by.js'
-import { challengePort, closedSite, type ChainAndKey, type ServedSite, type Sites } from '../../../model/services/sites.js'
+import {
+  challengePort,
+  closedSite,
+  type ChainAndKey,
+  type ServedSite,
+  type Sites,
+} from '../../../model/services/sites.js'
 import { selectTargets } from '../../../worker/dataplane/plan/balancing.js'
-import { answeredBy, hashText, onBothPorts, shadowEntries, siteEntries, uncounted, type TraefikEntry, type SiteInput } from './site-config.js'
+import {
+  answeredBy,
+  hashText,
+  onBothPorts,
+  shadowEntries,
+  siteEntries,
+  uncounted,
+  type TraefikEntry,
+  type SiteInput,
+} from './site-config.js'
 import { firstPriority, matcher, oddMethodsRule } from './traefik-rules.js'
 import { noBoundary } from '../../../env/error-boundary.js'
 

@@ -7,7 +7,14 @@ import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { Change, Tx } from '../../../store/store.js'
 import { mayStartCopy, FairQueue, type CopyLimits } from '../../../manager/transfer/fair-queue.js'
 import { endCopy, endRequest, ImageCopy, type ImageContext } from './copy.js'
-import { copiesForBackups, hasImages, imageUse, desiredCopies, type DesiredCopy, type ImageUse } from './plan.js'
+import {
+  copiesForBackups,
+  hasImages,
+  imageUse,
+  desiredCopies,
+  type DesiredCopy,
+  type ImageUse,
+} from './plan.js'
 import { Sweeper } from './sweeper.js'
 
 /** The concurrency limit per node. Two copies at a time let a small image pass a large one. */

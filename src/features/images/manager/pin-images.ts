@@ -3,7 +3,14 @@ import type { Control } from '../../../manager/control/interface.js'
 import { confinedLabel } from '../../../model/access/access.js'
 import { SwarmError } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/images/image-reference.js'
-import { imageSourceLabel, getLocalDigest, localImageTag, ownRegistry, usesLocalImage, type FoundImage } from '../../../model/images/local-images.js'
+import {
+  imageSourceLabel,
+  getLocalDigest,
+  localImageTag,
+  ownRegistry,
+  usesLocalImage,
+  type FoundImage,
+} from '../../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Service } from '../../../model/objects.js'
 import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
 import type { View } from '../../../store/store.js'

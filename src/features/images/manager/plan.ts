@@ -1,5 +1,12 @@
 import { tasksStoppedBy } from '../../../manager/data/moves.js'
-import { acceptsImageCalls, awaitedDigest, awaitedImage, imagesToSave, isDrained, listStorageNodes } from '../../../manager/policy/local-images.js'
+import {
+  acceptsImageCalls,
+  awaitedDigest,
+  awaitedImage,
+  imagesToSave,
+  isDrained,
+  listStorageNodes,
+} from '../../../manager/policy/local-images.js'
 import { recentSpecs } from '../../../manager/policy/revisions.js'
 import { ownerOfService } from '../../../manager/transfer/fair-queue.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'

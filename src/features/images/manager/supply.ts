@@ -1,10 +1,19 @@
 import type { Static } from 'typebox'
 import { inTime, withDeadline } from '../../../env/deadline.js'
-import { acceptsImageCalls, listStorageNodes, recordStorageNode } from '../../../manager/policy/local-images.js'
+import {
+  acceptsImageCalls,
+  listStorageNodes,
+  recordStorageNode,
+} from '../../../manager/policy/local-images.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
 import { getLocalDigest } from '../../../model/images/local-images.js'
 import { getHostname, type LocalImage, type Node } from '../../../model/objects.js'
-import { hashImageName, getPinnedImage, provenConfigs, type PinnedImage } from '../../../model/images/pinned-images.js'
+import {
+  hashImageName,
+  getPinnedImage,
+  provenConfigs,
+  type PinnedImage,
+} from '../../../model/images/pinned-images.js'
 import { hasPlatform } from '../../../model/placement/platform.js'
 import { awaitState, type View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'

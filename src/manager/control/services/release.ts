@@ -12,7 +12,12 @@ import { sameRelease } from '../../orchestrator/dirty.js'
 import { sameValue } from '../../policy/equal.js'
 import { fillingTasks } from '../../orchestrator/slot.js'
 import { serviceState, listSlots } from '../../orchestrator/status/service-state.js'
-import { hasFaultPassed, heldReleases, isUnfinished, lastGoodRelease } from '../../orchestrator/update/good-release.js'
+import {
+  hasFaultPassed,
+  heldReleases,
+  isUnfinished,
+  lastGoodRelease,
+} from '../../orchestrator/update/good-release.js'
 import { hasChanged, runningDeployment } from '../../policy/deployments.js'
 import { findCurrentTask, releaseOfSlot } from '../../policy/current-task.js'
 

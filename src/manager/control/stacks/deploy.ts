@@ -10,7 +10,12 @@ import { siteSecrets } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
 import { recordHomes } from '../../data/choices.js'
-import { checkKeepsProtection, listSiteSpecs, describeAccessRules, withCommonAccessRules } from '../../orchestrator/update/rollback-spec.js'
+import {
+  checkKeepsProtection,
+  listSiteSpecs,
+  describeAccessRules,
+  withCommonAccessRules,
+} from '../../orchestrator/update/rollback-spec.js'
 import { listDeployments, isAttempted } from '../../policy/deployments.js'
 import { recordImages } from '../../policy/local-images.js'
 import { withoutEarlierReleases } from '../../policy/stop-service.js'

@@ -1,7 +1,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { tryOr } from '../../../env/expected-errors.js'
 import { keptHostname } from '../../../model/stacks/compose-service.js'
-import { hasRetiredKey, type DataPathEndpoint, type DataPathNetwork, type DataPathNode, type DataPathService } from '../../../model/networks/data-path.js'
+import {
+  hasRetiredKey,
+  type DataPathEndpoint,
+  type DataPathNetwork,
+  type DataPathNode,
+  type DataPathService,
+} from '../../../model/networks/data-path.js'
 import { dataPathNetwork } from '../../../model/networks/data-path-network.js'
 import { fieldGroup } from '../../../model/field-group.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
@@ -10,14 +16,30 @@ import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { parseNetworkLabels } from '../../../model/networks/network-labels.js'
 import { awaySinceMs, isOutOfService } from '../../../model/nodes/node-absence.js'
-import { createdClusterMs, predefinedNetworkLabel, taskName, type Network, type Node, type Service, type Task, type TaskNetwork } from '../../../model/objects.js'
+import {
+  createdClusterMs,
+  predefinedNetworkLabel,
+  taskName,
+  type Network,
+  type Node,
+  type Service,
+  type Task,
+  type TaskNetwork,
+} from '../../../model/objects.js'
 import { statusAddress } from '../../../model/nodes/node-address.js'
 import { hostAddress } from '../../../model/networks/peer-checks.js'
 import { liveReleases } from '../../../model/services/releases.js'
 import { isProxy, proxyNetwork, parseRoutes, listAccessRuleIds } from '../../../model/services/sites.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { isDesired, isOpeningPorts, isRunning, mayRun, mustListen, getPortFault } from '../../../model/tasks/task-predicates.js'
+import {
+  isDesired,
+  isOpeningPorts,
+  isRunning,
+  mayRun,
+  mustListen,
+  getPortFault,
+} from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
 import { releaseWithPort } from '../../policy/good-release.js'

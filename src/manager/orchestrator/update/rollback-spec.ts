@@ -6,7 +6,14 @@ import { commonSubnets } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import { secretName, subnets } from '../../../model/labels/http.js'
 import type { Service } from '../../../model/objects.js'
-import { hasRoute, matchesHost, publishedRoute, parseRoutes, listAccessRules, type AccessRule } from '../../../model/services/sites.js'
+import {
+  hasRoute,
+  matchesHost,
+  publishedRoute,
+  parseRoutes,
+  listAccessRules,
+  type AccessRule,
+} from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { referencesOf } from '../../../store/index-keys.js'
@@ -19,8 +26,7 @@ const getLabelName = (rule: AccessRule) => `skep.http.${rule}`
 const getLabelValue = (rule: AccessRule, { Labels }: ServiceSpec) => Labels?.[getLabelName(rule)]
 
 /**
- * Returns the value of an access rule's label that admits only clients whom both specs admit. Prefers that of
- * `earlier`.
+ * Returns a value for the rule's label that admits only clients whom both specs admit. Prefers that of `earlier`.
  * @returns undefined if there is no such value.
  */
 function findCommonValue(view: View, rule: AccessRule, current: ServiceSpec, earlier: ServiceSpec) {
@@ -57,7 +63,9 @@ export function withCommonAccessRules<S extends ServiceSpec>(
 ): S {
   const changed = listAccessRules(current.Labels).flatMap((rule) => {
     const value = findCommonValue(view, rule, current, earlier)
-    return value === undefined || value === getLabelValue(rule, earlier) ? [] : [[getLabelName(rule), value] as const]
+    return value === undefined || value === getLabelValue(rule, earlier)
+      ? []
+      : [[getLabelName(rule), value] as const]
   })
   if (changed.length === 0 || parseRoutes(earlier.Labels).length === 0) return earlier
   return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
@@ -92,11 +100,13 @@ export function protectionObstacle(
   if (!isProtected(current)) return undefined
   const accessRules = listAccessRules(current.Labels)
   const apart = accessRules.find((rule) => findCommonValue(view, rule, current, earlier) === undefined)
-  if (apart !== undefined) return `${getLabelName(apart)} of each version admits clients that the other refuses`
+  if (apart !== undefined)
+    return `${getLabelName(apart)} of each version admits clients that the other refuses`
   const routes = parseRoutes(current.Labels)
   const published = publishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
-  const further = !isProtected(earlier) && parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
+  const further =
+    !isProtected(earlier) && parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
   if (further) return `the earlier version also serves ${further.host}${further.path}, which is public`
   // A public route may lead to the same program, as it does beside a protected `/wp-admin`.
   const longestFirst = [

@@ -259,7 +259,7 @@ export class Rollout {
     const { slots = 1, failures = 0 } = service.updateStatus?.rollout ?? {}
     return {
       ...nothing,
-      // The current tasks of these slots wait too, and give way once their release is gone.
+      // The old tasks of these slots wait too, and give way once their release is gone.
       updates: [...this.#unplaceable.values()].map(({ slotId }) => ({ slotId, shutdownTaskIds: [] })),
       done: true,
       // With `continue`, an update completes even if all its slots have failed.

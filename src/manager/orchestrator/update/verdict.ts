@@ -2,7 +2,17 @@
 import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { hasHealthCheck, isActiveTask, isCandidate, isDead, isMonitored, isServing, mustListen, runsOnlyOnce, standsBy } from '../../../model/tasks/task-predicates.js'
+import {
+  hasHealthCheck,
+  isActiveTask,
+  isCandidate,
+  isDead,
+  isMonitored,
+  isServing,
+  mustListen,
+  runsOnlyOnce,
+  standsBy,
+} from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isJudgedByTraffic, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import { slotKey } from '../../../store/index-keys.js'
@@ -13,7 +23,14 @@ import { findPredecessor } from '../../policy/successors.js'
 import { hasDoneItsWork } from '../completion.js'
 import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
-import { countFailures, followsRound, hasEndedRound, isFailure, maxFailures, shouldRestart } from '../restart-policy.js'
+import {
+  countFailures,
+  followsRound,
+  hasEndedRound,
+  isFailure,
+  maxFailures,
+  shouldRestart,
+} from '../restart-policy.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import { extraWatchMs } from '../status/stage.js'
 import { wouldGiveBack } from '../../policy/current-task.js'
