@@ -103,7 +103,8 @@ export async function keepVolumes(
   const { Name: name = '' } = spec
   const keptBefore = keptTargets(before ?? {})
   const found = volumes.get(spec.Name) ?? { paths: [] }
-  const kept = withKeptVolumes(spec, isAwaited ? [] : 'paths' in found ? found.paths : keptBefore)
+  const imagePaths = 'paths' in found ? found.paths : keptBefore
+  const kept = withKeptVolumes(spec, isAwaited ? [] : imagePaths)
   const isData = (target: string) => !isDeclaredScratch(kept, target)
   const targets = keptTargets(kept).filter(isData)
   const atRisk = anonymous.filter(
@@ -126,36 +127,49 @@ export async function keepVolumes(
       'FailedPrecondition',
     )`${name} has anonymous volumes at ${atRisk.join(', ')}, which an update deletes. To keep the data, copy it to a named volume with 'skep cp' first, and mount that. Then, or to go on without the data, add ${leave}`
   }
-  const describeOutcome = (target: string) => {
-    if (!isData(target))
-      return `${target} is scratch. If it is data, add skep.data=${target} to deploy.labels`
-    return before === undefined || before.Mode?.Replicated?.Replicas === 0 || keptBefore.includes(target)
-      ? `each replica keeps its data in ${target} across updates`
-      : `its new tasks start without the data that is in ${target} now. Later updates keep the data there`
+  const hadNoTasks = before === undefined || before.Mode?.Replicated?.Replicas === 0
+  const notes: ServiceNote[] = []
+  const note = (text: string) => notes.push({ serviceName: name, text })
+  for (const target of keptTargets(kept)) {
+    if (!isData(target)) {
+      // A built image inherits each VOLUME of its base, which says nothing about the user's program.
+      if (usesLocalImage(spec.Labels) && mountAt(spec, target) === undefined) continue
+      note(
+        `a replica that moves to another node leaves its files in ${target} behind. If they are data, add skep.data=${target} to deploy.labels`,
+      )
+    } else if (hadNoTasks || keptBefore.includes(target)) {
+      note(`each replica keeps its data in ${target} across updates`)
+    } else {
+      note(`its new tasks start without the data that is in ${target} now. Later updates keep the data there`)
+    }
   }
-  const notes = keptTargets(kept).map((target) => ({ serviceName: name, text: describeOutcome(target) }))
-  const isMounted = (path: string) =>
-    path === 'all' ||
-    mountAt(kept, path) !== undefined ||
-    ('paths' in found && found.paths.some((declared) => getMountTarget({ Target: declared }) === path))
-  const warnings =
-    'failure' in found
-      ? [
-          `${name}: an update may lose data in a VOLUME of its image, which could not be pulled: ${found.failure}`,
-        ]
-      : (readValidLabel(spec.Labels, 'skep.scratch') ?? [])
-          .filter((path) => !isMounted(path))
-          .map((path) => `${name}: skep.scratch names ${path}, but the service mounts nothing there`)
-  const released = keptBefore
-    .filter(
-      (target) =>
-        !isDeclaredScratch(before ?? {}, target) && !isDeclaredScratch(spec, target) && !isData(target),
+  const warnings = checkScratchLabel(spec, kept, found)
+  for (const target of keptBefore) {
+    const wasData = !isDeclaredScratch(before ?? {}, target)
+    if (!wasData || isDeclaredScratch(spec, target) || isData(target)) continue
+    warnings.push(
+      `${name}: with several replicas, ${target} becomes scratch. To keep it as data, add skep.data=${target} to deploy.labels`,
     )
-    .map(
-      (target) =>
-        `${name}: with several replicas, ${target} becomes scratch. To keep it as data, add skep.data=${target} to deploy.labels`,
-    )
-  return { spec: kept, notes, warnings: [...warnings, ...released] }
+  }
+  return { spec: kept, notes, warnings }
+}
+
+/**
+ * Returns a warning for each path in `skep.scratch` at which nothing is mounted, or one that the image is unreadable.
+ * @param kept `spec` after `withKeptVolumes`.
+ */
+function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, found: ImageVolumes): string[] {
+  if ('failure' in found)
+    return [
+      `${spec.Name}: an update may lose data in a VOLUME of its image, which could not be pulled: ${found.failure}`,
+    ]
+  const imageTargets = found.paths.map((Target) => getMountTarget({ Target }))
+  const warnings: string[] = []
+  for (const path of readValidLabel(spec.Labels, 'skep.scratch') ?? []) {
+    if (path === 'all' || mountAt(kept, path) !== undefined || imageTargets.includes(path)) continue
+    warnings.push(`${spec.Name}: skep.scratch names ${path}, but the service mounts nothing there`)
+  }
+  return warnings
 }
 
 /**

@@ -603,6 +603,29 @@ async function volumeWarnings(more: ServiceSpec, before?: ServiceSpec): Promise<
   return warnings
 }
 
+test('the plan mentions a scratch VOLUME, unless a built image has only inherited it', async () => {
+  async function countNotes(Labels: Record<string, string>, Mounts: readonly Mount[] = []) {
+    const spec = {
+      Name: 'app',
+      Labels,
+      Mode: { Replicated: { Replicas: 2 } },
+      TaskTemplate: { ContainerSpec: { Mounts } },
+    }
+    const former = {
+      spec: undefined,
+      anonymous: [],
+      leaveData: [],
+      isUnchanged: () => Promise.resolve(false),
+    }
+    const { notes } = await keepVolumes(spec, new Map([['app', { paths: ['/a'] }]]), former)
+    return notes.length
+  }
+  const built = { 'skep.image': 'local' }
+  assert.equal(await countNotes({}), 1)
+  assert.equal(await countNotes(built), 0)
+  assert.equal(await countNotes(built, [{ Type: 'volume', Target: '/a' }]), 1)
+})
+
 test('the plan warns if further replicas turn the data in a VOLUME into scratch', async () => {
   const several = { Mode: { Replicated: { Replicas: 2 } } }
   assert.deepEqual(await volumeWarnings(several, {}), [
