@@ -14,8 +14,10 @@ export function Sentence() {
   const state = swarm.value
   if (state === undefined) return <p class="sentence">Asking the managers…</p>
   const { services, acknowledged, hasLeader, managers, downNodes, disconnectedNodes } = state
-  const settled = services.filter(
-    (service) => isSettled(service.state) && !troubled.value.has(service.serviceName),
+  const stopped = services.filter((service) => service.state === 'stopped').length
+  const healthy = services.filter(
+    (service) =>
+      isSettled(service.state) && service.state !== 'stopped' && !troubled.value.has(service.serviceName),
   ).length
   return (
     <p class="sentence" role="status">
@@ -24,11 +26,12 @@ export function Sentence() {
       {acknowledged.length > 0 && <Part href="/ui">{`${acknowledged.length} acknowledged`}</Part>}
       {!hasLeader && <Part href="/ui/swarm">the swarm has no leader, and accepts no changes</Part>}
       <Part href="/ui/services">
-        {services.length === 0 ? 'no services' : `${settled} of ${count(services.length, 'service')} healthy`}
+        {services.length === 0 ? 'no services' : `${healthy} of ${count(services.length, 'service')} healthy`}
       </Part>
       {unsettled(state).map(([name, number]) => (
         <Part key={name} href={`/ui/services?filter=${name}`}>{`${number} ${name.replace('-', ' ')}`}</Part>
       ))}
+      {stopped > 0 && <Part href="/ui/services?filter=stopped">{`${stopped} stopped`}</Part>}
       {nodeParts(downNodes, 'down')}
       {nodeParts(disconnectedNodes, 'disconnected')}
       {hasLeader && !isOneHost.value && (

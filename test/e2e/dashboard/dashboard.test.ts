@@ -187,6 +187,18 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await stateIs('drained')
   })
 
+  await t.test('the header counts a stopped service as stopped, and not as healthy', async () => {
+    await call('POST', '/services/create', { ...specOf('idle'), Mode: { Replicated: { Replicas: 0 } } })
+    await open('/services', 'idle')
+    await eventually('the header to agree with skep status', async () => {
+      const { summary } = (await call('GET', '/skep/v1/status')) as { summary: string }
+      const [healthy = summary] = /\d+ of \d+ services healthy/.exec(summary) ?? []
+      const header = await page.locator('.sentence').innerText()
+      return header.includes(healthy) && header.includes('1 stopped')
+    })
+    await call('DELETE', '/services/idle')
+  })
+
   await t.test('each action reports its result', async () => {
     const dialog = page.locator('dialog')
     const act = async (button: string, done: string, fields: Readonly<Record<string, string>> = {}) => {
