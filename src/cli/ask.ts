@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { escapedLines } from '../model/text/printable.js'
-import { unescaped } from './output.js'
+import { fitToTerminal, unescaped } from './output.js'
 
 /**
  * Prompts the user on the terminal.
@@ -18,8 +18,10 @@ export async function ask(question: string, alternative: string, { isSecret = fa
   const closed = new AbortController()
   lines.once('close', () => closed.abort())
   if (isSecret) process.stderr.write(question)
+  // Wrapping removes a final space, which separates the answer from the question.
+  const prompt = `${fitToTerminal(process.stderr, escapedLines(question.trimEnd()))} `
   try {
-    return (await lines.question(escapedLines(question), { signal: closed.signal })).trim()
+    return (await lines.question(prompt, { signal: closed.signal })).trim()
   } catch (cause) {
     throw new Error('cancelled', { cause })
   } finally {

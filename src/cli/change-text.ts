@@ -6,8 +6,9 @@ import { shippedFilesLabel } from '../model/stacks/shipped-files.js'
 import { stackImageLabel } from '../model/stacks/stack.js'
 import type { History, SpecChange } from '../routes/schema/types.js'
 import { table } from './table.js'
-import { timeText } from './times.js'
-import { changeValues } from '../routes/services/change-values.js'
+import { changeValues, isEmptyChange } from '../routes/services/change-values.js'
+import { formatAge } from './times.js'
+import { nameField } from '../model/stacks/compose-keys.js'
 
 const longestValue = 60
 
@@ -18,22 +19,25 @@ export type ShippedPaths = ReadonlyMap<string, string>
 const records = [stackImageLabel, pinnedLabel, projectPathsLabel, shippedFilesLabel]
 
 /** Formats a service's history as a table, with a line for each change. */
-export function historyText({ revisions }: Pick<History, 'revisions'>): string {
+export function historyText({ revisions }: Pick<History, 'revisions'>, nowMs?: number): string {
   const rows = revisions.flatMap(({ revision, current, setAt, cause, changes }) => {
     const [first = '', ...more] = changes === null ? [''] : changeTexts(changes)
     const number = `${revision}${current ? ' (now)' : ''}`
-    return [[number, timeText(setAt), cause ?? '', first], ...more.map((text) => ['', '', '', text])]
+    return [[number, formatAge(setAt, nowMs), cause ?? '', first], ...more.map((text) => ['', '', '', text])]
   })
   return table([['REVISION', 'SINCE', 'CAUSE', 'CHANGES'], ...rows]).join('\n')
 }
 
 /** Formats the changes of a service, in the user's own names and paths. */
 export function changeTexts(changes: readonly SpecChange[], shipped?: ShippedPaths): readonly string[] {
-  return changes.flatMap((change) => {
-    if (records.some((label) => change.path.endsWith(`Labels[${label}]`))) return []
+  const texts: string[] = []
+  for (const change of changes) {
+    if (isEmptyChange(change) || records.some((label) => change.path.endsWith(`Labels[${label}]`))) continue
     const files = /\.(Secrets|Configs)$/.test(change.path) ? fileChangeTexts(change, shipped) : []
-    return files.length > 0 ? files : changeText(change)
-  })
+    if (files.length > 0) texts.push(...files)
+    else texts.push(changeText(change))
+  }
+  return texts
 }
 
 /** Removes the hash of the data from the name of a stack's config or secret. */
@@ -50,28 +54,34 @@ function fileChangeTexts(
   { before, after }: SpecChange,
   shipped: ShippedPaths | undefined,
 ): readonly string[] {
-  const getFileName = ({ ConfigName, SecretName = '', File }: FileReference) => {
+  const nameFile = ({ ConfigName, SecretName = '', File }: FileReference) => {
     if (ConfigName !== undefined) return `config ${withoutHash(ConfigName)}`
     // A history does not know the project's paths, so it names the path in the container.
     const target = /-[0-9a-f]{6}\.[0-9a-f]{8}$/.test(SecretName) ? File?.Name : undefined
     return shipped?.get(withoutHash(SecretName)) ?? target ?? `secret ${withoutHash(SecretName)}`
   }
-  const byName = (list: unknown) => groupBy((list ?? []) as readonly FileReference[], getFileName)
-  const [old, now] = [byName(before), byName(after)]
-  return [...new Set([...old.keys(), ...now.keys()])]
-    .filter((name) => !isDeepStrictEqual(old.get(name), now.get(name)))
-    .map((name) => `${name} ${!old.has(name) ? 'is added' : now.has(name) ? 'has changed' : 'is removed'}`)
+  const byName = (list: unknown) => groupBy((list ?? []) as readonly FileReference[], nameFile)
+  const oldFiles = byName(before)
+  const newFiles = byName(after)
+  const texts: string[] = []
+  for (const name of new Set([...oldFiles.keys(), ...newFiles.keys()])) {
+    if (!oldFiles.has(name)) texts.push(`${name} is added`)
+    else if (!newFiles.has(name)) texts.push(`${name} is removed`)
+    else if (!isDeepStrictEqual(oldFiles.get(name), newFiles.get(name))) texts.push(`${name} has changed`)
+  }
+  return texts
 }
 
-/** Formats the change of one field, such as `Image: nginx:1.27 -> nginx:1.28`. */
+/** Formats the change of one field, such as `image: nginx:1.27 -> nginx:1.28`. */
 function changeText(change: SpecChange): string {
-  // Shorten the path, but keep `ContainerSpec.` on container labels to tell them apart from service labels.
-  const field = change.path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
-  const [before, after] = changeValues(change).map((text) =>
-    text === undefined || text.length <= longestValue || field === 'Image'
-      ? text
-      : `${text.slice(0, longestValue)}…`,
-  )
+  const field = nameField(change.path)
+  const values = changeValues(change)
+  const [before, after] = field === 'image' ? values : values.map(shorten)
   if (before === undefined) return `${field}: + ${after}`
-  return after === undefined ? `${field}: - ${before}` : `${field}: ${before} -> ${after}`
+  if (after === undefined) return `${field}: - ${before}`
+  return `${field}: ${before} -> ${after}`
+}
+
+function shorten(text: string | undefined): string | undefined {
+  return text === undefined || text.length <= longestValue ? text : `${text.slice(0, longestValue)}…`
 }

@@ -1,8 +1,23 @@
 import type { Argument, CommandUnknownOpts, HelpConfiguration, Option } from 'commander'
+import { getTerminalWidth } from './output.js'
+import { wrapLine } from './wrap.js'
+
+const widestHelp = 120
+
+const getHelpWidth = () => Math.min(widestHelp, getTerminalWidth(process.stdout) ?? widestHelp)
 
 /** Formats commander's help like that of Docker's CLI. Shell completion and the man page use its terms, too. */
 export const helpStyle: HelpConfiguration = {
-  helpWidth: 120,
+  get helpWidth() {
+    return getHelpWidth()
+  },
+  minWidthToWrap: 20,
+  boxWrap(text, width) {
+    // The sources break descriptions for the widest help. Those breaks would leave short rows in a narrower one.
+    const joined = getHelpWidth() < widestHelp ? text.replace(/(?<=.{81})\n(?=\S)/g, ' ') : text
+    const rows = joined.split('\n').flatMap((line) => wrapLine(line, width, ''))
+    return rows.join('\n')
+  },
   showGlobalOptions: true,
   // `skep volume ls` accepts the options of `skep volume`, but no command accepts those of `skep`.
   visibleGlobalOptions: ({ parent }) => (parent?.parent ? [...parent.options] : []),

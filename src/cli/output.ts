@@ -1,9 +1,11 @@
 import { errorText } from '../model/errors.js'
 import { escapedLines } from '../model/text/printable.js'
+import { fitToWidth } from './wrap.js'
 
 /**
  * All output of `skep` passes through this file. Users, workers and containers choose many of its texts, so it shows
- * control characters as escapes. `DaemonClient.json` marks the line breaks that must not start a line.
+ * control characters as escapes. `DaemonClient.json` marks the line breaks that must not start a line. On a terminal,
+ * it also wraps long lines.
  */
 
 /** The parts of a terminal's stream that matter here. */
@@ -26,6 +28,7 @@ const exactWrites = new WeakMap<Output, unknown>()
 const edits = new WeakMap<Output, (text: string) => string>()
 let eraseProgress: (() => void) | undefined
 let isPlain = false
+let isWrapping = true
 
 /** Escapes everything that this process writes to stdout and stderr from now on, also through `console`. */
 export function escapeOutput(): void {
@@ -35,7 +38,8 @@ export function escapeOutput(): void {
     stream.write = (data: string | Uint8Array, ...rest: unknown[]) => {
       eraseProgress?.()
       const text = typeof data === 'string' ? data : Buffer.from(data).toString()
-      return write(escapedLines(edits.get(stream)?.(text) ?? text), ...rest)
+      const edited = edits.get(stream)?.(text) ?? text
+      return write(fitToTerminal(stream, escapedLines(edited)), ...rest)
     }
   }
 }
@@ -64,12 +68,26 @@ export function editOutput(stream: Output, edit: (text: string) => string): void
   edits.set(stream, edit)
 }
 
-/** Prints a text to stdout. On a terminal, `wrap` breaks each line into rows, after all edits and escapes. */
-export function printWrapped(text: string, wrap: (line: string, width: number) => readonly string[]): void {
-  const { stdout } = process
-  if (!isLive(stdout) || !stdout.columns) return console.log(text)
-  const lines = escapedLines(edits.get(stdout)?.(text) ?? text).split('\n')
-  unescaped(stdout).write(`${lines.flatMap((line) => wrap(line, stdout.columns)).join('\n')}\n`)
+/** Returns the number of columns, or undefined if the output is no terminal or its size is unknown. */
+export function getTerminalWidth({ isTTY, columns }: Output): number | undefined {
+  return isTTY && columns ? columns : undefined
+}
+
+/** Wraps a text if the output is a terminal. JSON stays as it is, because a line break in a string makes it invalid. */
+export function fitToTerminal(output: Output, text: string): string {
+  const width = getTerminalWidth(output)
+  const isJson = /^[{[]\s*["{[]/.test(text)
+  return width === undefined || isJson || !isWrapping ? text : fitToWidth(text, width)
+}
+
+/** Prints text whose line breaks matter, such as a file or a log. Like all output, it is escaped. */
+export function printUnwrapped(text: string): void {
+  isWrapping = false
+  try {
+    process.stdout.write(text)
+  } finally {
+    isWrapping = true
+  }
 }
 
 /** Sends to stderr what `action` prints, for a command whose stdout belongs to a container. */

@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
-import { escapedLine } from '../model/text/printable.js'
-import { isLive, redraw, takeScreen, type Output, type Span } from './output.js'
+import { escapedLine, escapedLines } from '../model/text/printable.js'
+import { isLive, redraw, takeScreen, type Output, type Span, getTerminalWidth } from './output.js'
 import { aimedText } from './target.js'
+import { breakLine, countColumns } from './wrap.js'
 
 export interface ProgressLine {
   readonly text: string | readonly Span[]
@@ -56,9 +57,10 @@ export class ProgressView {
     if (changed.length > 0 || hasShrunk) this.#draw(this.isLive ? this.#fitted() : changed.map(toSpans))
   }
 
-  /** Leaves lines on a terminal, at their full length. Otherwise, the next output erases them. */
+  /** Leaves lines on a terminal, wrapped to its width. Otherwise, the next output erases them. */
   keep(lines = this.#lines): void {
-    if (this.isLive) this.#draw(lines.map(toSpans))
+    const width = getTerminalWidth(this.#output) ?? Infinity
+    if (this.isLive) this.#draw(lines.flatMap((line) => wrapSpans(toSpans(line), width)))
     this.#lines = []
     this.#height = 0
   }
@@ -87,8 +89,19 @@ function toSpans({ text }: ProgressLine): readonly Span[] {
   return spans.map((span) => ({ ...span, text: aimedText(span.text) }))
 }
 
-/** Emoji and East Asian letters take two columns. Counting too many only shortens a row. */
-const wide = /[\u1100-\u115f\u2e80-\u{10ffff}\p{Emoji_Presentation}]/u
+/** Breaks a line into rows, in which each part keeps its style. */
+function wrapSpans(spans: readonly Span[], width: number): readonly (readonly Span[])[] {
+  const escaped = spans.map((span) => ({ ...span, text: escapedLines(span.text) }))
+  return breakLine(plainText(escaped), width).map(({ prefix, start, end }) => {
+    const row: Span[] = [{ text: prefix }]
+    let offset = 0
+    for (const span of escaped) {
+      row.push({ ...span, text: span.text.slice(Math.max(0, start - offset), Math.max(0, end - offset)) })
+      offset += span.text.length
+    }
+    return row.filter(({ text }) => text !== '')
+  })
+}
 
 function cut(spans: readonly Span[], width: number): readonly Span[] {
   const kept: Span[] = []
@@ -96,7 +109,7 @@ function cut(spans: readonly Span[], width: number): readonly Span[] {
   for (const span of spans) {
     let text = ''
     for (const char of escapedLine(span.text)) {
-      left -= wide.test(char) ? 2 : 1
+      left -= countColumns(char)
       if (left <= 0) return [...kept, { ...span, text: `${text}…` }]
       text += char
     }

@@ -1,18 +1,13 @@
 import { escapedLine } from '../model/text/printable.js'
+import { getTerminalWidth } from './output.js'
+import { alignColumns } from './wrap.js'
 
-const gap = '   '
-
-/** Aligns rows in columns, each as wide as its widest cell. The lines have no trailing spaces. */
+/**
+ * Formats rows as the lines of a table, which must be printed in one write. For a terminal, the cells are only
+ * separated by tabs, because `output.ts` aligns them after its edits, within the terminal's width.
+ */
 export function table(cells: readonly (readonly string[])[]): readonly string[] {
   const rows = cells.map((row) => row.map(escapedLine))
-  const widths: number[] = []
-  for (const row of rows) {
-    for (const [at, cell] of row.entries()) widths[at] = Math.max(widths[at] ?? 0, cell.length)
-  }
-  return rows.map((row) =>
-    row
-      .map((cell, at) => cell.padEnd(widths[at] ?? 0))
-      .join(gap)
-      .trimEnd(),
-  )
+  if (getTerminalWidth(process.stdout) === undefined) return alignColumns(rows)
+  return rows.map((row) => row.join('\t'))
 }

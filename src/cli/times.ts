@@ -2,6 +2,7 @@ import { InvalidArgumentError } from 'commander'
 import { durationMs } from '../model/labels/parsers.js'
 import { formatTime, parseTime } from '../model/text/time.js'
 import { env } from './env.js'
+import { formatHumanDuration } from '../model/text/duration.js'
 
 /** Like `durationMs`, but also takes whole days, such as `30d`. */
 export function longDurationMs(text: string): number | undefined {
@@ -28,4 +29,17 @@ export function timeOrDay(text: string, nowMs = env.nowMs()): string {
 /** Removes the fractions of a second from a timestamp. */
 export function timeText(time = ''): string {
   return time.replace(/\.\d+/, '')
+}
+
+/** Formats a past time as Docker's tables do, such as `About a minute ago`. Returns `-` if there is no time. */
+export function formatAge(time: string | undefined, nowMs = env.nowMs()): string {
+  const ms = parseTime(time ?? '')
+  return ms === undefined ? '-' : `${formatHumanDuration(nowMs - ms)} ago`
+}
+
+/** Formats a time that may be ahead or past, for use in a phrase: `in 3 weeks`, or `about a minute ago`. */
+export function formatRelativeTime(time: string | undefined, nowMs = env.nowMs()): string {
+  const ms = parseTime(time ?? '')
+  if (ms !== undefined && ms > nowMs) return `in ${formatHumanDuration(ms - nowMs).toLowerCase()}`
+  return formatAge(time, nowMs).toLowerCase()
 }

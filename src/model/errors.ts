@@ -152,6 +152,14 @@ export function badSpec(description: string): SwarmError {
   return clusterError('InvalidArgument', description)
 }
 
+/**
+ * Like `badSpec`, for one field. The message begins with Docker's name of a struct, such as `ContainerSpec`. The details
+ * have the text without it, so that a client can name the key in its user's Compose file instead.
+ */
+export function badField(field: string, struct: string, text: string): SwarmError {
+  return clusterError('InvalidArgument', `${struct}: ${text}`, { details: { field, text } })
+}
+
 /** Creates the error for a request that the current state does not allow. */
 export function wrongState(message: string, cause?: unknown): SwarmError {
   return new SwarmError('FailedPrecondition', message, cause === undefined ? undefined : { cause })

@@ -1,4 +1,5 @@
 import type { SpecChange } from '../api/types.js'
+import { isEmptyChange } from '../../../src/routes/services/change-values.js'
 
 /** Ranks image and replica changes first, because they are the most common. */
 const rank = ({ path }: SpecChange) => (/\.(Image|Replicas)$/.test(path) ? 0 : 1)
@@ -8,7 +9,9 @@ const record = /^[\w.]*Labels\[(com\.docker\.stack\.image|skep\.(confined|pinned
 
 /** Returns the changes that a user has written, in the order in which a page lists them. */
 export const writtenChanges = (changes: readonly SpecChange[]): readonly SpecChange[] =>
-  changes.filter(({ path }) => !record.test(path)).sort((a, b) => rank(a) - rank(b))
+  changes
+    .filter((change) => !record.test(change.path) && !isEmptyChange(change))
+    .sort((a, b) => rank(a) - rank(b))
 
 /** Whether only Skep's own labels of an object have changed. */
 export const isBookkeeping = (changes: readonly SpecChange[]): boolean =>

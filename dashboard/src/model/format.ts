@@ -58,10 +58,5 @@ export function shortImage(image: string): string {
   return name.replace(/^docker\.io\/(library\/)?/, '')
 }
 
-/** Shortens a spec path for display: `TaskTemplate.ContainerSpec.Image` becomes `Image`. */
-export function pathName(path: string): string {
-  return path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '').replace('Mode.Replicated.Replicas', 'Replicas')
-}
-
 /** Writes the name of a volume that differs between replicas or nodes as a pattern: `db.{{.Task.Slot}}` becomes `db.*`. */
 export const sourceText = (source: string): string => source.replaceAll(/\{\{[^{}]*\}\}/g, '*')

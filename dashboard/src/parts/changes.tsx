@@ -2,7 +2,8 @@ import { effectSentences, isDisruptive, type ServiceEffect } from '../../../src/
 import { changeValues } from '../../../src/routes/services/change-values.js'
 import type { PlannedChange, SpecChange } from '../api/types.js'
 import { writtenChanges } from '../model/changes.js'
-import { nameInStack, pathName } from '../model/format.js'
+import { nameInStack } from '../model/format.js'
+import { nameField } from '../../../src/model/stacks/compose-keys.js'
 
 interface ChangesProps {
   readonly changes: readonly SpecChange[]
@@ -18,7 +19,7 @@ export function Changes({ changes, most = Infinity }: ChangesProps) {
     <ul class="changes">
       {sorted.slice(0, most).map((change) => (
         <li key={change.path}>
-          <span class="path">{pathName(change.path)}</span> <Values {...change} />
+          <span class="path">{nameField(change.path)}</span> <Values {...change} />
         </li>
       ))}
       {more > 0 && <li class="quiet">and {more} more</li>}

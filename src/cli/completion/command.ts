@@ -1,4 +1,5 @@
 import { Argument, Command } from 'commander'
+import { printUnwrapped } from '../output.js'
 
 /** The completion script for each shell. Each script gets its candidates from `skep __complete`. */
 const scripts: Readonly<Record<string, string>> = {
@@ -59,4 +60,4 @@ export const completionCommand = new Command('completion')
 Put that line into the file that your shell reads at its start.`,
   )
   .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
-  .action((shell) => console.log(scripts[shell]))
+  .action((shell) => printUnwrapped(`${scripts[shell]}\n`))

@@ -12,7 +12,7 @@ import {
 } from '../progress-view.js'
 import { listSites } from '../status/site-table.js'
 import { stateWord } from '../status/text.js'
-import { timeText } from '../times.js'
+import { formatRelativeTime } from '../times.js'
 
 /** The progress of a deployment, a stack or a service. */
 export type Report = ProgressReport & Partial<DeploymentProgress & DeploymentProgress['stack']>
@@ -98,7 +98,9 @@ export class ServiceDisplay {
   #log(name: string, row: Row): void {
     const [nowMs, last] = [this.#elapsedMs, this.#logged.get(name)]
     const isNew = row.state !== (last?.row.state ?? '') || row.count !== last?.row.count
-    const isLasting = !!row.reason && row.reason !== last?.row.reason && nowMs - (last?.atMs ?? 0) >= quietMs
+    // The reason of a cron job, which is done, only counts down to its next run.
+    const hasNewReason = row.mark !== 'done' && !!row.reason && row.reason !== last?.row.reason
+    const isLasting = hasNewReason && nowMs - (last?.atMs ?? 0) >= quietMs
     if (!isNew && !isLasting) return
     const shown =
       isNew && ['starting', 'updating', 'reverting'].includes(row.state) ? { ...row, reason: '' } : row
@@ -123,7 +125,7 @@ function buildRow(name: string, report: Report): Row {
   if (service === undefined) return { mark: 'failed', state: 'removed' }
   const { state, stage, outcome, running, desired, reason, cron, lastChange } = service
   if (cron !== undefined)
-    return { mark: 'done', state: 'scheduled', reason: `next run ${timeText(cron.nextRunAt)}` }
+    return { mark: 'done', state: 'scheduled', reason: `next run ${formatRelativeTime(cron.nextRunAt)}` }
   const count = `${outcome === 'converged' ? desired : running} of ${desired}`
   const isUndone = lastChange?.cause === 'failure'
   if (report.outcome === 'failed' && (outcome === 'failed' || report.cause?.serviceName === name))

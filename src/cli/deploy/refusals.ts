@@ -1,13 +1,12 @@
 import { DaemonError } from '../../client/daemon-client.js'
 import type { Project } from '../../compose/project.js'
-import { objectPaths, pathOfRefusal } from '../../compose/refusals.js'
+import { objectPaths, pathOfRefusal, describeRefusal } from '../../compose/refusals.js'
 
 /** Adds the position in the Compose file to an error in which the daemon refuses an object. Returns others unchanged. */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error
   const path = pathOfRefusal(error.details, objectPaths(model))
   if (path === undefined) return error
-  const { reason, text = error.message } = error.details
-  const remedy = reason === 'port-in-use' ? '; publish another port' : ''
-  return positions.error(text + remedy, path)
+  const remedy = error.details.reason === 'port-in-use' ? '; publish another port' : ''
+  return positions.error(describeRefusal(error) + remedy, path)
 }

@@ -5,10 +5,10 @@ import { call } from '../../routes/call.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
 import { historyText } from '../change-text.js'
-import { timeText } from '../times.js'
 import { findService, mustMeanStack, stackHere } from '../names/index.js'
 import { table } from '../table.js'
 import { connect } from '../target.js'
+import { formatAge } from '../times.js'
 
 export const historyCommand = new Command('history')
   .summary('List the specs of a service or the deployments of a stack')
@@ -47,7 +47,7 @@ function stackHistoryText({ deployments }: StackHistory): string {
     const [first = [], ...more] = message === undefined ? lines : [['message:', message], ...lines]
     const verdict = status === 'converged' || status === 'untracked' ? '' : ` ${status}`
     const title = `${number}${current ? ' (now)' : ''}${verdict}`
-    return [[title, timeText(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
+    return [[title, formatAge(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
   })
   return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
 }

@@ -5,6 +5,7 @@ import { call, type Api } from '../../routes/call.js'
 import { pause } from '../env.js'
 import { formatOption, hostOption, repeated } from '../flags.js'
 import { connect } from '../target.js'
+import { printUnwrapped } from '../output.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -36,7 +37,7 @@ ${labelLines.join('\n')}`,
     if (rm.includes('skep.encrypt') || added.some((text) => text.startsWith('skep.encrypt=')))
       for (const warning of await awaitEncryption(api)) console.error(`WARNING: ${warning}`)
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
-    else for (const [key, value] of Object.entries(labels)) console.log(`${key}=${value}`)
+    else for (const [key, value] of Object.entries(labels)) printUnwrapped(`${key}=${value}\n`)
   })
 
 /**

@@ -29,6 +29,7 @@ import { activeProject, orphansOption, select } from './select.js'
 import { newId } from '../../env/id.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
+import { formatRelativeTime } from '../times.js'
 
 type Removal = Omit<RemovalPlan, 'basis' | 'effects'> & Partial<RemovalPlan>
 type RemovalPlan = AnswerOf<'POST /skep/v1/stacks/{id}/remove/plan'>
@@ -318,7 +319,7 @@ function removalText({ changes, effects = [], volumes, warnings }: Removal): str
     const { action, name, hostname, sizeBytes, note } = volume
     const size = sizeBytes === undefined ? '' : ` (${byteText(sizeBytes)})`
     const row = toRow(action, name.startsWith('/') ? 'path' : 'volume', `${name} on ${hostname}${size}`, note)
-    rows.push(action === 'remove' ? [...row, describeLastBackup(volume)] : row)
+    rows.push(action === 'remove' ? [...row, describeLastBackup(volume, formatRelativeTime)] : row)
   }
   return [
     ...table(rows),

@@ -9,7 +9,7 @@ import { parseTime } from '../../model/text/time.js'
 import { call, open } from '../../routes/call.js'
 import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { findDeployed, expandToServices, stackHere } from '../names/index.js'
-import { isStdoutOpen } from '../output.js'
+import { isStdoutOpen, printUnwrapped } from '../output.js'
 import { momentMs } from '../times.js'
 import { listTasks } from '../../deploy/tasks.js'
 import { byTime, mergeLogs, outdatedTasks, parseLine, type LogLine } from './lines.js'
@@ -91,10 +91,8 @@ export async function printLogs(
     `${logPrefix ? `${replica.padEnd(width)} | ` : ''}${timestamps ? `${time} ` : ''}${stripVTControlCharacters(text).replaceAll('\n', foreignLineBreak)}`
 
   const print = (lines: readonly ReplicaLine[]) => {
-    if (lines.length > 0)
-      console.log(
-        lines.map((line) => (format === 'json' ? JSON.stringify(line) : formatLine(line))).join('\n'),
-      )
+    const texts = lines.map((line) => (format === 'json' ? JSON.stringify(line) : formatLine(line)))
+    if (texts.length > 0) printUnwrapped(`${texts.join('\n')}\n`)
     if (!isStdoutOpen()) stop.abort()
   }
   const logs = services.map(async function* (service) {

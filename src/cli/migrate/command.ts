@@ -10,9 +10,9 @@ import {
 import { ask, confirm } from '../ask.js'
 import { formatOption, printAs, repeated } from '../flags.js'
 import { readKeyFile } from '../key-file.js'
-import { table } from '../table.js'
 import { ProgressView } from '../progress-view.js'
 import { env, pause } from '../env.js'
+import { alignColumns } from '../wrap.js'
 
 const pollMs = 200
 /** How long to retry connecting to the migration service, which may be restarting, or still starting after a boot. */
@@ -166,7 +166,7 @@ export function reportText(report: MigrationReport): string {
 
 /** Returns one line for each host. */
 export const progressLines = ({ hosts }: MigrationProgress): readonly string[] =>
-  table(
+  alignColumns(
     hosts.map(({ hostname, state, problem }) => [
       hostname,
       problem === undefined ? state : `${state}; retrying after: ${problem}`,

@@ -7,6 +7,7 @@ import { yamlText } from '../compose/document.js'
 import { readProject } from '../compose/project.js'
 import { selectServices } from '../compose/select.js'
 import { choiceOption } from '../flags.js'
+import { printUnwrapped } from '../output.js'
 
 export const configCommand = new Command('config')
   .summary('Print a Compose project as Skep reads it')
@@ -36,9 +37,9 @@ export const configCommand = new Command('config')
       (flags.networks && Object.keys(model.networks)) ??
       (flags.profiles && [...new Set(profiles)].sort()) ??
       (flags.environment && Object.entries(environment).map((pair) => pair.join('=')))
-    if (list !== undefined) for (const line of list) console.log(line)
+    if (list !== undefined) for (const line of list) printUnwrapped(`${line}\n`)
     else if (flags.quiet) return
-    else if (flags.output === undefined) process.stdout.write(fileText(model, flags.format))
+    else if (flags.output === undefined) printUnwrapped(fileText(model, flags.format))
     else writeFileSync(flags.output, fileText(model, flags.format))
   })
 

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 import { tolerating } from '../../client/daemon-client.js'
 import { listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
-import { timeText } from '../times.js'
+import { formatAge } from '../times.js'
 import { hostOption, repeated, tableFormatOption } from '../flags.js'
 import { findDeployed, projectHere } from '../names/index.js'
 import { table } from '../table.js'
@@ -53,12 +53,12 @@ folder, it lists the whole swarm.`,
     const rows = (!all && wanted.includes('exited') ? lastContainers(found) : found).filter(isWanted)
     const lines = table([
       ['NAME', 'IMAGE', 'NODE', 'STATUS', 'SINCE', 'PORTS', rows.some(({ error }) => error) ? 'ERROR' : ''],
-      ...rows.map(({ name, image, node = '-', status: word, since = '-', ports, error = '' }) => [
+      ...rows.map(({ name, image, node = '-', status: word, since, ports, error = '' }) => [
         name,
         image,
         node,
         word,
-        timeText(since),
+        formatAge(since),
         ports.join(', '),
         error,
       ]),

@@ -52,8 +52,8 @@ export const imagesCommand = new Command('images')
       `${row.Repository}:${row.Tag}`,
       stripAlgorithm(row).slice(0, 12),
     ])
-    for (const line of quiet ? new Set(rows.map(stripAlgorithm)) : table([['NAME', 'IMAGE', 'ID'], ...cells]))
-      console.log(line)
+    if (quiet) for (const id of new Set(rows.map(stripAlgorithm))) console.log(id)
+    else console.log(table([['NAME', 'IMAGE', 'ID'], ...cells]).join('\n'))
   })
 
 export const statsCommand = new Command('stats')

@@ -3,9 +3,11 @@ import { Command } from 'commander'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs } from '../flags.js'
 import { findScope } from '../names/index.js'
-import { isStdoutOpen, printWrapped } from '../output.js'
-import { statusText, wrapStatusLine } from './text.js'
+import { isStdoutOpen } from '../output.js'
+import { statusText } from './text.js'
 import { connect } from '../target.js'
+import { env } from '../env.js'
+import { type SwarmState } from '../../routes/schema/types.js'
 
 const watchIntervalMs = 1000
 
@@ -29,14 +31,20 @@ the services that are not healthy. With a name, it adds the alternatives. Exits 
       return
     }
     const query = { name: await findScope(api, name) }
-    for (let shown = ''; isStdoutOpen(); await wait(watchIntervalMs)) {
+    const describe = (state: SwarmState, nowMs: number) =>
+      format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '', nowMs)
+    let shown = { text: '', atMs: 0 }
+    for (; isStdoutOpen(); await wait(watchIntervalMs)) {
       const state = await call(api, 'GET /skep/v1/status', { query })
-      const text = format === 'json' ? JSON.stringify(state, undefined, 2) : statusText(state, name !== '')
-      if (text !== shown) printWrapped(text, format === 'json' ? (line) => [line] : wrapStatusLine)
+      // Compares at the time of the last output, because an age such as "5 seconds ago" grows without any change.
+      if (describe(state, shown.atMs) !== shown.text) {
+        const atMs = env.nowMs()
+        shown = { text: describe(state, atMs), atMs }
+        console.log(shown.text)
+      }
       if (!watch) {
         process.exitCode = state.converged ? 0 : 1
         return
       }
-      shown = text
     }
   })

@@ -1,5 +1,5 @@
 import type { SiteResponse } from '../../routes/schema/sites.js'
-import { timeText } from '../times.js'
+import { formatRelativeTime } from '../times.js'
 import { table } from '../table.js'
 
 export type ListedSite = SiteResponse & { readonly serviceName: string }
@@ -14,18 +14,21 @@ export function listSites(
     .sort((a, b) => (prefix(a) < prefix(b) ? -1 : 1))
 }
 
-export function siteLines(sites: readonly ListedSite[]): readonly string[] {
+export function siteLines(sites: readonly ListedSite[], nowMs?: number): readonly string[] {
   const rows = sites.map((site) => [
     site.url,
     site.serviceName,
     site.redirectTo === undefined ? String(site.tasks) : 'redirect',
-    certificateText(site),
+    certificateText(site, nowMs),
   ])
   return table([['URL', 'SERVICE', 'TASKS', 'CERTIFICATE'], ...rows])
 }
 
-function certificateText({ certificate, expiresAt, reason }: SiteResponse): string {
-  const date =
-    expiresAt === undefined ? '' : ` ${certificate === 'valid' ? 'until' : 'since'} ${timeText(expiresAt)}`
-  return `${certificate}${date}${reason === undefined ? '' : `: ${reason}`}`
+function certificateText({ certificate, expiresAt, reason }: SiteResponse, nowMs?: number): string {
+  let text: string = certificate
+  if (expiresAt !== undefined) {
+    const expiry = formatRelativeTime(expiresAt, nowMs)
+    text += certificate === 'valid' ? `, expires ${expiry}` : ` ${expiry}`
+  }
+  return reason === undefined ? text : `${text}: ${reason}`
 }

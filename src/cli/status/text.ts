@@ -6,9 +6,10 @@ import { argv, commandLine, inline } from '../../model/text/shell.js'
 import type { CronState } from '../../routes/schema/cron.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import { changeTexts } from '../change-text.js'
-import { timeText } from '../times.js'
 import { table } from '../table.js'
 import { siteLines, listSites } from './site-table.js'
+import { formatAge, formatRelativeTime } from '../times.js'
+import { env } from '../env.js'
 
 /**
  * Formats the status: a one-sentence summary, the problems, a row for each service that has not converged, the cron
@@ -24,64 +25,57 @@ export function statusText(
     warnings,
   }: Pick<SwarmState, 'summary' | 'services' | 'problems' | 'acknowledged' | 'warnings'>,
   all: boolean,
+  nowMs = env.nowMs(),
 ): string {
-  // The cause of a blocked problem lists it, and its service's last change is not to blame.
-  const blocked = new Set(
-    problems.flatMap((problem) =>
-      problem.kind === 'service' && problem.blockedBy !== undefined ? problem.services : [],
-    ),
-  )
-  const rows = services
-    .filter(({ serviceName }) => all || !blocked.has(serviceName))
-    .filter(({ lastChange, cron }) => (all && cron === undefined) || lastChange !== undefined)
-    .flatMap((service) => {
-      const { serviceName, reason, running, desired, lastChange } = service
-      const [problem] =
-        reason === ''
-          ? problems.filter(
-              (problem) => getTraits(problem.kind).needsAction && problem.services.includes(serviceName),
-            )
-          : []
-      const first = [
-        serviceName,
-        problem ? 'problem' : stateWord(service),
-        `${running} of ${desired}`,
-        problem?.text ?? reason,
-      ]
-      return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
-    })
-  const header = ['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE']
+  const sections = [
+    serviceLines(services, problems, all, nowMs),
+    ...services.map((service) => firstFailureLines(service, nowMs)),
+    cronLines(services, nowMs),
+  ]
   const sites = listSites(services)
-  const accepted = acknowledged.map(({ acknowledgedAt, text }) => [timeText(acknowledgedAt), text])
-  return [
+  if (sites.length > 0) sections.push(siteLines(sites, nowMs))
+  const accepted = acknowledged.map(({ acknowledgedAt, text }) => [formatAge(acknowledgedAt, nowMs), text])
+  if (accepted.length > 0) sections.push(table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted]))
+  sections.push(warnings.map(warningLine))
+
+  const lines = [
     summary,
     ...problemLines(problems, all ? [] : services.map(({ serviceName }) => serviceName)),
-    ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
-    ...services.flatMap(firstFailureLines),
-    ...cronLines(services),
-    ...(sites.length === 0 ? [] : ['', ...siteLines(sites)]),
-    ...(accepted.length === 0 ? [] : ['', ...table([['ACKNOWLEDGED', 'PROBLEM'], ...accepted])]),
-    ...(warnings.length === 0 ? [] : ['', ...warnings.map(warningLine)]),
-  ].join('\n')
+  ]
+  for (const section of sections) if (section.length > 0) lines.push('', ...section)
+  return lines.join('\n')
 }
 
-/**
- * Breaks a line of `statusText` between words. A table's row continues in its last column. Commands stay whole, also
- * those in quotes, so that users can copy them. So do the lines of a log.
- */
-export function wrapStatusLine(line: string, width: number): readonly string[] {
-  if (line.length <= width || /^( {6}\S| {2}\| )/.test(line)) return [line]
-  const indent = /^(?: {2}- |.* {3})/.exec(line.slice(0, width))?.[0].length ?? 2
-  const rows: string[] = []
-  let row = ''
-  for (const [spaced, word = ''] of line.trimEnd().matchAll(/ *((?:(['"`]).*?\2|[^ ])[^ ]*)/g)) {
-    if (row === '' || row.length + spaced.length <= width) row += spaced
-    else {
-      rows.push(row)
-      row = word.padStart(Math.min(indent + word.length, width))
-    }
+/** Formats the table of services. Returns no lines if it would be empty. */
+function serviceLines(
+  services: SwarmState['services'],
+  problems: SwarmState['problems'],
+  all: boolean,
+  nowMs: number,
+): readonly string[] {
+  // A blocked service is listed below the problem that blocks it. Its own last change is not the cause.
+  const blocked = new Set<string>()
+  for (const problem of problems) {
+    if (problem.kind !== 'service' || problem.blockedBy === undefined) continue
+    for (const name of problem.services) blocked.add(name)
   }
-  return [...rows, row]
+  const urgent = problems.filter(({ kind }) => getTraits(kind).needsAction)
+
+  const rows: string[][] = []
+  for (const service of services) {
+    const { serviceName, reason, running, desired, lastChange, cron } = service
+    if (!all && blocked.has(serviceName)) continue
+    // Only a service that has not converged has a last change. Cron jobs have a table of their own.
+    if (lastChange === undefined && (!all || cron !== undefined)) continue
+    const count = `${running} of ${desired}`
+    const problem = urgent.find(({ services: names }) => names.includes(serviceName))
+    if (reason === '' && problem !== undefined) rows.push([serviceName, 'problem', count, problem.text])
+    else rows.push([serviceName, stateWord(service), count, reason])
+    if (lastChange !== undefined) rows.push(['', '', '', lastChangeText(lastChange, nowMs)])
+  }
+  return rows.length === 0
+    ? []
+    : table([['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE'], ...rows])
 }
 
 /** Returns Compose's word for a state of the API, if it has one. */
@@ -123,11 +117,14 @@ export function formatRemedy({ text, command }: Remedy): string[] {
   return [`  ${text}`, ...(command === undefined ? [] : [`      ${commandLine(command)}`])]
 }
 
-function firstFailureLines({ serviceName, firstFailure }: SwarmState['services'][number]): readonly string[] {
+function firstFailureLines(
+  { serviceName, firstFailure }: SwarmState['services'][number],
+  nowMs: number,
+): readonly string[] {
   if (firstFailure === undefined || firstFailure.lastLines.length === 0) return []
   const { endedAt, error, lastLines } = firstFailure
-  const title = `${serviceName} first failed at ${timeText(endedAt)}: ${error || 'exit code 0'}`
-  return ['', title, ...lastLines.map((line) => `  | ${line}`)]
+  const title = `${serviceName} first failed ${formatAge(endedAt, nowMs).toLowerCase()}: ${error || 'exit code 0'}`
+  return [title, ...lastLines.map((line) => `  | ${line}`)]
 }
 
 const verbs: Readonly<Record<string, string>> = {
@@ -136,30 +133,29 @@ const verbs: Readonly<Record<string, string>> = {
   failure: 'rolled back after a failure',
 }
 
-function lastChangeText({
-  revision,
-  setAt,
-  cause = 'update',
-  changes,
-}: NonNullable<SwarmState['services'][number]['lastChange']>): string {
+function lastChangeText(
+  { revision, setAt, cause = 'update', changes }: NonNullable<SwarmState['services'][number]['lastChange']>,
+  nowMs: number,
+): string {
   const [first, ...more] = changeTexts(changes ?? [])
   const what = first === undefined ? '' : `: ${first}${more.length === 0 ? '' : ` and ${more.length} more`}`
-  return `${ownValue(verbs, cause) ?? 'updated'} ${timeText(setAt)}, revision ${revision}${what}`
+  return `${ownValue(verbs, cause) ?? 'updated'} ${formatAge(setAt, nowMs).toLowerCase()}, revision ${revision}${what}`
 }
 
-/** Formats a table of the services that are cron jobs, preceded by a blank line. Returns no lines if there are none. */
-function cronLines(
-  services: readonly { readonly serviceName: string; readonly cron?: CronState }[],
-): readonly string[] {
-  const rows = services.flatMap(({ serviceName, cron }) =>
-    cron
-      ? [[serviceName, `${cron.schedule} (${cron.timezone})`, timeText(cron.nextRunAt), runsText(cron)]]
-      : [],
-  )
-  return rows.length === 0 ? [] : ['', ...table([['CRON JOB', 'SCHEDULE', 'NEXT RUN', 'LAST RUN'], ...rows])]
+/** Formats the table of cron jobs. Returns no lines if there are none. */
+function cronLines(services: SwarmState['services'], nowMs: number): readonly string[] {
+  const rows: string[][] = []
+  for (const { serviceName, cron } of services) {
+    if (cron === undefined) continue
+    const schedule = `${cron.schedule} (${cron.timezone})`
+    rows.push([serviceName, schedule, formatRelativeTime(cron.nextRunAt, nowMs), runsText(cron, nowMs)])
+  }
+  return rows.length === 0 ? [] : table([['CRON JOB', 'SCHEDULE', 'NEXT RUN', 'LAST RUN'], ...rows])
 }
 
-function runsText({ run, lastRun }: CronState): string {
-  const last = lastRun === undefined ? 'none' : `${lastRun.result} ${timeText(lastRun.endedAt)}`
-  return run === undefined ? last : `${last}; in progress since ${timeText(run.startedAt)}`
+function runsText({ run, lastRun }: CronState, nowMs: number): string {
+  const last =
+    lastRun === undefined ? 'none' : `${lastRun.result} ${formatAge(lastRun.endedAt, nowMs).toLowerCase()}`
+  if (run === undefined) return last
+  return `${last}; in progress, started ${formatAge(run.startedAt, nowMs).toLowerCase()}`
 }

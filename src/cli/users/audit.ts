@@ -1,10 +1,10 @@
 import { Command } from 'commander'
 import { call } from '../../routes/call.js'
 import type { AuditResponse } from '../../routes/schema/access.js'
-import { timeText } from '../times.js'
 import { formatOption, hostOption, printAs, wholeNumber } from '../flags.js'
 import { table } from '../table.js'
 import { connect } from '../target.js'
+import { formatAge } from '../times.js'
 
 export const auditCommand = new Command('audit')
   .summary('Show who has changed what')
@@ -20,7 +20,7 @@ export const auditCommand = new Command('audit')
     const query = { stack, user, limit: last }
     const { records } = await call(connect(), 'GET /skep/v1/audit', { query })
     const rows = records.map((record) => [
-      timeText(record.time),
+      formatAge(record.time),
       record.user,
       record.from,
       record.action,

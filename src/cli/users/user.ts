@@ -8,7 +8,7 @@ import type { CredentialResponse } from '../../routes/schema/access.js'
 import { call } from '../../routes/call.js'
 import { formatOption, hostOption, printAs, repeated } from '../flags.js'
 import { table } from '../table.js'
-import { longDurationMs, timeText } from '../times.js'
+import { formatRelativeTime, longDurationMs, timeText } from '../times.js'
 import { checkOutput, isContextFile, probe, writeCredential } from './credential.js'
 import { grantCommand, offerGrants } from './grant.js'
 import { connect } from '../target.js'
@@ -85,7 +85,7 @@ const listCommand = new Command('ls')
       name,
       role,
       stacks.join(', ') || '(all)',
-      `${timeText(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
+      `${formatRelativeTime(expiresAt)}${Date.parse(expiresAt) <= new Date().getTime() ? ' (expired)' : ''}`,
     ])
     const text = table([['NAME', 'ROLE', 'STACKS', 'EXPIRES'], ...rows]).join('\n')
     printAs(format, users, text)

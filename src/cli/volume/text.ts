@@ -4,6 +4,7 @@ import { byteText } from '../../model/text/units.js'
 import type { NodeVolumeList, UsedVolume, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
 import type { ShortPath } from '../names/index.js'
 import { table } from '../table.js'
+import { formatRelativeTime } from '../times.js'
 
 const barWidth = 24
 
@@ -28,7 +29,7 @@ export function listText({ volumes }: NodeVolumeList): string {
 export function deletionText(list: NodeVolumeList): string {
   const volumes = list.volumes.map((volume) => ({
     ...volume,
-    status: [volume.status, describeLastBackup(volume)].filter(Boolean).join('; '),
+    status: [volume.status, describeLastBackup(volume, formatRelativeTime)].filter(Boolean).join('; '),
   }))
   return listText({ ...list, volumes })
 }

@@ -1,7 +1,7 @@
 import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
-import { listGrants, objectionsTo, objectionsToStored } from '../deployer-rules/admission.js'
+import { listGrants, objectionsTo, objectionsToStored, locateObjection } from '../deployer-rules/admission.js'
 
 /** Only an administrator can know what any other path holds on each node, so it must grant that by name. */
 const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/
@@ -29,10 +29,10 @@ export function stackNeeds(view: View, stack: string) {
     const objections = judge(grants)
     const more = listGrants(objections).filter((grant) => isOffered(grant) && !grants.includes(grant))
     if (more.length === 0) {
-      const obstacles = objections.map(
-        ({ kind, name, field, reason, grant, remedy }) =>
-          `${kind} ${name}: ${field}: ${reason}${grant === undefined ? '' : `. ${remedy}`}`,
-      )
+      const obstacles = objections.map((objection) => {
+        const text = `${locateObjection(objection)}: ${objection.reason}`
+        return objection.grant === undefined ? text : `${text}. ${objection.remedy}`
+      })
       return { stackName: stack, grants: grants.toSorted(), obstacles }
     }
     grants = [...grants, ...more]

@@ -18,6 +18,7 @@ import {
   type StackScope,
 } from './rule.js'
 import { fileRule, networkRule, serviceRule, withoutAutomaticNames } from './spec-rules.js'
+import { nameField } from '../../model/stacks/compose-keys.js'
 
 /** Decides who a caller is, and which objects a deployer may have. All functions are pure. */
 
@@ -92,6 +93,11 @@ export function objectionsTo<K extends SpecKind>(
   }))
 }
 
+/** Names the object and the field of an objection for people, such as `service shop_db: volumes`. */
+export function locateObjection({ kind, name, field }: SpecObjection): string {
+  return `${kind} ${name}: ${kind === 'service' ? nameField(field) : field}`
+}
+
 export function listGrants(objections: readonly Objection[]): readonly string[] {
   return [...new Set(objections.flatMap(({ grant }) => grant ?? []))]
 }
@@ -107,9 +113,7 @@ export function mustHaveNoObjection(user: User, stack: string, objections: reado
     grants.includes(grant) ? reason : `${reason}. ${remedy}`
   const lines = [
     formatObjection(first),
-    ...further.map(
-      (objection) => `${objection.kind} ${objection.name}: ${objection.field}: ${formatObjection(objection)}`,
-    ),
+    ...further.map((objection) => `${locateObjection(objection)}: ${formatObjection(objection)}`),
     ...(grants.length === 0 ? [] : [describeGrantRemedy(stack, grants)]),
   ]
   throw refusalError(user.id, { ...first, text: lines.join('\n') })

@@ -5,7 +5,10 @@ interface LastBackup {
 }
 
 /** Says what would be left of a volume after its deletion, such as `last good backup 2027-01-04T03:00:00Z`. */
-export function describeLastBackup({ lastBackupAt, hasBackupFailed }: LastBackup): string {
-  const last = lastBackupAt === undefined ? 'no backup' : `last good backup ${lastBackupAt}`
+export function describeLastBackup(
+  { lastBackupAt, hasBackupFailed }: LastBackup,
+  formatTime = (time: string) => time,
+): string {
+  const last = lastBackupAt === undefined ? 'no backup' : `last good backup ${formatTime(lastBackupAt)}`
   return hasBackupFailed ? `${last}; the latest attempt failed` : last
 }

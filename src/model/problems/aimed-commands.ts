@@ -17,7 +17,7 @@ const swarmCommands = {
   skep: 'audit|backup|build|cp|deploy|doctor|down|drain|exec|explain|(?<=^ *skep )user grant|history|host|http|images|keys|kill|label|logs|ls|notify|port|prune|ps|pull|rebalance|restart|rm|rollback|run|scale|start|stats|status|stop|swarm|ui|up|usage|user (?:ls|rm)|volume',
 }
 /** A command fills a line, or follows a quote, a colon or a shell's operator. `skep deploy: …` begins an error. */
-const start = /(?<=^(?![a-z -]+: ) *|(?:^|[ (])['"`“]|[:;&|] |\$\()/.source
+const start = /(?<=^(?![a-z -]+: ) *|(?:^|[ \t(])['"`“]|[:;&|] |\$\()/.source
 /** Matches a command that already has `--context` or `-H`, or that the remedy says to run on a certain host. */
 const namesTarget = /[^'"`”]{0,200}(?: --context | -H |['"`”] (?:there|on)\b)/.source
 const program = Object.entries(swarmCommands).map(([name, words]) => `${name}(?= (?:${words})\\b)`)
@@ -26,7 +26,8 @@ const suggestedProgram = new RegExp(
   'g',
 )
 /** In a plan or a history, the user's own value follows one of these fields. */
-const userValue = /\b(?:Args|Command|Test|Env|Labels)(?:\[.{0,200}\])?: |$/
+const userValue =
+  /\b(?:command|entrypoint|test|environment|labels)(?:\[.{0,200}\])?: (?=[+-] |.{0,200} -> )|$/
 
 /** Adds the flags to each command in one line of text. */
 export function aimed(line: string, flags: TargetFlags): string {

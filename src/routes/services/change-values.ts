@@ -13,18 +13,33 @@ export function changeValues(change: SpecChange): readonly (string | undefined)[
   const { path, before, after } = change
   if (path.endsWith('.Image') && typeof before === 'string' && typeof after === 'string')
     return imageTexts(before, after, change)
-  const lists = [before, after].map((value) =>
-    value === undefined ? undefined : [value].flat().map((item) => itemText(path, item)),
-  )
-  if (/\.(Args|Command|Test)$/.test(path)) return lists.map((words) => words?.join(' '))
-  const [old, now] = lists.map((items) => new Set(items))
-  const differing = lists.map((items) => items?.filter((item) => !old?.has(item) || !now?.has(item)) ?? [])
-  const isLong =
-    differing.flat().length > 0 && lists.some((items = []) => items.join(', ').length > longestList)
-  return lists.map((items, at) => {
-    const own = differing[at] ?? []
-    return (items && isLong && own.length < items.length ? [...own, '…'] : items)?.join(', ')
-  })
+  const oldItems = listItems(path, before)
+  const newItems = listItems(path, after)
+  if (/\.(Args|Command|Test)$/.test(path)) return [oldItems?.join(' '), newItems?.join(' ')]
+
+  const whole = [oldItems?.join(', '), newItems?.join(', ')]
+  const isLong = whole.some((text = '') => text.length > longestList)
+  const remaining = new Set(newItems)
+  const common = new Set(oldItems?.filter((item) => remaining.has(item)))
+  const hasOnlyNewOrder = [oldItems ?? [], newItems ?? []].flat().every((item) => common.has(item))
+  if (!isLong || hasOnlyNewOrder) return whole
+  return [oldItems && joinWithout(oldItems, common), newItems && joinWithout(newItems, common)]
+}
+
+/** Whether a change only adds or removes a section without fields, such as `Placement: {}`. An empty mode has a meaning. */
+export function isEmptyChange({ path, before, after }: SpecChange): boolean {
+  return !path.startsWith('Mode.') && JSON.stringify(before ?? after) === '{}'
+}
+
+function listItems(path: string, value: unknown): readonly string[] | undefined {
+  return value === undefined ? undefined : [value].flat().map((item) => itemText(path, item))
+}
+
+/** Joins the items of a list, with `…` in place of those that are left out. */
+function joinWithout(items: readonly string[], leftOut: ReadonlySet<string>): string {
+  const shown = items.filter((item) => !leftOut.has(item))
+  if (shown.length < items.length) shown.push('…')
+  return shown.join(', ')
 }
 
 /** Tells two images with the same tag apart by their releases, or else by the beginnings of their digests. */
@@ -39,7 +54,8 @@ function imageTexts(
   const formatImage = (image: string, release: SpecChange['afterRelease']) => {
     if (release === undefined) return image.replace(/(@\w+:\w{12})\w+$/, '$1')
     const { message, number } = release
-    return `${tag} (${(messagesDiffer && message) || (number === undefined ? 'new' : `deployment ${number}`)})`
+    if (messagesDiffer && message) return `${tag} (${message})`
+    return number === undefined ? `${tag} (new)` : `${tag} (deployment ${number})`
   }
   return [formatImage(before, beforeRelease), formatImage(after, afterRelease)]
 }
@@ -50,6 +66,7 @@ function itemText(path: string, item: unknown): string {
     if (path.endsWith('NanoCPUs')) return `${item / 1e9} CPUs`
     if (/(Delay|Interval|Monitor|Period|Timeout|Window)$/.test(path)) return formatDuration(item)
   }
+  if (path.endsWith('.Hosts')) return String(item).replace(/^(\S+) (.+)$/, '$2=$1')
   if (typeof item !== 'object' || item === null) return String(item)
   const fields = item as Fields
   const text = (name: string, fallback = '') => itemText(name, fields[name] || fallback)
@@ -77,12 +94,27 @@ function itemText(path: string, item: unknown): string {
       return text('SecretName', text('ConfigName'))
     case 'Platforms':
       return `${text('OS')}/${text('Architecture', 'any')}`
+    case 'Ulimits':
+      return `${text('Name')}=${text('Soft', '0')}:${text('Hard', '0')}`
+    case 'Preferences':
+      return `spread=${text('Spread')}`
+    case 'Spread':
+      return text('SpreadDescriptor')
+    case 'GenericResources':
+      return text('DiscreteResourceSpec') || text('NamedResourceSpec')
+    case 'DiscreteResourceSpec':
+    case 'NamedResourceSpec':
+      return `${text('Kind')}=${text('Value')}`
+    case 'Replicated':
+      return 'replicated'
+    case 'ReplicatedJob':
+      return 'replicated-job'
+    case 'Global':
+      return 'global'
+    case 'GlobalJob':
+      return 'global-job'
     default:
-      return (
-        Object.entries(fields)
-          .map(([name, value]) => `${name}=${itemText(name, value)}`)
-          .join(' ') || '{}'
-      )
+      return JSON.stringify(item)
   }
 }
 

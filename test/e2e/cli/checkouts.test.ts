@@ -93,7 +93,7 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     const before = [await specs(), await ci.run('ps -q')]
     ci.write('compose.yaml', composeFile(2))
     ci.write('a.conf', 'second')
-    assert.match(await ci.run('run web true'), /Image: web:1\S* -> web:2[^]*\.\/a\.conf has changed/)
+    assert.match(await ci.run('run web true'), /image: web:1\S* -> web:2[^]*\.\/a\.conf has changed/)
     assert.match(
       await ci.run('run shop_web true'),
       /Running shop_web as it is deployed, with the image web:1/,

@@ -70,7 +70,10 @@ test('skep status shows the first failure, and skep logs the whole project in or
   await eventually('the kept lines', async () =>
     (await get('/skep/v1/status?name=shop')).includes('"lastLines":["boom'),
   )
-  assert.match((await run('status', 'crash')).stdout, /^shop_crash first failed at .*\(3\)\n {2}\| boom/m)
+  assert.match(
+    (await run('status', 'crash')).stdout,
+    /^shop_crash first failed .* ago: .*\(3\)\n {2}\| boom/m,
+  )
   const { stdout, stderr, code } = await run('logs', '-t', '--since', '1h')
   assert.deepEqual([code, stderr], [0, ''])
   assert.match(stdout, /^shop_web\.1 {3}\| \S+ hello/m)

@@ -34,7 +34,7 @@ test("Compose's verbs", async (t) => {
   }
   const ps = async (names = '') =>
     (await run(`ps${names}`))
-      .replaceAll(/ +(\S+Z *)?/g, ' ')
+      .replaceAll(/ +((\d+|About a|Less than a) \w+ ago *)?/g, ' ')
       .trim()
       .split(/ ?\n/)
       .slice(1)

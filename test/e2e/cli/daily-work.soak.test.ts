@@ -222,7 +222,7 @@ suite(
       const status = await ci('skep status', 1)
       t.diagnostic(status)
       assert.doesNotMatch(status, /the network .* is broken/)
-      assert.match(status, /^gitea_server first failed at .*\n( {2}\| .*\n)* {2}\| .*Received SIGTERM/m)
+      assert.match(status, /^gitea_server first failed .* ago: .*\n( {2}\| .*\n)* {2}\| .*Received SIGTERM/m)
       await ci('skep logs server')
     })
 

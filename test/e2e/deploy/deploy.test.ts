@@ -53,7 +53,7 @@ test('skep deploy on the simulated engine', async (t) => {
       const run = (...args: readonly string[]) =>
         skep({ skepd }, ['deploy', 'shop', '-c', file, ...args], { DOCKER_CONFIG: folder })
       for (const { stdout, stderr } of [await run('--dry-run', '--format', 'json'), await run()]) {
-        assert.match(stdout, /Env\[HTTP_PROXY\]/, stderr)
+        assert.match(stdout, /environment\[HTTP_PROXY\]/, stderr)
         assert.doesNotMatch(stdout + stderr, /secret/)
       }
       const { Spec } = (await skepd.request('GET', '/services/shop_web')).json() as { Spec: ServiceSpec }
@@ -420,7 +420,7 @@ secrets: { conf: { file: ./conf } }
   assert.equal(code, 0, stderr)
   assert.match(
     stdout,
-    /^~ {3}service {3}shop_web +Labels\[skep.container-name\]: \+ shop-web-1\n +Labels\[skep.volume-copies\]: \+ one$/m,
+    /^~ {3}service {3}shop_web +container_name: \+ shop-web-1\n +deploy.labels\[skep.volume-copies\]: \+ one$/m,
   )
   assert.equal(await tasks(), before)
   // The reverse also works: the docker CLI still recognizes the stack.

@@ -85,6 +85,34 @@ describe('what a deployment shows', { skip, concurrency: true }, () => {
       assert.deepEqual([first.code, second.code, back.code], [0, 2, 0])
     })
 
+  test('output fits 80 columns, and only logs and JSON keep longer lines', async (t) => {
+    const stack = 'customer-portal'
+    // The emulator is wider than the size that `skep` sees, so it shows a line that is too long as it is.
+    const run = async (web: object, command: string) =>
+      (await onTerminal(`stty cols 80; ${skepWith(stack, web)} ${command}`, 300)).text
+    const line = 'a long line of the log '.repeat(5).trim()
+    const first = { ...good, ports: ['8080:80'], labels: { ...good.labels, 'skep.sim.log': `${line}@20ms` } }
+    const second = {
+      ...first,
+      image: 'registry.example.org/customers/portal:2',
+      ports: ['8081:80'],
+      command: 'serve --listen 0.0.0.0:80 --workers 4 --log-level debug',
+      deploy: { replicas: 2, update_config: { monitor: '1s' } },
+    }
+    const texts = [await run(first, 'deploy')]
+    for (const command of ['deploy --dry-run', 'deploy', 'ps', 'history', 'audit', 'deploy --help'])
+      texts.push(await run(second, command))
+    texts.push(await run({ ...second, healthcheck: { test: 'true', interval: '1us' } }, 'deploy'))
+    const text = texts.join('').replace(/^Swarm:.*\n( .*\n)?/gm, '')
+    t.diagnostic(text)
+    assert.doesNotMatch(text, /^.{81}/m)
+    assert.doesNotMatch(text, /Spec|Replicated|\dZ/)
+    assert.match(text, /replicas: 1 -> 2/)
+    assert.match(text, /services\.web\.healthcheck\.interval:\s+cannot/)
+    assert.ok((await run(second, 'logs web')).includes(line))
+    assert.ok(JSON.parse(await run(second, 'history --format json')))
+  })
+
   test('a pipe gets plain lines, and so does --ansi never', async (t) => {
     const first = await onTerminal(`${skepWith('ci', good)} deploy 2>&1 | cat -v`, 300)
     const second = await onTerminal(`${skepWith('ci', bad)} deploy 2>&1 | cat -v`, 300)

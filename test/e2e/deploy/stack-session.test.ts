@@ -110,7 +110,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     assert.equal(code, 0, stderr)
     assert.match(
       stdout,
-      /^~ +service +shop_web +config shop_site has changed\n +Image: busybox:1 -> busybox:2$/m,
+      /^~ +service +shop_web +config shop_site has changed\n +image: busybox:1 -> busybox:2$/m,
     )
     assert.match(await docker.ok('service logs --raw shop_web'), /welcome/)
   })
@@ -190,7 +190,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     const before = await tasks('old')
     const { code, stdout, stderr } = await skep({ skepd }, ['deploy', 'old', '-c', file])
     assert.equal(code, 0, stderr)
-    assert.match(stdout, /^~ +service +old_web +Labels\[skep.container-name\]: \+ old-web-1$/m)
+    assert.match(stdout, /^~ +service +old_web +container_name: \+ old-web-1$/m)
     assert.equal(await tasks('old'), before)
   })
 })

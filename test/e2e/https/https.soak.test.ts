@@ -58,7 +58,7 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
     assert.equal(await bed.curl(host(2), ...redirect), `301 ${shop}/cart?a=1`)
     assert.match(
       succeeded(await bed.skep('http', 'ls')),
-      /^https:\/\/shop\.test +shop_web +2 +valid until \d{4}-/m,
+      /^https:\/\/shop\.test +shop_web +2 +valid, expires in \d+ /m,
     )
   })
 

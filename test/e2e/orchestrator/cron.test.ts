@@ -47,10 +47,10 @@ test(
     const deployed = await run(`deploy -c ${file} shop`)
     assert.equal(deployed.code, 4, deployed.stderr)
     assert.match(deployed.stderr, /^! service shop_fails is failing: run 1 did not succeed/m)
-    assert.match(deployed.stdout, /^shop_fails +scheduled +next run \d+-02-29T00:00:00Z$/m)
+    assert.match(deployed.stdout, /^shop_fails +scheduled +next run in .+$/m)
     const status = await run('status')
     assert.equal(status.code, 1)
-    assert.match(status.stdout, /^shop_hangs +0 0 29 2 \* \(UTC\) +\d+-02-29T00:00:00Z +timed-out \S+$/m)
+    assert.match(status.stdout, /^shop_hangs +0 0 29 2 \* \(UTC\) +in .+ +timed-out .+ ago$/m)
     await skepd.request('GET', '/skep/v1/status')
   },
 )

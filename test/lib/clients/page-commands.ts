@@ -54,7 +54,8 @@ const variable: readonly (readonly [RegExp, string])[] = [
   [/\b[0-9a-z]{25}\b/g, 'ID'],
   // One short ID in fifty has no digit.
   [/\b(?=[a-z]*\d)[0-9a-z]{12}\b|^[a-z]{12}(?=  )/gm, 'ID'],
-  [/\b(\d+|About an?|Less than a) (second|minute)s? ago/g, 'TIME ago'],
+  [/\b(\d+|About an?|Less than a) (second|minute)s? ago/gi, 'TIME ago'],
+  [/\bin (\d+|about an?|less than a) (second|minute|hour|day|week|month|year)s?\b/g, 'in TIME'],
   [/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME'],
   [/\b\d+(\.\d+)? (ms|s|[KMG]iB)\b/g, 'N $2'],
   [/\b\d+(\.\d+){3}\b/g, 'ADDRESS'],

@@ -100,15 +100,15 @@ test('a service gets the platform from its Compose file, or else the platforms o
 test('a plan shows digests only if the tag is unchanged', () => {
   const text = (after: string) =>
     changeTexts([{ path: 'TaskTemplate.ContainerSpec.Image', before: `app:1@${a}`, after }]).join()
-  assert.equal(text(`app:2@${b}`), 'Image: app:1 -> app:2')
-  assert.equal(text(`app:1@${b}`), 'Image: app:1@sha256:aaaaaaaaaaaa -> app:1@sha256:bbbbbbbbbbbb')
+  assert.equal(text(`app:2@${b}`), 'image: app:1 -> app:2')
+  assert.equal(text(`app:1@${b}`), 'image: app:1@sha256:aaaaaaaaaaaa -> app:1@sha256:bbbbbbbbbbbb')
 })
 
 test('a plan shows platforms as a Compose file names them', () => {
   const after = [{ Architecture: 'amd64', OS: 'linux' }, { OS: 'linux' }]
   assert.equal(
     changeTexts([{ path: 'TaskTemplate.Placement.Platforms', after }]).join(),
-    'Placement.Platforms: + linux/amd64, linux/any',
+    'platform: + linux/amd64, linux/any',
   )
 })
 

@@ -332,8 +332,8 @@ test('a plan has a line for each object and each change', () => {
   })
   assert.deepEqual(text.split('\n'), [
     '=   network   shop_back',
-    '~   service   shop_web    Mode.Replicated.Replicas: 1 -> 2',
-    '                          Labels[a]: + b',
+    '~   service   shop_web    replicas: 1 -> 2',
+    '                          deploy.labels[a]: + b',
     '-   service   shop_old    not removed: use --prune',
     '! shop_web fits on no node:',
     '    one: is drained; is full',
@@ -370,7 +370,7 @@ test("a plan and a history show files and volumes by the user's own names and pa
   }
   assert.deepEqual(planText(plan, new Map([['shop_nginx.conf-69dd2b', './nginx.conf']])).split(/\n +/), [
     '~   service   shop_web   config shop_site has changed',
-    'Mounts: + /html',
+    'volumes: + /html',
     './nginx.conf has changed',
     'secret key1 is removed',
     'secret key2 is added',
@@ -395,34 +395,37 @@ test('a note is shown only if its service is new, or gets other mounts or constr
 
 test('values read as in a Compose file, and images by their releases', () => {
   const text = (path: string, before: unknown, after: unknown, more = {}) =>
-    changeTexts([{ path: `TaskTemplate.${path}`, before, after, ...more }])[0]
+    changeTexts([{ path, before, after, ...more }])[0]
   const port = { PublishedPort: 53, TargetPort: 53, Protocol: 'tcp', PublishMode: 'ingress' }
   const mounts = ['a', 'b'].map((name) => ({ Source: name.repeat(40), Target: `/${name}` }))
   const image = (message?: string) =>
-    text('ContainerSpec.Image', 'app@sha256:a', 'app@sha256:b', {
+    text('TaskTemplate.ContainerSpec.Image', 'app@sha256:a', 'app@sha256:b', {
       beforeRelease: { number: 3, message: 'Add a cart' },
       afterRelease: { message },
     })
   assert.deepEqual(
     [
-      text('Ports', [port], [{ ...port, Protocol: 'udp', PublishMode: 'host' }]),
-      text('Mounts', mounts, [...mounts, { Source: 'c', Target: '/c', ReadOnly: true }]),
-      text('Networks', undefined, [{ Target: 'back', Aliases: ['db'] }]),
-      text('Delay', 5e9, 6e10),
-      text('MemoryBytes', 2 ** 29, undefined),
-      text('Ulimits', undefined, [{ Name: 'nofile', Soft: 9 }]),
+      text('EndpointSpec.Ports', [port], [{ ...port, Protocol: 'udp', PublishMode: 'host' }]),
+      text('TaskTemplate.ContainerSpec.Mounts', mounts, [
+        ...mounts,
+        { Source: 'c', Target: '/c', ReadOnly: true },
+      ]),
+      text('TaskTemplate.Networks', undefined, [{ Target: 'back', Aliases: ['db'] }]),
+      text('UpdateConfig.Delay', 5e9, 6e10),
+      text('TaskTemplate.Resources.Limits.MemoryBytes', 2 ** 29, undefined),
+      text('TaskTemplate.ContainerSpec.Ulimits', undefined, [{ Name: 'nofile', Soft: 9 }]),
       image('Fix the cart'),
       image('Add a cart'),
     ],
     [
-      'Ports: 53:53 -> 53:53/udp in mode host',
-      'Mounts: … -> c:/c:ro, …',
-      'Networks: + back as db',
-      'Delay: 5s -> 1m0s',
-      'MemoryBytes: - 512 MiB',
-      'Ulimits: + Name=nofile Soft=9',
-      'Image: app (Add a cart) -> app (Fix the cart)',
-      'Image: app (deployment 3) -> app (new)',
+      'ports: 53:53 -> 53:53/udp in mode host',
+      'volumes: … -> c:/c:ro, …',
+      'networks: + back as db',
+      'update_config.delay: 5s -> 1m0s',
+      'resources.limits.memory: - 512 MiB',
+      'ulimits: + nofile=9:0',
+      'image: app (Add a cart) -> app (Fix the cart)',
+      'image: app (deployment 3) -> app (new)',
     ],
   )
 })

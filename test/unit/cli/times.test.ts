@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { timeOrDay } from '../../../src/cli/times.js'
+import { formatAge, formatRelativeTime, timeOrDay } from '../../../src/cli/times.js'
 
 test('an age counts back from now, and a time or a day stays', () => {
   const nowMs = Date.parse('2027-01-08T09:00:00Z')
@@ -11,4 +11,24 @@ test('an age counts back from now, and a time or a day stays', () => {
 test('any other text is refused, so that an unset variable never chooses a backup', () => {
   for (const text of ['', 'yesterday', '-1h', '2027-13-01', '999999999d'])
     assert.throws(() => timeOrDay(text), /must be like 24h/, text)
+})
+
+test("a table's times have Docker's words and thresholds", () => {
+  const time = '2027-01-07T12:00:00Z'
+  const after = (seconds: number) => Date.parse(time) + seconds * 1000
+  assert.deepEqual(
+    [-5, 59, 60, 120, 5399, 5400, 48 * 3600, 14 * 86_400].map((seconds) => formatAge(time, after(seconds))),
+    [
+      'Less than a second',
+      '59 seconds',
+      'About a minute',
+      '2 minutes',
+      'About an hour',
+      '2 hours',
+      '2 days',
+      '2 weeks',
+    ].map((age) => `${age} ago`),
+  )
+  assert.equal(formatRelativeTime(time, after(-3600)), 'in about an hour')
+  assert.equal(formatAge(undefined), '-')
 })

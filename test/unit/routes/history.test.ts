@@ -95,28 +95,31 @@ test('differences name the field, and hide the values of environment variables',
 
 test('the text of the history has one line for each change', () => {
   const changes = [
-    { path: 'Image', before: 'a', after: 'b' },
+    { path: 'TaskTemplate.ContainerSpec.Image', before: 'a', after: 'b' },
     { path: 'Labels[x]', after: 'y' },
-    { path: 'Args', before: ['a'] },
+    { path: 'TaskTemplate.ContainerSpec.Args', before: ['a'] },
   ]
-  const text = historyText({
-    revisions: [
-      { revision: 2, current: true, setAt: '2026-01-01T00:00:01Z', cause: 'update', changes, spec: {} },
-      {
-        revision: 1,
-        current: false,
-        setAt: '2026-01-01T00:00:00Z',
-        cause: 'create',
-        changes: null,
-        spec: {},
-      },
-    ],
-  })
+  const text = historyText(
+    {
+      revisions: [
+        { revision: 2, current: true, setAt: '2026-01-01T00:00:01Z', cause: 'update', changes, spec: {} },
+        {
+          revision: 1,
+          current: false,
+          setAt: '2026-01-01T00:00:00Z',
+          cause: 'create',
+          changes: null,
+          spec: {},
+        },
+      ],
+    },
+    Date.parse('2026-01-01T00:05:30Z'),
+  )
   assert.deepEqual(text.split('\n'), [
-    'REVISION   SINCE                  CAUSE    CHANGES',
-    '2 (now)    2026-01-01T00:00:01Z   update   Image: a -> b',
-    '                                           Labels[x]: + y',
-    '                                           Args: - a',
-    '1          2026-01-01T00:00:00Z   create',
+    'REVISION   SINCE           CAUSE    CHANGES',
+    '2 (now)    5 minutes ago   update   image: a -> b',
+    '                                    deploy.labels[x]: + y',
+    '                                    command: - a',
+    '1          5 minutes ago   create',
   ])
 })

@@ -56,7 +56,10 @@ test('a list for deletion gives the last good backup of each copy', async (t) =>
     'last good backup 2027-01-01T00:00:00Z',
   ]
   const plan = await app.inject({ method: 'POST', url: '/skep/v1/stacks/shop/remove/plan?volumes=true' })
-  assert.deepEqual(plan.json<{ volumes: StackVolume[] }>().volumes.map(describeLastBackup), expected)
+  assert.deepEqual(
+    plan.json<{ volumes: StackVolume[] }>().volumes.map((volume) => describeLastBackup(volume)),
+    expected,
+  )
   const lines = deletionText((await app.inject('/skep/v1/volumes')).json<NodeVolumeList>()).split('\n')
   assert.deepEqual(
     lines.slice(1).map((line) => /(last good|no) backup.*/.exec(line)?.[0]),

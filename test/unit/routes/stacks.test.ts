@@ -100,7 +100,7 @@ test('a plan names two builds of one tag by their messages', async (t) => {
   const build = (digit: string) => stack({ Image: `app:1@sha256:${digit.repeat(64)}` })
   await post(context, '?message=first', build('a'))
   const { json } = await post(context, '/plan?message=second', build('b'))
-  assert.match(planText(json as DeployPlan), /Image: app:1 \(first\) -> app:1 \(second\)$/m)
+  assert.match(planText(json as DeployPlan), /image: app:1 \(first\) -> app:1 \(second\)$/m)
 })
 
 test('the files of the last removed stacks stay until the next deployment, for their own users', async (t) => {

@@ -143,7 +143,7 @@ test('an acknowledged problem stays visible, and an unknown one is refused', asy
   assert.deepEqual([state.converged, state.problems], [true, []])
   assert.match(
     statusText(state, false),
-    /^2 acknowledged · [^]*^ACKNOWLEDGED +PROBLEM\n\S+ +node b is down\n/m,
+    /^2 acknowledged · [^]*^ACKNOWLEDGED +PROBLEM\n.+ ago +node b is down\n/m,
   )
 })
 
@@ -243,12 +243,13 @@ test('the status text shows the last change below the reason', () => {
       ],
     },
     false,
+    Date.parse('2026-12-01T10:05:00Z'),
   )
   assert.deepEqual(text.split('\n'), [
     '0 of 1 services healthy · 1 failing',
     '',
     'SERVICE   STATE     RUNNING   REASON, AND THE LAST CHANGE',
     'web       failing   1 of 3    web.1 failed on a: exit code 1',
-    '                              updated 2026-12-01T10:00:00Z, revision 12: Image: app:1 -> app:2 and 1 more',
+    '                              updated 5 minutes ago, revision 12: image: app:1 -> app:2 and 1 more',
   ])
 })

@@ -4,7 +4,7 @@ import { swarmJobId } from '../../../model/backups/backups.js'
 import { byteText } from '../../../model/text/units.js'
 import type { BackupList, BackupState } from '../../../routes/schema/backups.js'
 import { call } from '../../../routes/call.js'
-import { timeText } from '../../../cli/times.js'
+import { formatAge } from '../../../cli/times.js'
 import { formatOption, hostOption, printAs } from '../../../cli/flags.js'
 import { table } from '../../../cli/table.js'
 import { readWithRetries } from '../../../cli/volume/move.js'
@@ -106,6 +106,7 @@ backupCommand
       const found = await call(client, 'GET /skep/v1/backups/snapshots', { query: { volume: data, replica } })
       snapshots.push(...found.snapshots.map((snapshot) => ({ ...snapshot, data })))
     }
+    // The times are exact, because users choose a snapshot with `--at TIME`.
     const rows = snapshots.map(({ time, sizeBytes, repository, id, data }) => [
       time,
       byteText(sizeBytes),
@@ -191,7 +192,7 @@ function stateTable(backups: readonly BackupState[]): readonly string[] {
       .map((name) => (backup.leftOut?.includes(name) ? `${name} (not saved)` : name))
       .join(', ') || '-',
     backup.hostname || '-',
-    backup.lastSuccessAt ? timeText(backup.lastSuccessAt) : 'never',
+    backup.lastSuccessAt ? formatAge(backup.lastSuccessAt) : 'never',
     backup.sizeBytes === undefined ? '-' : byteText(backup.sizeBytes),
     backup.stoppedMs === undefined ? '-' : `${(backup.stoppedMs / 1000).toFixed(1)} s`,
     statusText(backup),

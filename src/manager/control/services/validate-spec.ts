@@ -1,6 +1,6 @@
 import { checkDiscovery } from '../../../model/services/discovery.js'
 import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
-import { badSpec } from '../../../model/errors.js'
+import { badSpec, badField } from '../../../model/errors.js'
 import { checkServiceOrNetworkName } from '../../../model/validation/names.js'
 import { mountAt } from '../../../model/volumes/service-data.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -94,31 +94,51 @@ function validateMode({ Mode: mode }: ServiceSpec): void {
 }
 
 function validateUpdateConfig(kind: 'update' | 'rollback', config: UpdateConfig | undefined): void {
-  if ((config?.Delay ?? 0) < 0) throw badSpec(`TaskSpec: ${kind}-delay cannot be negative`)
-  if ((config?.Monitor ?? 0) < 0) throw badSpec(`TaskSpec: ${kind}-monitor cannot be negative`)
+  const field = kind === 'update' ? 'UpdateConfig' : 'RollbackConfig'
+  if ((config?.Delay ?? 0) < 0)
+    throw badField(`${field}.Delay`, 'TaskSpec', `${kind}-delay cannot be negative`)
+  if ((config?.Monitor ?? 0) < 0)
+    throw badField(`${field}.Monitor`, 'TaskSpec', `${kind}-monitor cannot be negative`)
   const ratio = config?.MaxFailureRatio ?? 0
   if (ratio < 0 || ratio > 1) {
-    throw badSpec(`TaskSpec: ${kind}-maxfailureratio cannot be less than 0 or bigger than 1`)
+    throw badField(
+      `${field}.MaxFailureRatio`,
+      'TaskSpec',
+      `${kind}-maxfailureratio cannot be less than 0 or bigger than 1`,
+    )
   }
 }
 
 function validateEndpointSpec({ EndpointSpec: endpoint }: ServiceSpec): void {
   const seen = new Set<string>()
   if (Buffer.byteLength(JSON.stringify(endpoint ?? {})) > maxEndpointBytes) {
-    throw badSpec(`EndpointSpec: ${endpoint?.Ports?.length ?? 0} ports are too many for one service`)
+    throw badField(
+      'EndpointSpec.Ports',
+      'EndpointSpec',
+      `${endpoint?.Ports?.length ?? 0} ports are too many for one service`,
+    )
   }
   for (const port of endpoint?.Ports ?? []) {
     // The routing mesh balances over a virtual IP, which `dnsrr` services do not have.
     if (endpoint?.Mode === 'dnsrr' && port.PublishMode === 'ingress') {
-      throw badSpec("EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
+      throw badField(
+        'EndpointSpec.Ports',
+        'EndpointSpec',
+        "port published with ingress mode can't be used with dnsrr mode",
+      )
     }
     for (const number of [port.TargetPort ?? 0, port.PublishedPort ?? 0]) {
       if (number > lastPort)
-        throw badSpec(`EndpointSpec: invalid port ${number}: the last one is ${lastPort}`)
+        throw badField(
+          'EndpointSpec.Ports',
+          'EndpointSpec',
+          `invalid port ${number}: the last one is ${lastPort}`,
+        )
     }
     if ((port.PublishedPort ?? 0) === 0) continue
     const key = `${port.PublishedPort}/${port.Protocol}`
-    if (seen.has(key)) throw badSpec('EndpointSpec: duplicate published ports provided')
+    if (seen.has(key))
+      throw badField('EndpointSpec.Ports', 'EndpointSpec', 'duplicate published ports provided')
     seen.add(key)
   }
 }

@@ -1,5 +1,5 @@
 import { nanosPerMs } from '../../../model/text/duration.js'
-import { badSpec, clusterError, errorText } from '../../../model/errors.js'
+import { badField, badSpec, clusterError, errorText } from '../../../model/errors.js'
 import { parseImageReference } from '../../../model/images/image-reference.js'
 import { parseConstraint } from '../../../model/placement/parse-constraint.js'
 import type { ContainerSpec, HealthConfig, Resources, TaskSpec } from '../../../model/spec/index.js'
@@ -49,8 +49,10 @@ function validateResources(resources: Resources | undefined): void {
 }
 
 function validateRestartPolicy({ RestartPolicy: policy }: TaskSpec): void {
-  if ((policy?.Delay ?? 0) < 0) throw badSpec('TaskSpec: restart-delay cannot be negative')
-  if ((policy?.Window ?? 0) < 0) throw badSpec('TaskSpec: restart-window cannot be negative')
+  if ((policy?.Delay ?? 0) < 0)
+    throw badField('TaskTemplate.RestartPolicy.Delay', 'TaskSpec', 'restart-delay cannot be negative')
+  if ((policy?.Window ?? 0) < 0)
+    throw badField('TaskTemplate.RestartPolicy.Window', 'TaskSpec', 'restart-window cannot be negative')
 }
 
 /** Formats a number like Go's `%g`: `1e-09`, `0.0005`. */
@@ -80,34 +82,50 @@ function expand(spec: ContainerSpec): ContainerSpec {
   }
 }
 
+const imageField = 'TaskTemplate.ContainerSpec.Image'
+const mountsField = 'TaskTemplate.ContainerSpec.Mounts'
+
 function validateImage(image: string): void {
-  if (image === '') throw badSpec('ContainerSpec: image reference must be provided')
+  if (image === '') throw badField(imageField, 'ContainerSpec', 'image reference must be provided')
   if (parseImageReference(image) === undefined) {
-    throw badSpec(`ContainerSpec: ${JSON.stringify(image)} is not a valid repository/tag`)
+    throw badField(imageField, 'ContainerSpec', `${JSON.stringify(image)} is not a valid repository/tag`)
   }
 }
 
 function validateMounts({ Mounts: mounts = [] }: ContainerSpec): void {
   const seen = new Set<string>()
   for (const { Target: target = '' } of mounts) {
-    if (seen.has(target)) throw badSpec(`ContainerSpec: duplicate mount point: ${target}`)
+    if (seen.has(target)) throw badField(mountsField, 'ContainerSpec', `duplicate mount point: ${target}`)
     seen.add(target)
   }
   for (const { Type, Source, Target, VolumeOptions } of mounts) {
     if (Type !== 'cluster') continue
     if (!Source)
-      throw badSpec(`ContainerSpec: cluster mount ${Target} needs a source, such as pgdata or group:logs`)
+      throw badField(
+        mountsField,
+        'ContainerSpec',
+        `cluster mount ${Target} needs a source, such as pgdata or group:logs`,
+      )
     if (VolumeOptions?.Subpath)
-      throw badSpec(`ContainerSpec: cluster mount ${Target} cannot have a subpath: mount the whole volume`)
+      throw badField(
+        mountsField,
+        'ContainerSpec',
+        `cluster mount ${Target} cannot have a subpath: mount the whole volume`,
+      )
   }
+}
+
+function badHealthCheck(name: keyof HealthConfig, text: string): Error {
+  const details = { field: `TaskTemplate.ContainerSpec.Healthcheck.${name}`, text }
+  return clusterError('InvalidArgument', `ContainerSpec: ${name} in HealthConfig ${text}`, { details })
 }
 
 function validateHealthCheck(check: HealthConfig): void {
   for (const name of ['Interval', 'Timeout', 'StartPeriod', 'StartInterval'] as const) {
     const nanos = check[name] ?? 0
     if (nanos !== 0 && nanos < nanosPerMs) {
-      throw badSpec(`ContainerSpec: ${name} in HealthConfig cannot be less than 1ms`)
+      throw badHealthCheck(name, 'cannot be less than 1ms')
     }
   }
-  if ((check.Retries ?? 0) < 0) throw badSpec('ContainerSpec: Retries in HealthConfig cannot be negative')
+  if ((check.Retries ?? 0) < 0) throw badHealthCheck('Retries', 'cannot be negative')
 }

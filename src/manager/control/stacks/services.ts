@@ -113,7 +113,7 @@ function naming<T>(name: string, action: () => T): T {
     return action()
   } catch (error) {
     if (!(error instanceof SwarmError) || error.details.name !== undefined) throw error
-    const details = { ...error.details, kind: 'service', name, text: error.message }
+    const details = { text: error.message, ...error.details, kind: 'service', name }
     throw new SwarmError(error.code, `service ${name}: ${error.message}`, { cause: error, details })
   }
 }

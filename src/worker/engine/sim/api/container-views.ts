@@ -3,6 +3,7 @@ import { defaultRetries, type ContainerCreateBody } from '../../types.js'
 import type { SimulatedPort, SimContainer } from '../container.js'
 import type { SimWorld } from '../world.js'
 import { describeEndpoints } from './endpoint-views.js'
+import { formatHumanDuration } from '../../../../model/text/duration.js'
 
 /** Renders simulated containers in the JSON formats of Docker's API. */
 
@@ -12,12 +13,12 @@ export function containerStatus(container: SimContainer, nowMs: number): string 
     case 'removed':
       return 'Created'
     case 'running': {
-      const up = `Up ${humanDuration(nowMs - (container.startedAtMs ?? nowMs))}`
+      const up = `Up ${formatHumanDuration(nowMs - (container.startedAtMs ?? nowMs))}`
       if (container.health === 'none') return up
       return `${up} (${container.health === 'starting' ? 'health: starting' : container.health})`
     }
     case 'exited':
-      return `Exited (${container.exitCode}) ${humanDuration(nowMs - (container.finishedAtMs ?? nowMs))} ago`
+      return `Exited (${container.exitCode}) ${formatHumanDuration(nowMs - (container.finishedAtMs ?? nowMs))} ago`
     default:
       return container.state satisfies never
   }
@@ -163,25 +164,4 @@ export function containerInspect(world: SimWorld, container: SimContainer): obje
       Networks: describeEndpoints(world, container, body),
     },
   }
-}
-
-/**
- * Formats a duration as `docker ps` does, such as `About a minute`.
- * Behaviour: docker/go-units duration.go.
- */
-function humanDuration(ms: number): string {
-  const seconds = Math.floor(ms / 1000)
-  if (seconds < 1) return 'Less than a second'
-  if (seconds === 1) return '1 second'
-  if (seconds < 60) return `${seconds} seconds`
-  const minutes = Math.floor(seconds / 60)
-  if (minutes === 1) return 'About a minute'
-  if (minutes < 60) return `${minutes} minutes`
-  const hours = Math.round(minutes / 60)
-  if (hours === 1) return 'About an hour'
-  if (hours < 48) return `${hours} hours`
-  if (hours < 24 * 7 * 2) return `${Math.floor(hours / 24)} days`
-  if (hours < 24 * 30 * 2) return `${Math.floor(hours / 24 / 7)} weeks`
-  if (hours < 24 * 365 * 2) return `${Math.floor(hours / 24 / 30)} months`
-  return `${Math.floor(hours / 24 / 365)} years`
 }
