@@ -29,7 +29,7 @@ export async function measureBackups(
     const plain = await secondsOf(async () => {
       for (const line of ['init', `backup ${path}`]) await lab.restic('plain', line)
     })
-    await lab.run(`rm -r ${lab.bucket.folder}/backups/plain; sync`)
+    await lab.run(`rm -r ${lab.bucket.directory}/backups/plain; sync`)
     const backUp = async (mode: string) => {
       await lab.run(
         `docker service update -d --label-add skep.backup=@yearly --label-add skep.backup.mode=${mode} db`,

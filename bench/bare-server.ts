@@ -1,5 +1,5 @@
 // A minimal server on the same libraries as skepd: HTTP on a UNIX socket, and one disk write for each new object.
-// Usage: `bare-server.js --host unix://SOCKET --data-root FOLDER`.
+// Usage: `bare-server.js --host unix://SOCKET --data-root DIRECTORY`.
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -6,7 +6,7 @@ import { SiteBed, succeeded } from '../test/lib/labs/site-bed.js'
 import { newImportedRoot, newServerPem } from '../test/lib/fakes/certificates.js'
 import { eventually } from '../test/lib/eventually.js'
 import { unpackDebs } from '../test/lib/images/packages.js'
-import { removeFolder } from '../test/lib/hosts/remove-folder.js'
+import { removeDirectory } from '../test/lib/hosts/remove-directory.js'
 import { above, quantile, type Row } from './lib/table.js'
 
 /** Many short rounds, because the speed of a shared machine changes within seconds. */
@@ -69,12 +69,12 @@ export async function measureHttps(onRow: (row: Row) => void): Promise<void> {
     )
   } finally {
     await bed.stop()
-    removeFolder(scratch)
+    removeDirectory(scratch)
   }
 }
 
 /** Starts a Traefik with default settings, whose file lists the tasks' addresses, as its provider for swarms would. */
-async function addManualProxy(bed: SiteBed, folder: string): Promise<void> {
+async function addManualProxy(bed: SiteBed, directory: string): Promise<void> {
   const { text } = await bed.swarm.skepd(bed.via).request('GET', '/tasks?filters={"service":["web"]}')
   const tasks = JSON.parse(text) as readonly TaskResponse[]
   const attachments = tasks.flatMap(({ NetworksAttachments = [] }) => NetworksAttachments.slice(0, 1))
@@ -87,7 +87,7 @@ async function addManualProxy(bed: SiteBed, folder: string): Promise<void> {
     http: { routers, services: { web: { loadBalancer: { servers } } } },
     tls: { certificates: [{ certFile: pem, keyFile: pem }] },
   }
-  const Source = join(folder, 'routes.yml')
+  const Source = join(directory, 'routes.yml')
   writeFileSync(Source, JSON.stringify(config, undefined, 1))
   await bed.createProxy(
     {

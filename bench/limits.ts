@@ -28,12 +28,12 @@ export async function measureLimits(env: Env, onRow: (row: Row) => void): Promis
 }
 
 async function measureApi(env: Env, onRow: (row: Row) => void): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
-  const host = `unix://${join(folder, 'bare.sock')}`
+  const host = `unix://${join(directory, 'bare.sock')}`
   const target = new Target('bare server', host)
   try {
-    const command = [process.execPath, bareServer, '--host', host, '--data-root', join(folder, 'data')]
+    const command = [process.execPath, bareServer, '--host', host, '--data-root', join(directory, 'data')]
     await startDaemon(target, command, children)
     const calls = measures(() => env.monotonicMs()).filter(
       ({ name }) => name.startsWith('service create') || name.endsWith(' 10 services'),
@@ -45,7 +45,7 @@ async function measureApi(env: Env, onRow: (row: Row) => void): Promise<void> {
   } finally {
     target.close()
     await killAll(children)
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }
 

@@ -13,12 +13,12 @@ const tasksPerService = 10_000
 
 /** Measures the time until skepd responds after its start. It uses CPU time, which other programs hardly affect. */
 export async function measureStart(onRow: (row: Row) => void): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
   const start = async (name: string) => {
-    const socket = join(folder, 'skepd.sock')
+    const socket = join(directory, 'skepd.sock')
     const target = new Target('skepd', `unix://${socket}`)
-    const flags = `--host unix://${socket} --data-root ${join(folder, name)} --engine simulated`
+    const flags = `--host unix://${socket} --data-root ${join(directory, name)} --engine simulated`
     return { target, child: await startSkepd(target, flags, children) }
   }
   const medianStartMs = async (
@@ -49,7 +49,7 @@ export async function measureStart(onRow: (row: Row) => void): Promise<void> {
     onRow(below(3000, `start with ${tasks} tasks until it lists services`, 'ms CPU', fullMs))
   } finally {
     await killAll(children)
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }
 

@@ -5,13 +5,13 @@ import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 
 /**
- * @param {string} folder the output folder, which is created. skepd serves it at /ui.
+ * @param {string} directory the output directory, which is created. skepd serves it at /ui.
  * @returns {Promise<readonly string[]>} the files that are in the bundle
  */
-export async function bundleDashboard(folder) {
+export async function bundleDashboard(directory) {
   const { outputFiles, metafile } = await build({
     entryPoints: ['dashboard/src/main.tsx', 'dashboard/src/style.css'],
-    outdir: folder,
+    outdir: directory,
     write: false,
     metafile: true,
     bundle: true,
@@ -28,9 +28,9 @@ export async function bundleDashboard(folder) {
     publicPath: '/ui/assets',
     logLevel: 'warning',
   })
-  mkdirSync(folder, { recursive: true })
+  mkdirSync(directory, { recursive: true })
   for (const { path, contents } of outputFiles)
-    writeFileSync(`${folder}/${basename(path)}.gz`, gzipSync(contents, { level: 9 }))
+    writeFileSync(`${directory}/${basename(path)}.gz`, gzipSync(contents, { level: 9 }))
   const isFrom = (source, path, { entryPoint, inputs }) =>
     entryPoint === source || (path.endsWith('.svg') && source in inputs)
   const nameOf = (source) =>
@@ -38,6 +38,6 @@ export async function bundleDashboard(folder) {
   const html = readFileSync('dashboard/index.html', 'utf8').replaceAll(/(?<=\/ui\/assets\/)[^"]+/g, (file) =>
     nameOf(`dashboard/src/${file}`),
   )
-  writeFileSync(`${folder}/index.html`, html)
+  writeFileSync(`${directory}/index.html`, html)
   return Object.keys(metafile.inputs)
 }

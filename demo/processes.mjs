@@ -5,23 +5,23 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { projectFolder } from './swarm.mjs'
+import { projectDirectory } from './swarm.mjs'
 
-const folder = mkdtempSync(join(tmpdir(), 'skep-demo-'))
+const directory = mkdtempSync(join(tmpdir(), 'skep-demo-'))
 const children = []
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(0))
 process.on('exit', () => {
   for (const child of children) child.kill('SIGKILL')
-  rmSync(folder, { recursive: true, force: true, maxRetries: 10 })
+  rmSync(directory, { recursive: true, force: true, maxRetries: 10 })
 })
 
 /** @param {'pipe' | 'inherit'} output `ended` has the text of a pipe. */
 function run(program, args, output, variables) {
   const child = spawn(process.execPath, [`dist/bin/${program}.js`, ...args], {
-    cwd: projectFolder,
+    cwd: projectDirectory,
     // The user's Docker contexts and logins play no part.
-    env: { PATH: process.env.PATH, TERM: process.env.TERM, HOME: folder, TMPDIR: folder, ...variables },
+    env: { PATH: process.env.PATH, TERM: process.env.TERM, HOME: directory, TMPDIR: directory, ...variables },
     stdio: ['ignore', output, output],
   })
   children.push(child)
@@ -67,7 +67,7 @@ export class Manager {
     const flags = {
       hostname: this.name,
       host: `tcp://${this.api}`,
-      'data-root': join(folder, this.name),
+      'data-root': join(directory, this.name),
       engine: 'simulated',
       'sim-cpus': 4,
       'sim-memory': 8 * 2 ** 30,
@@ -89,6 +89,6 @@ export class Manager {
   /** Runs `skep` against this manager. @returns {Promise<{ code: number | null, text: string }>} */
   skep(args, output = 'inherit') {
     // Without GIT_DIR, each release of the shop would be named after Skep's last commit.
-    return run('skep', args, output, { GIT_DIR: folder, DOCKER_HOST: `tcp://${this.api}` }).ended
+    return run('skep', args, output, { GIT_DIR: directory, DOCKER_HOST: `tcp://${this.api}` }).ended
   }
 }

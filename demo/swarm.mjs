@@ -13,8 +13,8 @@ const pollMs = 200
 /** Only detects a hang. A busy machine may need minutes. */
 const patienceMs = 300_000
 
-export const projectFolder = fileURLToPath(new URL('..', import.meta.url))
-/** The arguments of `skep` that deploy the stack from `projectFolder`. */
+export const projectDirectory = fileURLToPath(new URL('..', import.meta.url))
+/** The arguments of `skep` that deploy the stack from `projectDirectory`. */
 export const deployShop = ['deploy', 'shop', '-c', 'demo/compose.yaml']
 
 /** Sends a GET, or a POST if there is a body. @returns the parsed answer. @throws {Error} unless it is a 2xx. */

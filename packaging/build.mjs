@@ -1,6 +1,6 @@
 // Builds the packages from dist/bin: `npm run package -- [OPTIONS] [deb|rpm|tar|cli|image...]`, by default all of them. The
-// target `folder` writes the installed files, for inspection or tests.
-//   --out DIR        the output folder (default build/packages)
+// target `directory` writes the installed files, for inspection or tests.
+//   --out DIR        the output directory (default build/packages)
 //   --version V      overrides the version in package.json
 //   --running-node   bundles the running Node.js instead of the one in node.json, and compresses less. Both speed up tests
 //   --require-signed fails if the Node.js in node.json cannot be checked against its signed checksums
@@ -16,7 +16,7 @@ import { npmPack } from './npm-pack.mjs'
 import { makeTree } from './tree.mjs'
 
 const packages = { deb: buildDeb, rpm: buildRpm, tar: buildTar, cli: buildCli, image: buildImage }
-const builders = { ...packages, folder: copyTree }
+const builders = { ...packages, directory: copyTree }
 /** The program that builds a package, arguments that test it, and what to do if the test fails. */
 const tools = {
   deb: { program: 'dpkg-shlibdeps', args: ['--version'], remedy: 'install dpkg-dev' },
@@ -53,17 +53,17 @@ const requireSigned = values['require-signed']
 if (requireSigned && values['running-node']) throw new Error('--require-signed cannot check --running-node')
 const runtime = values['running-node'] ? runningNode() : pinnedNode(arch, { requireSigned })
 const zstdLevel = values['running-node'] ? 1 : 9
-const folder = mkdtempSync(join(tmpdir(), 'skep-package-'))
+const directory = mkdtempSync(join(tmpdir(), 'skep-package-'))
 try {
-  const { tarball } = npmPack('.', folder)
-  const root = join(folder, 'root')
+  const { tarball } = npmPack('.', directory)
+  const root = join(directory, 'root')
   makeTree(root, { version, date, tarball, runtime })
   execFileSync('find', [root, '-exec', 'touch', '-h', '-d', `@${env.SOURCE_DATE_EPOCH}`, '{}', '+'])
   for (const name of chosen) {
     console.log(builders[name]({ root, out, version, architecture, zstdLevel }))
   }
 } finally {
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
 }
 
 /** Prints the reason if this machine cannot build the package. */
@@ -75,7 +75,7 @@ function canBuild(name) {
 }
 
 function copyTree({ root, out }) {
-  const path = join(out, 'folder')
+  const path = join(out, 'directory')
   cpSync(root, path, { recursive: true, verbatimSymlinks: true })
   return path
 }

@@ -16,7 +16,7 @@ export const architectures = {
 /**
  * @typedef {object} Release
  * @property {string} root the tree that is installed: `usr` and `etc`. Files beside it are temporary
- * @property {string} out absolute path of the folder for the packages
+ * @property {string} out absolute path of the directory for the packages
  * @property {string} version as in package.json
  * @property {{ debian: string, rpm: string }} architecture
  * @property {number} zstdLevel
@@ -58,7 +58,7 @@ ${ascii.replaceAll(/^/gm, '// ')}
   return path
 }
 
-/** A folder that works anywhere. @param {Release} release */
+/** A directory that works anywhere. @param {Release} release */
 export function buildTar({ root, out, version, architecture }) {
   const path = join(out, packageNames(version, architecture).tar)
   const name = basename(path, '.tar.gz')
@@ -108,14 +108,14 @@ export function buildDeb({ root, out, version, architecture, zstdLevel }) {
  * @returns {string} such as `libc6 (>= 2.34), libstdc++6 (>= 11)`
  */
 function libraryPackages(root) {
-  const folder = `${root}-libraries`
-  mkdirSync(join(folder, 'debian'), { recursive: true })
-  writeFileSync(join(folder, 'debian/control'), 'Source: skep\n\nPackage: skep\nArchitecture: any\n')
+  const directory = `${root}-libraries`
+  mkdirSync(join(directory, 'debian'), { recursive: true })
+  writeFileSync(join(directory, 'debian/control'), 'Source: skep\n\nPackage: skep\nArchitecture: any\n')
   const skep = join(root, 'usr/lib/skep')
   const addon = join(skep, 'node_modules/better-sqlite3/build/Release/better_sqlite3.node')
   // Ignore the warnings of dpkg-shlibdeps, which are about the addon's calls into Node.js.
   const output = execFileSync('dpkg-shlibdeps', ['-O', `-e${join(skep, 'bin/node')}`, `-e${addon}`], {
-    cwd: folder,
+    cwd: directory,
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'ignore'],
   })

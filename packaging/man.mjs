@@ -42,8 +42,8 @@ export function manPage({ name, section, summary, version, date, topics: [progra
 /** Compiles the declarations and imports them. The file must be inside the project to find its packages. */
 async function importDeclarations() {
   mkdirSync('dist', { recursive: true })
-  const folder = mkdtempSync(resolve('dist/man-'))
-  const outfile = `${folder}/declarations.js`
+  const directory = mkdtempSync(resolve('dist/man-'))
+  const outfile = `${directory}/declarations.js`
   const contents = ['cli/program', 'cli/help', 'daemon/options']
     .map((name) => `export * from './${name}.ts'`)
     .concat("export * as features from './features/index.ts'")
@@ -59,7 +59,7 @@ async function importDeclarations() {
     })
     return await import(pathToFileURL(outfile).href)
   } finally {
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   }
 }
 

@@ -8,13 +8,13 @@ import { join, resolve } from 'node:path'
 const official = { releasesUrl: 'https://nodejs.org/dist', keyFile: 'packaging/node-keys.asc' }
 
 /**
- * @param {string} folder has `bin/node` and `include`, which the addon is compiled with
+ * @param {string} directory has `bin/node` and `include`, which the addon is compiled with
  * @param {{ version: string, arch: string, releaseKeys: string[] }} release with the fingerprints that may sign it
  * @param {typeof official} sources need no trust, because only the fingerprints count
  * @returns {string | undefined} why this machine cannot make the check, or undefined if it has passed
  * @throws {Error} if the signature, the checksum or a file is wrong
  */
-export function checkRelease(folder, { version, arch, releaseKeys }, { releasesUrl, keyFile } = official) {
+export function checkRelease(directory, { version, arch, releaseKeys }, { releasesUrl, keyFile } = official) {
   const missing = ['curl', 'gpg'].find((program) => spawnSync(program, ['--version']).status !== 0)
   if (missing !== undefined) return `${missing} is not installed`
   const name = `node-v${version}-linux-${arch}`
@@ -33,13 +33,13 @@ export function checkRelease(folder, { version, arch, releaseKeys }, { releasesU
     if (!readFileSync(join(cwd, 'SHASUMS256.txt'), 'utf8').split('\n').includes(line))
       throw new Error(`${archive} does not have its signed checksum`)
     execFileSync('tar', ['-xzf', archive, '--no-same-owner'], { cwd })
-    const headers = readdirSync(join(folder, 'include'), { recursive: true }).map((path) =>
+    const headers = readdirSync(join(directory, 'include'), { recursive: true }).map((path) =>
       join('include', path),
     )
-    for (const path of ['bin/node', ...headers].filter((one) => statSync(join(folder, one)).isFile())) {
+    for (const path of ['bin/node', ...headers].filter((one) => statSync(join(directory, one)).isFile())) {
       const signed = join(cwd, name, path)
-      if (!existsSync(signed) || sha256(signed) !== sha256(join(folder, path)))
-        throw new Error(`${join(folder, path)} differs from the signed release ${archive}`)
+      if (!existsSync(signed) || sha256(signed) !== sha256(join(directory, path)))
+        throw new Error(`${join(directory, path)} differs from the signed release ${archive}`)
     }
     return undefined
   } finally {

@@ -33,17 +33,17 @@ export function runningNode() {
  * @returns {Runtime}
  */
 export function pinnedNode(arch = process.arch, { requireSigned = false } = {}) {
-  const folder = downloaded('build', arch)
-  const obstacle = checkRelease(folder, { version, arch, releaseKeys })
+  const directory = downloaded('build', arch)
+  const obstacle = checkRelease(directory, { version, arch, releaseKeys })
   const unchecked = `Node.js ${version} is not checked against its signed checksums: ${obstacle}`
   if (obstacle !== undefined && requireSigned) throw new Error(unchecked)
   console.error(obstacle === undefined ? `Node.js ${version} matches its signed release.` : `! ${unchecked}`)
-  return withAddon(folder, arch)
+  return withAddon(directory, arch)
 }
 
 /**
  * Like `pinnedNode`, but relies on the checksum in `node.json` alone, so that tests need only the npm registry.
- * @param {string} cache the folder that keeps the download and the addon
+ * @param {string} cache the directory that keeps the download and the addon
  * @param {string} arch
  * @returns {Runtime}
  */
@@ -52,14 +52,14 @@ export function unverifiedNode(cache, arch = process.arch) {
 }
 
 /** @returns {Runtime} */
-function withAddon(folder, arch) {
+function withAddon(directory, arch) {
   const addonVersion = JSON.parse(readFileSync(`${addonPackage}/package.json`, 'utf8')).version
-  const addon = join(folder, `better-sqlite3-${addonVersion}`)
-  if (!existsSync(addon)) compileAddon(folder, addon, arch)
+  const addon = join(directory, `better-sqlite3-${addonVersion}`)
+  if (!existsSync(addon)) compileAddon(directory, addon, arch)
   return {
-    node: join(folder, 'bin/node'),
+    node: join(directory, 'bin/node'),
     addon: join(addon, addonFile),
-    licence: join(folder, 'LICENSE'),
+    licence: join(directory, 'LICENSE'),
   }
 }
 
@@ -67,13 +67,13 @@ function withAddon(folder, arch) {
  * Downloads Node.js from the npm registry, unless `parent` has it already.
  * @param {string} parent
  * @param {string} arch
- * @returns {string} its folder, which appears when it is complete.
+ * @returns {string} its directory, which appears when it is complete.
  */
 function downloaded(parent, arch) {
-  const folder = resolve(parent, `node-${version}-${arch}`)
-  if (existsSync(folder)) return folder
+  const directory = resolve(parent, `node-${version}-${arch}`)
+  if (existsSync(directory)) return directory
   const name = `node-linux-${arch}@${version}`
-  const part = `${folder}.part`
+  const part = `${directory}.part`
   rmSync(part, { recursive: true, force: true })
   mkdirSync(part, { recursive: true })
   const packed = npmPack(name, part)
@@ -81,18 +81,18 @@ function downloaded(parent, arch) {
     throw new Error(`${name} is not the one that packaging/node.json names`)
   execFileSync('tar', ['-xzf', packed.tarball, '-C', part, '--strip-components=1', '--no-same-owner'])
   rmSync(packed.tarball)
-  renameSync(part, folder)
-  return folder
+  renameSync(part, directory)
+  return directory
 }
 
 /**
  * Runs the addon's own install script for that Node.js.
- * @param {string} node folder with `bin` and `include`
- * @param {string} folder appears when it is complete
+ * @param {string} node directory with `bin` and `include`
+ * @param {string} directory appears when it is complete
  * @param {string} arch
  */
-function compileAddon(node, folder, arch) {
-  const part = `${folder}.part`
+function compileAddon(node, directory, arch) {
+  const part = `${directory}.part`
   rmSync(part, { recursive: true, force: true })
   cpSync(addonPackage, part, {
     recursive: true,
@@ -105,5 +105,5 @@ function compileAddon(node, folder, arch) {
     stdio: ['ignore', process.stderr, process.stderr],
     env: { ...env, npm_config_nodedir: node, npm_config_target: version, npm_config_arch: arch },
   })
-  renameSync(part, folder)
+  renameSync(part, directory)
 }

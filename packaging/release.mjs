@@ -1,7 +1,7 @@
 // The steps of a release: `node packaging/release.mjs [--build] [--draft] TAG`. It first checks the tag and the changelog.
 // Without options, it then checks the results of the long tests, which only the maintainer's machine has.
 //   --build  builds this architecture's packages into build/release
-//   --draft  creates a draft release on GitHub, with the packages of all architectures in that folder
+//   --draft  creates a draft release on GitHub, with the packages of all architectures in that directory
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { arch, exit } from 'node:process'
 import { parseArgs } from 'node:util'
 import { architectures, cliName, packageNames } from './formats.mjs'
 
-const folder = 'build/release'
+const directory = 'build/release'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -24,7 +24,7 @@ const notes = releaseNotes()
 if (!values.build && !values.draft) run('npm', ['run', '--silent', 'soak', '--', '--check'])
 // The download of `skep` suits all architectures, so only one of them builds it.
 const formats = ['deb', 'rpm', 'tar', ...(arch === 'x64' ? ['cli'] : [])]
-if (values.build) run('npm', ['run', 'package', '--', '--require-signed', '--out', folder, ...formats])
+if (values.build) run('npm', ['run', 'package', '--', '--require-signed', '--out', directory, ...formats])
 if (values.draft) createDraft()
 
 function checkTag() {
@@ -47,11 +47,11 @@ function createDraft() {
     ...Object.values(architectures).flatMap((one) => Object.values(packageNames(version, one))),
     cliName,
   ]
-  const missing = packages.filter((name) => !existsSync(join(folder, name)))
-  if (missing.length > 0) refuse(`${folder} lacks ${missing.join(', ')}`)
-  writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', packages, { cwd: folder }))
+  const missing = packages.filter((name) => !existsSync(join(directory, name)))
+  if (missing.length > 0) refuse(`${directory} lacks ${missing.join(', ')}`)
+  writeFileSync(join(directory, 'SHA256SUMS'), execFileSync('sha256sum', packages, { cwd: directory }))
   const flags = ['--draft', '--verify-tag', ...(version.includes('-') ? ['--prerelease'] : [])]
-  const files = [...packages, 'SHA256SUMS'].map((name) => join(folder, name))
+  const files = [...packages, 'SHA256SUMS'].map((name) => join(directory, name))
   run('gh', ['release', 'create', tag, ...flags, '--title', `Skep ${version}`, '--notes', notes, ...files])
 }
 

@@ -74,7 +74,7 @@ export function makeTree(root, { version, date, tarball, runtime }) {
   for (const [shell, path] of Object.entries(completions)) {
     write(join(share, path), execFileSync(programs.skep, ['completion', shell]))
   }
-  // Debian's zsh finds completions only in this folder.
+  // Debian's zsh finds completions only in this directory.
   link(join(share, 'zsh/vendor-completions/_skep'), join(share, completions.zsh))
 
   const pages = [
@@ -129,7 +129,7 @@ function addModules(target, { addon }) {
     // Copy only the files needed at runtime, because the addon's package is mostly SQLite's source.
     const isNeeded = (path) =>
       !/\.(map|d\.[cm]?ts)$|\/musl_\w+$/.test(path) &&
-      !['build', 'deps', 'src'].some((folder) => path === `node_modules/better-sqlite3/${folder}`)
+      !['build', 'deps', 'src'].some((directory) => path === `node_modules/better-sqlite3/${directory}`)
     cpSync(source, join(target, name), { recursive: true, filter: isNeeded })
   }
   const place = join(target, 'better-sqlite3/build/Release/better_sqlite3.node')

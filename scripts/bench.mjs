@@ -16,8 +16,8 @@ const args = process.argv.slice(2)
 
 await bundleChanged('dist')
 await compileChanged(out)
-const { cacheFolder } = await import(join(out, 'test/lib/runner/cache.js'))
-unpack(args.includes('--running-node') ? runningNode() : unverifiedNode(cacheFolder()))
+const { cacheDirectory } = await import(join(out, 'test/lib/runner/cache.js'))
+unpack(args.includes('--running-node') ? runningNode() : unverifiedNode(cacheDirectory()))
 // The compiled benchmarks look for the programs and for SQLite's addon in these places.
 link(join(out, 'bin'), join(installed, 'dist/bin'))
 link(join(out, 'node_modules/better-sqlite3'), join(installed, 'node_modules/better-sqlite3'))

@@ -131,12 +131,12 @@ function featurePrograms() {
   return Object.fromEntries(paths.map((path) => [basename(path, '.ts'), `src/features/${path}`]))
 }
 
-/** @param {string} out the programs go into its folder `bin`. */
+/** @param {string} out the programs go into its directory `bin`. */
 export async function bundle(out) {
-  const folder = `${out}/bin`
+  const directory = `${out}/bin`
   const startedAt = new Date()
-  rmSync(folder, { recursive: true, force: true })
-  mkdirSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true, force: true })
+  mkdirSync(directory, { recursive: true })
   // Each program is bundled separately. Shared chunks would be many small files, which slow down the daemon's start.
   const programs = {
     skepd: 'src/main.ts',
@@ -157,14 +157,14 @@ export async function bundle(out) {
   }
   const replies = await computedReplies()
   const inputs = await Promise.all([
-    ...Object.entries(programs).map(([name, source]) => bundleProgram(folder, source, name, replies)),
-    bundleCli(`${folder}/skep.js`, replies),
-    bundleDashboard(`${folder}/ui`),
+    ...Object.entries(programs).map(([name, source]) => bundleProgram(directory, source, name, replies)),
+    bundleCli(`${directory}/skep.js`, replies),
+    bundleDashboard(`${directory}/ui`),
   ])
-  writeFileSync(`${folder}/LICENCES`, licencesOf([...new Set(inputs.flat())]))
-  for (const program of ['skepd', 'skep']) chmodSync(`${folder}/${program}.js`, 0o755)
+  writeFileSync(`${directory}/LICENCES`, licencesOf([...new Set(inputs.flat())]))
+  for (const program of ['skepd', 'skep']) chmodSync(`${directory}/${program}.js`, 0o755)
   // `bundleChanged` reads this time. Only a complete build has the file, and an edit during the build is newer.
-  utimesSync(`${folder}/LICENCES`, startedAt, startedAt)
+  utimesSync(`${directory}/LICENCES`, startedAt, startedAt)
 }
 
 /** Without a listener, SIGUSR1 opens the debugger of Node.js on 127.0.0.1:9229, where any user can run code. */
@@ -172,8 +172,8 @@ const closeDebugger = "if (process.listenerCount('SIGUSR1') === 0) process.on('S
 
 /**
  * Bundled CommonJS packages need `require` for Node's built-in modules. Some also try optional packages, such as
- * `bufferutil`. Node.js would look for those in `~/.node_modules` and in every folder above the program, where others
- * may be able to write. So this `require` loads only the native packages, which are part of the installation.
+ * `bufferutil`. Node.js would look for those in `~/.node_modules` and in every directory above the program, where
+ * others may be able to write. So this `require` loads only the native packages, which are part of the installation.
  */
 const defineRequire = `import { createRequire, isBuiltin as isBuiltinModule } from 'node:module';
 const require = (name) => {
@@ -223,11 +223,11 @@ async function bundleCli(path, replies) {
 }
 
 /** @returns {Promise<readonly string[]>} the files that went into the program. */
-async function bundleProgram(folder, source, name, replies) {
+async function bundleProgram(directory, source, name, replies) {
   const { metafile } = await build({
     ...optionsOf(name, replies),
     entryPoints: { [name]: source },
-    outdir: folder,
+    outdir: directory,
     banner: { js: defineRequire + closeDebugger },
     // Minify, because Node.js parses the whole text at each start and keeps it in memory. Keep names, for stack traces
     // and profiles.

@@ -44,13 +44,13 @@ export async function compileChanged(out) {
  * Writes a bundled copy of typebox, which the compiled modules find first. Loading its hundreds of files took most test
  * processes longer than their tests.
  */
-async function bundleTypebox(folder) {
-  const manifest = join(folder, 'package.json')
+async function bundleTypebox(directory) {
+  const manifest = join(directory, 'package.json')
   if (changedAtMs(manifest) > changedAtMs('package-lock.json')) return
   const parts = ['compile', 'schema', 'value'].map((name) => [name, `typebox/${name}`])
   await build({
     entryPoints: { index: 'typebox', ...Object.fromEntries(parts) },
-    outdir: folder,
+    outdir: directory,
     bundle: true,
     splitting: true,
     format: 'esm',
@@ -60,12 +60,12 @@ async function bundleTypebox(folder) {
 }
 
 /**
- * Returns the path and everything below it. Folders are included, because deleting a file changes only its folder's
- * time.
+ * Returns the path and everything below it. Directories are included, because deleting a file changes only its
+ * directory's time.
  */
 function withContents(path) {
-  const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
-  const below = isFolder ? readdirSync(path, { recursive: true, encoding: 'utf8' }) : []
+  const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
+  const below = isDirectory ? readdirSync(path, { recursive: true, encoding: 'utf8' }) : []
   return [path, ...below.map((name) => join(path, name))]
 }
 

@@ -6,11 +6,11 @@ import { readdirSync, readFileSync } from 'node:fs'
  * @returns {string} one text, sorted by package name
  */
 export function licencesOf(files) {
-  const folders = new Set(files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []))
-  const texts = [...folders].sort().map((folder) => {
-    const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, 'utf8'))
-    const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
-    const text = file === undefined ? '' : `\n${readFileSync(`${folder}/${file}`, 'utf8')}`
+  const directories = new Set(files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []))
+  const texts = [...directories].sort().map((directory) => {
+    const { name, version, license } = JSON.parse(readFileSync(`${directory}/package.json`, 'utf8'))
+    const file = readdirSync(directory).find((entry) => /^licen[cs]e/i.test(entry))
+    const text = file === undefined ? '' : `\n${readFileSync(`${directory}/${file}`, 'utf8')}`
     return `${name} ${version}: ${license}\n${text}`
   })
   const schema = `compose-spec.json: Apache-2.0\n\n${readFileSync('src/compose/compose-spec.LICENSE', 'utf8')}`

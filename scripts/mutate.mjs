@@ -1,14 +1,14 @@
-// Measures whether the unit tests notice changes: `npm run mutate [-- FOLDER...] [--lines N] [--seed N]`. Stryker makes
-// small changes, one at a time, to random lines of each folder of `src`, runs the folder's unit tests, and lists the
-// changes that no test noticed. Instead of a folder, `src/worker/agent/worker.ts:10-20` changes these lines.
-// `--tests` names other test files than the folder's, as patterns in `test` without `.test.ts`, separated by commas.
+// Measures whether the unit tests notice changes: `npm run mutate [-- DIRECTORY...] [--lines N] [--seed N]`. Stryker makes
+// small changes, one at a time, to random lines of each directory of `src`, runs the directory's unit tests, and lists
+// the changes that no test noticed. Instead of a directory, `src/worker/agent/worker.ts:10-20` changes these lines.
+// `--tests` names other test files than the directory's, as patterns in `test` without `.test.ts`, separated by commas.
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Stryker } from '@stryker-mutator/core'
 
-const defaultFolders = [
+const defaultDirectories = [
   ...['scheduler', 'dispatcher', 'orchestrator', 'allocator', 'control'].map((name) => `manager/${name}`),
   'worker/agent',
   'worker/dataplane',
@@ -26,13 +26,13 @@ const { values, positionals } = parseArgs({
   },
 })
 
-for (const target of positionals.length === 0 ? defaultFolders : positionals) {
-  const isFolder = !target.startsWith('src/')
-  console.log(`\n${target}${isFolder ? `: ${values.lines} lines, seed ${values.seed}` : ''}`)
-  const folder = isFolder ? target : /^src\/((manager|worker|cli)\/[^/.]+(?=\/)|[^/]+)/.exec(target)[1]
+for (const target of positionals.length === 0 ? defaultDirectories : positionals) {
+  const isDirectory = !target.startsWith('src/')
+  console.log(`\n${target}${isDirectory ? `: ${values.lines} lines, seed ${values.seed}` : ''}`)
+  const directory = isDirectory ? target : /^src\/((manager|worker|cli)\/[^/.]+(?=\/)|[^/]+)/.exec(target)[1]
   await new Stryker({
-    mutate: isFolder
-      ? randomLines(join('src', folder), Number(values.lines), values.seed)
+    mutate: isDirectory
+      ? randomLines(join('src', directory), Number(values.lines), values.seed)
       : target.split(','),
     // Do not mutate strings, which are mostly messages for users.
     mutator: { excludedMutations: ['StringLiteral'] },
@@ -40,7 +40,7 @@ for (const target of positionals.length === 0 ? defaultFolders : positionals) {
     testRunner: 'tap',
     plugins: ['@stryker-mutator/tap-runner'],
     tap: {
-      testFiles: (values.tests ?? `unit/${folder === 'compose' ? 'cli/compose' : folder}/**/*`)
+      testFiles: (values.tests ?? `unit/${directory === 'compose' ? 'cli/compose' : directory}/**/*`)
         .split(',')
         .map((name) => `dist/test/${name}.test.js`),
       nodeArgs: ['--test-reporter=tap', '-r', '{{hookFile}}', '{{testFile}}'],
@@ -59,19 +59,19 @@ for (const target of positionals.length === 0 ? defaultFolders : positionals) {
     tsconfigFile: 'none',
     logLevel: 'error',
     reporters: ['progress', 'clear-text', 'json'],
-    jsonReporter: { fileName: `build/mutants/${folder}.json` },
+    jsonReporter: { fileName: `build/mutants/${directory}.json` },
     clearTextReporter: { logTests: false, reportTests: false },
   }).runMutationTest()
 }
 
 /**
- * Picks random lines of code below a folder, as Stryker ranges. A seed picks the same line even if it has moved in its
- * file.
+ * Picks random lines of code below a directory, as Stryker ranges. A seed picks the same line even if it has moved in
+ * its file.
  */
-function randomLines(folder, count, seed) {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+function randomLines(directory, count, seed) {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
-    .flatMap((name) => linesOf(join(folder, name)))
+    .flatMap((name) => linesOf(join(directory, name)))
     .map(({ path, at, text }) => ({
       range: `${path}:${at + 1}-${at + 1}`,
       rank: createHash('sha256').update(`${seed} ${path} ${text}`).digest('hex'),

@@ -1,5 +1,5 @@
 // Writes openapi/openapi.json from the routes: `node scripts/openapi.mjs [--out DIR] [--check]`.
-// --out: the folder of the compiled sources (default dist). --check: fails if the file is out of date.
+// --out: the directory of the compiled sources (default dist). --check: fails if the file is out of date.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

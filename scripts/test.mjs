@@ -5,7 +5,7 @@
 //   --packaged-node  runs quick tests on the Node.js of the packages, as all other tests do
 //   --name PATTERN   runs only the tests whose names match
 //   --build-only     only compiles and downloads what the runner needs
-//   --out DIR        the folder for compiled files (default dist)
+//   --out DIR        the directory for compiled files (default dist)
 import { join, relative, resolve } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { spec } from 'node:test/reporters'
@@ -32,7 +32,7 @@ const { isUnitOrSimulation, readTestFiles, selectTests, tierOf, usesPrograms } =
   join(root, 'lib/runner/tiers.js')
 )
 const { isApart, runApart, sandboxObstacle } = await import(join(root, 'lib/runner/sandbox.js'))
-const { cacheFolder } = await import(join(root, 'lib/runner/cache.js'))
+const { cacheDirectory } = await import(join(root, 'lib/runner/cache.js'))
 
 const tier = values.soak ? 'soak' : values.system ? 'system' : positionals.length === 0 ? 'quick' : undefined
 const all = readTestFiles()
@@ -58,9 +58,9 @@ if (!isApart) {
     fail(`system tests run as root in their own namespaces, but that is not possible here: ${obstacle}`)
   if (selected.some(usesPrograms)) await bundleChanged(out)
   if (tier === 'soak') process.env.SKEP_SIM_FACTOR ??= '10'
-  if (!isQuick) process.env.SKEP_TEST_CACHE = cacheFolder()
+  if (!isQuick) process.env.SKEP_TEST_CACHE = cacheDirectory()
   const namespaces = obstacle === undefined
-  const runtime = namespaces && !isQuick ? unverifiedNode(cacheFolder()) : undefined
+  const runtime = namespaces && !isQuick ? unverifiedNode(cacheDirectory()) : undefined
   if (values['build-only']) process.exit(0)
   const keep = [out, process.env.SKEP_TEST_CACHE].filter(Boolean)
   process.exit(await runApart(process.argv.slice(1), { namespaces, keep, runtime }))

@@ -26,20 +26,20 @@ export interface PrivateDaemons {
  * @throws {Error} with the end of a daemon's log if it fails to start.
  */
 export async function startPrivateDaemons(dockerdUsr?: string): Promise<PrivateDaemons> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
   const targets: Target[] = []
   const stop = async () => {
     for (const target of targets) target.close()
     await killAll(children)
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
   const start = async (
     name: string,
     port: number,
     run: (target: Target, socket: string) => Promise<ChildProcess>,
   ) => {
-    const socket = join(folder, `${name}.sock`)
+    const socket = join(directory, `${name}.sock`)
     const target = new Target(name, `unix://${socket}`)
     targets.push(target)
     const child = await run(target, socket)
@@ -49,7 +49,7 @@ export async function startPrivateDaemons(dockerdUsr?: string): Promise<PrivateD
   }
   try {
     const skepd = await start('skepd', 0, (target, socket) => {
-      const flags = `--host unix://${socket} --data-root ${join(folder, 'skepd')} --engine simulated`
+      const flags = `--host unix://${socket} --data-root ${join(directory, 'skepd')} --engine simulated`
       return startSkepd(target, flags, children)
     })
     const without = whyNoDockerd()
@@ -60,7 +60,7 @@ export async function startPrivateDaemons(dockerdUsr?: string): Promise<PrivateD
         const name = `dockerd ${versionOf(usr)}`
         // dockerd can use the default port, because it has its own network namespace.
         const daemon = await start(name, 2377, (target, socket) =>
-          startDaemon(target, dockerdCommand(join(folder, `data ${name}`), socket, usr), children),
+          startDaemon(target, dockerdCommand(join(directory, `data ${name}`), socket, usr), children),
         )
         dockerds.push(daemon)
       }
@@ -88,8 +88,8 @@ function versionOf(usr: string): string {
  * Returns the command that runs dockerd in its own namespaces, so that its bridges and firewall rules do not touch the
  * host.
  */
-function dockerdCommand(folder: string, socket: string, usr: string): readonly string[] {
-  const at = (name: string) => join(folder, name)
+function dockerdCommand(directory: string, socket: string, usr: string): readonly string[] {
+  const at = (name: string) => join(directory, name)
   const isolate = 'unshare --net --mount --pid --fork --kill-child --mount-proc'
   const script = 'ip link set lo up && mount --bind "$0" /usr && exec dockerd "$@"'
   const files = ['--pidfile', at('pid'), '--data-root', at('data'), '--exec-root', at('exec')]

@@ -20,7 +20,7 @@ import { projectFiles, type Contender } from './project.js'
 
 export const roundTripMs = 40
 
-/** Runs a line in the project's folder. @throws with the output unless it exits with 0. */
+/** Runs a line in the project's directory. @throws with the output unless it exits with 0. */
 export type Shell = (line: string) => Promise<void>
 
 /** A contender's host. Its cgroup holds the daemons, the containers and the shell `local`. */
@@ -60,17 +60,17 @@ export async function inLab(
     const sides = contenders.map(async (contender, index): Promise<Side> => {
       const host = hosts.host(index + 1)
       const socket = contender === 'skep' ? skepd : `unix://${host.socketPath}`
-      const folder = join(dir, contender)
-      const DOCKER_CONFIG = writeProject(folder)
+      const directory = join(dir, contender)
+      const DOCKER_CONFIG = writeProject(directory)
       await host.docker.ok(`load -i ${siteImage()}`)
       await startSshd(host, dir, socket)
-      const local = openShell(host, folder, { PATH, HOME: dir, DOCKER_CONFIG, DOCKER_HOST: socket })
+      const local = openShell(host, directory, { PATH, HOME: dir, DOCKER_CONFIG, DOCKER_HOST: socket })
       await local('docker build .')
       const DOCKER_HOST = `ssh://root@127.0.0.1:${2201 + index}`
-      const laptop = openShell(hosts.outside, folder, { PATH, HOME: dir, DOCKER_CONFIG, DOCKER_HOST })
+      const laptop = openShell(hosts.outside, directory, { PATH, HOME: dir, DOCKER_CONFIG, DOCKER_HOST })
       const cgroup = cgroupParent(host.dir)
       await gatherInCgroup(host, cgroup)
-      return { contender, host, cgroup, directory: folder, local, laptop }
+      return { contender, host, cgroup, directory, local, laptop }
     })
     await work({ sides: await Promise.all(sides), outside: hosts.outside })
   } finally {
@@ -81,10 +81,10 @@ export async function inLab(
 }
 
 /** @returns a DOCKER_CONFIG with the plugins that Docker's packages install. */
-function writeProject(folder: string): string {
-  const plugins = join(`${folder}-config`, 'cli-plugins')
-  for (const path of [folder, plugins]) mkdirSync(path, { recursive: true })
-  for (const [name, content] of Object.entries(projectFiles)) writeFileSync(join(folder, name), content)
+function writeProject(directory: string): string {
+  const plugins = join(`${directory}-config`, 'cli-plugins')
+  for (const path of [directory, plugins]) mkdirSync(path, { recursive: true })
+  for (const [name, content] of Object.entries(projectFiles)) writeFileSync(join(directory, name), content)
   const buildx = unpackDebian('buildx', { suite: 'sid', packages: ['iptables'], alone: ['docker-buildx'] })
   symlinkSync(join(buildx, 'usr/libexec/docker/cli-plugins/docker-buildx'), join(plugins, 'docker-buildx'))
   symlinkSync(condaProgram('docker-compose', '2.40'), join(plugins, 'docker-compose'))
@@ -92,10 +92,13 @@ function writeProject(folder: string): string {
 }
 
 /** The shell stays open, so that no figure includes the way into the machine and its cgroup. */
-function openShell(where: Pick<Machine, 'wrap'>, folder: string, env: NodeJS.ProcessEnv): Shell {
-  const shell = spawn(...where.wrap('env', '-C', folder, 'sh'), { env, stdio: ['pipe', 'pipe', 'inherit'] })
+function openShell(where: Pick<Machine, 'wrap'>, directory: string, env: NodeJS.ProcessEnv): Shell {
+  const shell = spawn(...where.wrap('env', '-C', directory, 'sh'), {
+    env,
+    stdio: ['pipe', 'pipe', 'inherit'],
+  })
   const codes = createInterface(shell.stdout)[Symbol.asyncIterator]()
-  const output = `${folder}.log`
+  const output = `${directory}.log`
   return async (line) => {
     shell.stdin.write(`{ ${line}; } </dev/null >${output} 2>&1; echo $?\n`)
     const { value: code } = await codes.next()

@@ -88,7 +88,7 @@ export function nomad(hosts: Hosts): Orchestrator {
         Tasks: [
           task(
             'postgres',
-            { ports: ['sql'], mount: [{ type: 'volume', source: 'db', target: database.folder }] },
+            { ports: ['sql'], mount: [{ type: 'volume', source: 'db', target: database.directory }] },
             database.environment,
           ),
         ],

@@ -36,7 +36,7 @@ export interface Orchestrator {
 export const environmentOf = ({ name, isBroken }: Release) => ({ NAME: name, BROKEN: isBroken ? 'yes' : '' })
 
 export const database = {
-  folder: '/var/lib/postgresql/data',
+  directory: '/var/lib/postgresql/data',
   environment: { POSTGRES_HOST_AUTH_METHOD: 'trust' },
 }
 

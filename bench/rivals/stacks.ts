@@ -49,7 +49,7 @@ export async function createDatabase(
   const flags = [
     '--quiet --name db --no-resolve-image --constraint node.labels.db==yes --restart-delay 0s --update-monitor 1s',
     dataFlags,
-    `--mount source=db,target=${database.folder}`,
+    `--mount source=db,target=${database.directory}`,
     ...Object.entries(database.environment).map(([name, value]) => `--env ${name}=${value}`),
   ]
   await docker.ok(`service create ${flags.join(' ')} postgres`)

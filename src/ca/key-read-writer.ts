@@ -47,7 +47,7 @@ const dataKeyBytes = 32
  */
 export class KeyReadWriter {
   readonly #files: Files
-  readonly #folder: string
+  readonly #directory: string
   #file: KeyFile
   #unlockKey: Buffer | undefined
   #certificatePem: string
@@ -58,14 +58,14 @@ export class KeyReadWriter {
 
   private constructor(
     files: Files,
-    folder: string,
+    directory: string,
     file: KeyFile,
     unlockKey: Buffer | undefined,
     certificatePem: string,
     rootPem: string,
   ) {
     this.#files = files
-    this.#folder = folder
+    this.#directory = directory
     this.#file = file
     this.#unlockKey = unlockKey
     this.#certificatePem = certificatePem
@@ -73,9 +73,9 @@ export class KeyReadWriter {
     this.#rootPem = rootPem
   }
 
-  /** Reads the key files in `folder`. @throws {Error} if they are corrupt, or do not match each other. */
-  static async load(files: Files, folder: string, unlockKey?: Buffer): Promise<LoadOutcome> {
-    const { key, certificate, root, pendingCertificate } = paths(folder)
+  /** Reads the key files in `directory`. @throws {Error} if they are corrupt, or do not match each other. */
+  static async load(files: Files, directory: string, unlockKey?: Buffer): Promise<LoadOutcome> {
+    const { key, certificate, root, pendingCertificate } = paths(directory)
     const [keyText, certificatePem, rootPem, pendingPem] = [key, certificate, root, pendingCertificate].map(
       (path) => files.read(path),
     )
@@ -86,12 +86,12 @@ export class KeyReadWriter {
     if ('locked' in file) return { state: file.locked === 'keyNeeded' ? 'locked' : 'wrongKey' }
     const usedKey = keyText.includes('ENCRYPTED') ? unlockKey : undefined
     const pem = [certificatePem, pendingPem].find((pem) => pem !== undefined && belongsTo(pem, file.key))
-    if (pem === undefined) throw new Error(`certificate and key in ${folder} do not belong together`)
+    if (pem === undefined) throw new Error(`certificate and key in ${directory} do not belong together`)
     if (pem !== certificatePem) {
       await files.rename(pendingCertificate, certificate)
-      await files.syncFolder(folder)
+      await files.syncDirectory(directory)
     }
-    return { state: 'loaded', keys: new KeyReadWriter(files, folder, file, usedKey, pem, rootPem) }
+    return { state: 'loaded', keys: new KeyReadWriter(files, directory, file, usedKey, pem, rootPem) }
   }
 
   /**
@@ -100,14 +100,14 @@ export class KeyReadWriter {
    */
   static async create(
     files: Files,
-    folder: string,
+    directory: string,
     credentials: NodeCredentials,
     options: { readonly unlockKey?: Buffer; readonly kekVersion?: number } = {},
   ): Promise<KeyReadWriter> {
     const { key, certificatePem, rootPem } = credentials
     const file: KeyFile = { key, dataKeyNeedsRotation: false, kekVersion: options.kekVersion ?? 0 }
-    files.makeFolder(folder)
-    const keys = new KeyReadWriter(files, folder, file, options.unlockKey, certificatePem, rootPem)
+    files.makeDirectory(directory)
+    const keys = new KeyReadWriter(files, directory, file, options.unlockKey, certificatePem, rootPem)
     await keys.saveRoot(rootPem)
     await keys.saveCertificate(key, certificatePem)
     return keys
@@ -150,11 +150,11 @@ export class KeyReadWriter {
     return this.#writes.run(async () => {
       const certificate = parseCertificate(certificatePem)
       if (!belongsTo(certificatePem, key)) throw new Error('certificate and key do not belong together')
-      const { pendingCertificate, certificate: path } = paths(this.#folder)
+      const { pendingCertificate, certificate: path } = paths(this.#directory)
       await this.#files.write(pendingCertificate, certificatePem, 0o644)
       await this.#writeKey({ ...this.#file, key }, this.#unlockKey)
       await this.#files.rename(pendingCertificate, path)
-      await this.#files.syncFolder(this.#folder)
+      await this.#files.syncDirectory(this.#directory)
       this.#certificatePem = certificatePem
       this.#certificate = certificate
     })
@@ -163,7 +163,7 @@ export class KeyReadWriter {
   /** Replaces the trusted root bundle. Stores it byte for byte. */
   saveRoot(rootPem: string): Promise<void> {
     return this.#writes.run(async () => {
-      await replaceFile(this.#files, paths(this.#folder).root, rootPem, 0o644)
+      await replaceFile(this.#files, paths(this.#directory).root, rootPem, 0o644)
       this.#rootPem = rootPem
     })
   }
@@ -249,18 +249,18 @@ export class KeyReadWriter {
   }
 
   async #writeKey(file: KeyFile, unlockKey: Buffer | undefined): Promise<void> {
-    await replaceFile(this.#files, paths(this.#folder).key, formatKeyFile(file, unlockKey), 0o600)
+    await replaceFile(this.#files, paths(this.#directory).key, formatKeyFile(file, unlockKey), 0o600)
     this.#file = file
     this.#unlockKey = unlockKey
   }
 }
 
-function paths(folder: string) {
+function paths(directory: string) {
   return {
-    root: join(folder, 'swarm-root-ca.crt'),
-    certificate: join(folder, 'swarm-node.crt'),
-    pendingCertificate: join(folder, '.swarm-node.crt'),
-    key: join(folder, 'swarm-node.key'),
+    root: join(directory, 'swarm-root-ca.crt'),
+    certificate: join(directory, 'swarm-node.crt'),
+    pendingCertificate: join(directory, '.swarm-node.crt'),
+    key: join(directory, 'swarm-node.key'),
   }
 }
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { FolderError } from '../compose/project.js'
+import { DirectoryError } from '../compose/project.js'
 
 /** Caches standard input, which can be read only once. */
 let standardInput: Buffer | undefined
@@ -13,6 +13,6 @@ export function readIfThere(path: string): Buffer | undefined {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'ENOENT') return undefined
-    throw code === 'EISDIR' ? new FolderError(path) : error
+    throw code === 'EISDIR' ? new DirectoryError(path) : error
   }
 }

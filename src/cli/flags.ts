@@ -54,7 +54,7 @@ export function containerCommand(name: string) {
   return new Command(name)
     .option('-e, --env <NAME=VALUE>', 'Set a variable', repeated)
     .option('-u, --user <NAME|UID>', 'Run as this user')
-    .option('-w, --workdir <PATH>', 'Run in this folder of the container')
+    .option('-w, --workdir <PATH>', 'Run in this directory of the container')
     .option('-T, --no-tty', 'Give the command no terminal')
     .addOption(new Option('--no-TTY').implies({ tty: false }).hideHelp())
     .passThroughOptions()

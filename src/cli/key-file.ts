@@ -24,6 +24,6 @@ export function readKeyFile(path: string): string {
 export async function ensureKeyFile(path: string, key = newKey()): Promise<boolean> {
   if (existsSync(path)) return false
   writeFileSync(path, `${key}\n`, { mode: 0o600, flag: 'wx', flush: true })
-  await systemFiles.syncFolder(dirname(path))
+  await systemFiles.syncDirectory(dirname(path))
   return true
 }

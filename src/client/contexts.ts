@@ -10,8 +10,8 @@ import { isSameHost } from './ssh.js'
 
 export type ProcessVariables = Readonly<Record<string, string | undefined>>
 
-/** Folder of the Docker CLI's configuration. */
-export function configFolder(environment: ProcessVariables): string {
+/** Directory of the Docker CLI's configuration. */
+export function configDirectory(environment: ProcessVariables): string {
   return environment['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
 }
 
@@ -22,16 +22,16 @@ interface CliConfig {
 }
 
 export function readConfig(environment: ProcessVariables): CliConfig {
-  const path = join(configFolder(environment), 'config.json')
+  const path = join(configDirectory(environment), 'config.json')
   return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as object) : {}
 }
 
-export function contextFolder(part: 'meta' | 'tls', name: string, environment: ProcessVariables): string {
-  return join(configFolder(environment), 'contexts', part, createHash('sha256').update(name).digest('hex'))
+export function contextDirectory(part: 'meta' | 'tls', name: string, environment: ProcessVariables): string {
+  return join(configDirectory(environment), 'contexts', part, createHash('sha256').update(name).digest('hex'))
 }
 
 const contextFile = (name: string, environment: ProcessVariables) =>
-  join(contextFolder('meta', name, environment), 'meta.json')
+  join(contextDirectory('meta', name, environment), 'meta.json')
 
 export function hasContext(name: string, environment: ProcessVariables): boolean {
   return existsSync(contextFile(name, environment))
@@ -40,7 +40,7 @@ export function hasContext(name: string, environment: ProcessVariables): boolean
 /** Does what `docker context create` does, also on a machine without the docker CLI. */
 export function createContext(name: string, url: string, environment: ProcessVariables): void {
   const Endpoints = { docker: { Host: url, SkipTLSVerify: false } }
-  mkdirSync(contextFolder('meta', name, environment), { recursive: true })
+  mkdirSync(contextDirectory('meta', name, environment), { recursive: true })
   writeFileSync(
     contextFile(name, environment),
     JSON.stringify({ Name: name, Metadata: { skepCreated: true }, Endpoints }),
@@ -49,9 +49,9 @@ export function createContext(name: string, url: string, environment: ProcessVar
 
 /** Returns the sorted names of the contexts that `createContext` has made. */
 export function createdContexts(environment: ProcessVariables): readonly string[] {
-  const folder = join(configFolder(environment), 'contexts/meta')
-  return (existsSync(folder) ? readdirSync(folder) : [])
-    .map((hash) => join(folder, hash, 'meta.json'))
+  const directory = join(configDirectory(environment), 'contexts/meta')
+  return (existsSync(directory) ? readdirSync(directory) : [])
+    .map((hash) => join(directory, hash, 'meta.json'))
     .filter((path) => existsSync(path))
     .map(parseContextFile)
     .flatMap(({ Name, Metadata }) => (Metadata?.skepCreated === true ? Name : []))

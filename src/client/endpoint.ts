@@ -5,7 +5,7 @@ import { ownValue } from '../env/own.js'
 import { dockerSocket, movedDockerSocket, systemSkepdSocket } from '../model/services/docker-socket.js'
 import type { DaemonEndpoint } from './connection.js'
 import {
-  contextFolder,
+  contextDirectory,
   createdContexts,
   hasContext,
   readConfig,
@@ -169,7 +169,7 @@ export function proxyVariables(environment: ProcessVariables): Record<string, st
 /** @throws {Error} as `findEndpoint`. */
 export function endpointOfContext(name: string, environment: ProcessVariables): DaemonEndpoint {
   const { url, swarm } = readContextHosts(name, environment)
-  const tls = join(contextFolder('tls', name, environment), 'docker')
+  const tls = join(contextDirectory('tls', name, environment), 'docker')
   return parseEndpoint(url, existsSync(tls) ? readTls(tls) : undefined, swarm)
 }
 
@@ -179,8 +179,8 @@ function tlsOfEnvironment(environment: ProcessVariables): TlsFiles {
   return readTls(environment['DOCKER_CERT_PATH'] ?? join(homedir(), '.docker'))
 }
 
-function readTls(folder: string): TlsFiles {
-  const read = (name: string) => readFileSync(join(folder, name))
+function readTls(directory: string): TlsFiles {
+  const read = (name: string) => readFileSync(join(directory, name))
   return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') }
 }
 

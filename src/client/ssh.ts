@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connectTimeoutMs } from './connection.js'
-import { userFolder } from './user-folder.js'
+import { userDirectory } from './user-directory.js'
 
 /**
  * How `skep` runs the user's `ssh`. All commands share one login to a destination, because a login is slow, may ask for
@@ -45,7 +45,7 @@ export async function logOut(url: string): Promise<void> {
 
 /** Returns the local path for the socket of the daemon at a URL, or undefined if this machine has no shared logins. */
 export async function forwardedPath(url: string): Promise<string | undefined> {
-  const login = loginFolder(url)
+  const login = loginDirectory(url)
   if (login === undefined) return undefined
   // The name depends on the settings, because an alias may now lead to another host than an older login does.
   const { output: settings } = await runSsh(['-G', ...sshArguments(url)])
@@ -70,18 +70,18 @@ export const withoutBrackets = (hostname: string): string => hostname.replace(/^
  * calls, such as those of Git in a build, stay as they are.
  */
 export function pathWithSharedLogin(url: string, path = '/usr/bin:/bin'): string {
-  const login = loginFolder(url)
+  const login = loginDirectory(url)
   if (login === undefined) return path
   const script = `#!/bin/sh
 PATH=\${PATH#*:}
 case "$*" in *dial-stdio*) set -- ${sshOptions(login).join(' ')} "$@" ;; esac
 exec ssh "$@"
 `
-  // A new folder, because a program that somebody has left in an old one would come first in the PATH.
-  const folder = mkdtempSync(join(login, 'bin-'))
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
-  writeFileSync(join(folder, 'ssh'), script, { mode: 0o700 })
-  return `${folder}:${path}`
+  // A new directory, because a program that somebody has left in an old one would come first in the PATH.
+  const directory = mkdtempSync(join(login, 'bin-'))
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
+  writeFileSync(join(directory, 'ssh'), script, { mode: 0o700 })
+  return `${directory}:${path}`
 }
 
 async function runSsh(args: readonly string[], { showsErrors = false } = {}) {
@@ -95,7 +95,7 @@ async function runSsh(args: readonly string[], { showsErrors = false } = {}) {
 function sshArguments(url: string): readonly string[] {
   const { hostname, port, username } = new URL(url)
   const account = [...(username === '' ? [] : ['-l', username]), ...(port === '' ? [] : ['-p', port])]
-  return [...sshOptions(loginFolder(url)), '-T', ...account, '--', withoutBrackets(hostname)]
+  return [...sshOptions(loginDirectory(url)), '-T', ...account, '--', withoutBrackets(hostname)]
 }
 
 function sshOptions(login: string | undefined): readonly string[] {
@@ -110,13 +110,13 @@ function sshOptions(login: string | undefined): readonly string[] {
 }
 
 /** Depends on the destination as typed, because `%C` is the same for two aliases of one address behind two tunnels. */
-function loginFolder(url: string): string | undefined {
+function loginDirectory(url: string): string | undefined {
   // Windows has no shared logins.
   if (process.platform === 'win32') return undefined
   const { username, host } = new URL(url)
-  const folder = join(userFolder(), shortHash(`${username}@${host}`))
-  mkdirSync(folder, { recursive: true })
-  return folder
+  const directory = join(userDirectory(), shortHash(`${username}@${host}`))
+  mkdirSync(directory, { recursive: true })
+  return directory
 }
 
 const shortHash = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 8)

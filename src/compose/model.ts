@@ -69,7 +69,7 @@ export interface PortModel {
 
 export interface MountModel {
   /**
-   * Added by Skep: `project` if the source path is relative or inside the project's folder, and `home` if it starts
+   * Added by Skep: `project` if the source path is relative or inside the project's directory, and `home` if it starts
    * with `~`. Absent for other absolute paths.
    */
   readonly 'x-origin'?: 'project' | 'home'
@@ -157,7 +157,7 @@ export interface HealthCheckModel {
 
 /** A service's `build` section, in Compose's long syntax. */
 export interface BuildModel {
-  /** Added by Skep: the folder against which the build's relative paths are resolved. */
+  /** Added by Skep: the directory against which the build's relative paths are resolved. */
   readonly 'x-directory': string
   /** An absolute path or a URL. */
   readonly context?: string

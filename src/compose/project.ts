@@ -8,10 +8,10 @@ export const standardNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml
 /** A model, and where it comes from. */
 export interface Project {
   readonly model: ComposeModel
-  /** The base folder for relative paths. */
+  /** The base directory for relative paths. */
   readonly directory: string
   /** Whether nobody has chosen the project's name. */
-  readonly isNamedAfterFolder?: boolean
+  readonly isNamedAfterDirectory?: boolean
   readonly positions: Positions
   /** The variables that were available for interpolation, including those from `.env`. */
   readonly environment: Environment
@@ -28,12 +28,12 @@ export interface ProjectInputs extends Pick<StackSource, 'files' | 'namesFiles' 
   readonly words: ReadonlySet<string>
 }
 
-/** Returns a file's content, or undefined if it does not exist. @throws {FolderError} for a folder. */
+/** Returns a file's content, or undefined if it does not exist. @throws {DirectoryError} for a directory. */
 export type ReadFile = (path: string) => Buffer | undefined
 
-/** Thrown when a path that must be a file is a folder. */
-export class FolderError extends Error {
+/** Thrown when a path that must be a file is a directory. */
+export class DirectoryError extends Error {
   constructor(path: string) {
-    super(`${path} is a folder, not a file`)
+    super(`${path} is a directory, not a file`)
   }
 }

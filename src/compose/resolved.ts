@@ -118,7 +118,7 @@ const withoutMachine = new PathRules<Rewrite>({
 
 /**
  * Returns rules that drop the names that Compose has derived from its project, so that they follow the stack. Otherwise
- * two stacks from one folder would share their volumes.
+ * two stacks from one directory would share their volumes.
  * @param warnings gets a line for each such volume, because the user may have written that very name.
  */
 function renaming({ tree }: Layer, stack: string, warnings: string[]): PathRules<Rewrite> {

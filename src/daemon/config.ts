@@ -72,7 +72,7 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   const defaults = getDefaults(machine)
   const options = withFile(flags, defaults.configFile)
   const userRoot = resolve(options['data-root'] ?? options.graph ?? defaults.dataRoot)
-  const dataRoot = join(userRoot, defaults.stateFolder)
+  const dataRoot = join(userRoot, defaults.stateDirectory)
   const tls = tlsFiles(options, defaults.certificates)
   const engine = options.engine ?? defaults.engine
   checkEngine(engine)

@@ -340,7 +340,7 @@ async function start(
     featureRoutes: await loadAll(features.map(({ routes }) => routes)),
     // The dashboard's files are in `ui/`, next to the bundled program.
     ...(config.ui !== 'off' && {
-      ui: { mode: config.ui, folder: fileURLToPath(new URL('./ui', import.meta.url)) },
+      ui: { mode: config.ui, directory: fileURLToPath(new URL('./ui', import.meta.url)) },
     }),
   })
   cleanup.add('the API', () => app.close())

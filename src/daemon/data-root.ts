@@ -6,13 +6,13 @@ import { lockFile } from '../env/file-lock.js'
 import { reserveFractions, spendReserve } from '../env/reserve.js'
 import { OptionError } from './options.js'
 
-/** Enough pieces of the reserve for the folders, sockets and small files that a start creates. */
+/** Enough pieces of the reserve for the directories, sockets and small files that a start creates. */
 const piecesToStart = 8
 
 /** Gives up a part of the reserve if the disk is full. */
-export function makeRoomToStart(folder: string): void {
+export function makeRoomToStart(directory: string): void {
   for (let spent = 0; spent < piecesToStart; spent++)
-    spendReserve({ folder, fraction: reserveFractions.start })
+    spendReserve({ directory, fraction: reserveFractions.start })
 }
 
 /**

@@ -81,7 +81,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
         own && { nowMs: env.nowMs(), issuedMs: own.notBeforeMs, expiresMs: own.notAfterMs },
       )
     },
-    space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineFolders ?? [])])),
+    space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineDirectories ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
     quorum: () => readQuorum(env, node),
     openListeners: () => Promise.resolve(openListeners(config)),

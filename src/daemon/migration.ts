@@ -4,7 +4,7 @@ import { sleep, type Env } from '../env/env.js'
 import type { Node } from '../node/node.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { DockerEngine } from '../worker/engine/index.js'
-import { mountsFolder, upstreamSocket } from '../worker/executor/socket-mounts/sources.js'
+import { mountsDirectory, upstreamSocket } from '../worker/executor/socket-mounts/sources.js'
 import type { DaemonConfig } from './config.js'
 
 const retryMs = 1000
@@ -26,11 +26,11 @@ export function offerMigration(
   { engine, network, node }: DaemonParts,
 ): () => void {
   const { dataRoot, hostname, genericResources } = config
-  const folder = join(dataRoot, 'migration')
+  const directory = join(dataRoot, 'migration')
   const stopping = new AbortController()
 
   async function isNeeded(): Promise<boolean> {
-    if (existsSync(folder)) return true
+    if (existsSync(directory)) return true
     while (node.status().state === 'inactive') {
       // Retry until the engine responds, because at boot it starts after skepd.
       const isInSwarmMode = await engine.isInSwarmMode().catch(() => undefined)
@@ -46,8 +46,8 @@ export function offerMigration(
     if (!(await isNeeded())) return
     const { launchMigrationService } = await import('../migrate/launch.js')
     const { problem } = network?.description ?? {}
-    const skepdSocket = join(dataRoot, mountsFolder, upstreamSocket)
-    const settings = { dataRoot, folder, skepdSocket, hostname, genericResources }
+    const skepdSocket = join(dataRoot, mountsDirectory, upstreamSocket)
+    const settings = { dataRoot, directory, skepdSocket, hostname, genericResources }
     await launchMigrationService({ ...settings, ...(problem !== undefined && { networkProblem: problem }) })
   }
 

@@ -20,7 +20,7 @@ export const optionSpecs = [
     value: 'URL',
     help: 'Where the API listens: unix:///path or tcp://address:port (may be repeated)',
   },
-  { flag: 'data-root', type: 'string', value: 'DIR', help: 'Folder for all data' },
+  { flag: 'data-root', type: 'string', value: 'DIR', help: 'Directory for all data' },
   { flag: 'graph', short: 'g', type: 'string', value: 'DIR', help: 'Old name of --data-root' },
   { flag: 'pidfile', short: 'p', type: 'string', value: 'FILE', help: 'File to write the process ID to' },
   {
@@ -35,7 +35,12 @@ export const optionSpecs = [
     value: 'ENGINE',
     help: 'auto, simulated, unix:///path/to/engine.sock or spawn[:/path/to/dockerd]',
   },
-  { flag: 'exec-root', type: 'string', value: 'DIR', help: 'Folder for temporary files of a spawned engine' },
+  {
+    flag: 'exec-root',
+    type: 'string',
+    value: 'DIR',
+    help: 'Directory for temporary files of a spawned engine',
+  },
   {
     flag: 'group',
     short: 'G',

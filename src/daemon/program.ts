@@ -26,9 +26,9 @@ export interface Defaults {
   /** True if the daemon also listens on its default unix socket when `--host` names only TCP addresses. */
   readonly keepsSocket: boolean
   /** Subdirectory of the data root for Skep's own state. Empty means the data root itself. */
-  readonly stateFolder: string
+  readonly stateDirectory: string
   /** Subdirectory of the data root for the state of a spawned engine. */
-  readonly engineFolder: string
+  readonly engineDirectory: string
   readonly pidfile: string | undefined
   readonly configFile: string | undefined
   readonly execRoot: string | undefined
@@ -51,8 +51,8 @@ export function getDefaults({ program, isRoot, environment }: Machine): Defaults
       dataRoot: isRoot ? '/var/lib/skep' : own,
       socketPath: (dataRoot) => join(dataRoot, 'skepd.sock'),
       keepsSocket: true,
-      stateFolder: '',
-      engineFolder: 'engine',
+      stateDirectory: '',
+      engineDirectory: 'engine',
       pidfile: undefined,
       configFile: undefined,
       execRoot: undefined,
@@ -68,8 +68,8 @@ export function getDefaults({ program, isRoot, environment }: Machine): Defaults
     socketPath: () => '/var/run/docker.sock',
     keepsSocket: false,
     // Use a subdirectory, because dockerd has its own `swarm` directory in the data root and may clear it.
-    stateFolder: 'skep',
-    engineFolder: '',
+    stateDirectory: 'skep',
+    engineDirectory: '',
     pidfile: '/var/run/docker.pid',
     configFile: existsSync(configFile) ? configFile : undefined,
     execRoot: '/var/run/docker',

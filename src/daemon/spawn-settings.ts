@@ -36,9 +36,9 @@ export function spawnConfig(
   const base = machine.isRoot ? '/run' : (machine.environment['XDG_RUNTIME_DIR'] ?? roots.own)
   return {
     dockerd,
-    folder: join(roots.own, 'spawn'),
-    runtimeFolder: getRuntimeDirectory(roots.own, base),
-    engineRoot: join(roots.user, defaults.engineFolder),
+    directory: join(roots.own, 'spawn'),
+    runtimeDirectory: getRuntimeDirectory(roots.own, base),
+    engineRoot: join(roots.user, defaults.engineDirectory),
     execRoot: options['exec-root'] ?? defaults.execRoot,
     args: engineArgs(options),
     directives: options.engineDirectives ?? {},

@@ -55,13 +55,14 @@ export function ownScope(
 }
 
 /** Returns a short alias for a file in an open directory, because Unix socket paths are limited to 107 bytes. */
-export const pathThrough = (folderFd: number, name: string): string => `/proc/self/fd/${folderFd}/${name}`
+export const pathThrough = (directoryFd: number, name: string): string =>
+  `/proc/self/fd/${directoryFd}/${name}`
 
 /** Whether a program listens on the socket at `path`, even if it is busy or suspended. */
 export async function isListening(path: string): Promise<boolean> {
   if (!existsSync(path) || !(await lstat(path)).isSocket()) return false
-  const folder = await open(dirname(path))
-  const probe = connect(pathThrough(folder.fd, basename(path)))
+  const directory = await open(dirname(path))
+  const probe = connect(pathThrough(directory.fd, basename(path)))
   try {
     await once(probe, 'connect')
     return true
@@ -69,6 +70,6 @@ export async function isListening(path: string): Promise<boolean> {
     return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED'
   } finally {
     probe.destroy()
-    await folder.close()
+    await directory.close()
   }
 }

@@ -13,7 +13,7 @@ export interface IoEnv extends Env {
   readonly web: Web
   readonly files: Files
   /**
-   * Opens a SQLite file, or creates it with mode 0600. Its folder must exist.
+   * Opens a SQLite file, or creates it with mode 0600. Its directory must exist.
    * @param schema statements that run at every open, so they must be idempotent.
    * @param reserveFraction how much of the reserve it may use up on a full disk: one of `reserveFractions`. Default: none.
    * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
@@ -45,7 +45,7 @@ export interface NetworkInterface {
   readonly isDevice: boolean
 }
 
-/** A file system. Creating, renaming or removing a file survives a power loss only after `syncFolder`. */
+/** A file system. Creating, renaming or removing a file survives a power loss only after `syncDirectory`. */
 export interface Files {
   /** The text of a small file, or undefined if it does not exist. */
   read(path: string): string | undefined
@@ -56,16 +56,16 @@ export interface Files {
   stream(path: string, start?: number, reused?: Buffer): AsyncIterable<Buffer>
   /** The file's size in bytes, or undefined if it does not exist. */
   size(path: string): number | undefined
-  /** The names in a folder. Empty if it does not exist. */
+  /** The names in a directory. Empty if it does not exist. */
   list(path: string): readonly string[]
-  /** Creates the folder and its parents with mode 0700. */
-  makeFolder(path: string): void
+  /** Creates the directory and its parents with mode 0700. */
+  makeDirectory(path: string): void
   /** Writes the content and syncs it. Not atomic: see `replaceFile`. */
   write(path: string, content: string | AsyncIterable<Uint8Array>, mode: number): Promise<void>
   rename(from: string, to: string): Promise<void>
-  /** Removes a file or a whole folder, if it exists. */
+  /** Removes a file or a whole directory, if it exists. */
   remove(path: string): Promise<void>
-  syncFolder(path: string): Promise<void>
+  syncDirectory(path: string): Promise<void>
   /** Measures the file system that holds `path`. @throws if the path does not exist. */
   space(path: string): DiskSpace
 }
@@ -84,7 +84,7 @@ export interface DiskSpace {
  * content is the same, it needs no room, so a daemon can start on a full disk. Calls for one path must not overlap.
  */
 export async function replaceFile(
-  files: Pick<Files, 'read' | 'write' | 'rename' | 'syncFolder'>,
+  files: Pick<Files, 'read' | 'write' | 'rename' | 'syncDirectory'>,
   path: string,
   content: string,
   mode: number,
@@ -94,5 +94,5 @@ export async function replaceFile(
     await files.write(temporary, content, mode)
     await files.rename(temporary, path)
   }
-  await files.syncFolder(dirname(path))
+  await files.syncDirectory(dirname(path))
 }

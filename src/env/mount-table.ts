@@ -30,7 +30,7 @@ export function isMountPoint(path: string, mountInfo: string): boolean {
 export function findUnmountedFileSystem(path: string, mountInfo: string, fstab: string): string {
   const wanted = Array.from(
     fstab.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*?)\/*[ \t]+(\S+)/gm),
-    ([, folder, type = '']) => ({ mountPoint: unescaped(folder), type }),
+    ([, directory, type = '']) => ({ mountPoint: unescaped(directory), type }),
   )
   const { mountPoint, type } = findMount(path, wanted)
   return mountPoint.length > findMount(path, parseMounts(mountInfo)).mountPoint.length ? type : ''
@@ -38,7 +38,8 @@ export function findUnmountedFileSystem(path: string, mountInfo: string, fstab: 
 
 type Mount = Readonly<Record<'mountPoint' | 'type', string>>
 
-const contains = (folder: string, path: string) => folder === '/' || `${path}/`.startsWith(`${folder}/`)
+const contains = (directory: string, path: string) =>
+  directory === '/' || `${path}/`.startsWith(`${directory}/`)
 const unescaped = (path = '') =>
   path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 8)))
 

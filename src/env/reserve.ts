@@ -4,7 +4,7 @@ import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /**
- * The reserve is a folder of files that only take up room. skepd deletes them one by one when a write finds the disk
+ * The reserve is a directory of files that only take up room. skepd deletes them one by one when a write finds the disk
  * full. One large file would free no inodes, and the program that filled the disk would take all of its room.
  */
 const pieces = 128
@@ -20,22 +20,22 @@ export const reserveFractions = { node: 0.5, manager: 0.75, start: 0.875, remova
 
 /** The right to use a part of the reserve. */
 export interface ReserveClaim {
-  readonly folder: string
+  readonly directory: string
   readonly fraction: number
 }
 
 /** Creates the missing pieces while `hasRoom` allows it. @throws if the disk fails. */
-export async function refillReserve(folder: string, hasRoom: () => boolean): Promise<void> {
-  const present = new Set(existsSync(folder) ? readdirSync(folder) : [])
+export async function refillReserve(directory: string, hasRoom: () => boolean): Promise<void> {
+  const present = new Set(existsSync(directory) ? readdirSync(directory) : [])
   if (present.size >= pieces || !hasRoom()) return
-  await mkdir(folder, { recursive: true, mode: 0o700 })
-  const { blocks, bsize } = statfsSync(folder)
+  await mkdir(directory, { recursive: true, mode: 0o700 })
+  const { blocks, bsize } = statfsSync(directory)
   // Zeros would take no room on a file system that compresses.
   const content = randomBytes(
     Math.min(maxPieceBytes, Math.floor((blocks * bsize * maxDiskFraction) / pieces)),
   )
   for (let piece = 0; piece < pieces && hasRoom(); piece++) {
-    const path = join(folder, String(piece))
+    const path = join(directory, String(piece))
     if (present.has(String(piece))) continue
     await writeFile(path, content, { mode: 0o600 }).catch(async (error: unknown) => {
       await rm(path, { force: true })
@@ -45,13 +45,13 @@ export async function refillReserve(folder: string, hasRoom: () => boolean): Pro
 }
 
 /** Deletes one file of the reserve. Returns false if the claim is used up, or if the disk is not full. */
-export function spendReserve({ folder, fraction }: ReserveClaim): boolean {
-  if (!existsSync(folder)) return false
-  const { bavail, bsize, ffree, files } = statfsSync(folder)
+export function spendReserve({ directory, fraction }: ReserveClaim): boolean {
+  if (!existsSync(directory)) return false
+  const { bavail, bsize, ffree, files } = statfsSync(directory)
   if (bavail * bsize > pieces * maxPieceBytes && (files === 0 || ffree > pieces)) return false
-  const present = readdirSync(folder)
+  const present = readdirSync(directory)
   const [piece] = present
   if (piece === undefined || present.length <= pieces * (1 - fraction)) return false
-  rmSync(join(folder, piece), { force: true })
+  rmSync(join(directory, piece), { force: true })
   return true
 }

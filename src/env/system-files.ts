@@ -22,7 +22,7 @@ export const systemFiles: Files = {
   },
   size: (path) => statSync(path, { throwIfNoEntry: false })?.size,
   list: (path) => (existsSync(path) ? readdirSync(path) : []),
-  makeFolder: (path) => void mkdirSync(path, { recursive: true, mode: 0o700 }),
+  makeDirectory: (path) => void mkdirSync(path, { recursive: true, mode: 0o700 }),
   async write(path, content, mode) {
     const file = await open(path, 'w', mode)
     try {
@@ -36,14 +36,14 @@ export const systemFiles: Files = {
   },
   rename,
   remove: (path) => rm(path, { recursive: true, force: true }),
-  async syncFolder(path) {
-    // Windows cannot flush a folder.
+  async syncDirectory(path) {
+    // Windows cannot flush a directory.
     if (process.platform === 'win32') return
-    const folder = await open(path, 'r')
+    const directory = await open(path, 'r')
     try {
-      await folder.sync()
+      await directory.sync()
     } finally {
-      await folder.close()
+      await directory.close()
     }
   },
   space(path) {

@@ -28,9 +28,9 @@ export const systemNetwork: TlsNetwork = {
 
 /**
  * Adds this machine's network and disk access to `env`, which must be a plain object because it is shallow-copied.
- * @param folder the folder of the reserve, if the process keeps one.
+ * @param directory the directory of the reserve, if the process keeps one.
  */
-export function withSystemIo(env: Env, folder?: string): IoEnv {
+export function withSystemIo(env: Env, directory?: string): IoEnv {
   return {
     ...env,
     network: systemNetwork,
@@ -40,11 +40,11 @@ export function withSystemIo(env: Env, folder?: string): IoEnv {
       DatabaseThread.open(path, {
         schema,
         log: env.log,
-        reserve: folder === undefined ? undefined : { folder, fraction },
+        reserve: directory === undefined ? undefined : { directory, fraction },
       }),
-    ...(folder !== undefined && {
-      refillReserve: (hasRoom) => refillReserve(folder, hasRoom),
-      spendReserve: (fraction) => spendReserve({ folder, fraction }),
+    ...(directory !== undefined && {
+      refillReserve: (hasRoom) => refillReserve(directory, hasRoom),
+      spendReserve: (fraction) => spendReserve({ directory, fraction }),
     }),
     crash: (error) =>
       process.nextTick(() => {

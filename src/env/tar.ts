@@ -58,7 +58,7 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
     if (Object.keys(pax ?? {}).length > limits.paxRecords) throw new Error('a tar header is too long')
     // tar-stream would never end the content of such entries.
     if (!Number.isSafeInteger(size)) throw new Error('a file in the archive has an invalid size')
-    if (type === 'directory' && size > 0) throw new Error('a folder in the archive has a size')
+    if (type === 'directory' && size > 0) throw new Error('a directory in the archive has a size')
     const pieces = (entry as AsyncIterable<Buffer>)[Symbol.asyncIterator]()
     // An entry that has failed before its first read no longer knows why.
     const next = () => pieces.next().catch((error: unknown) => Promise.reject(failure ?? asError(error)))

@@ -81,7 +81,7 @@ export class Coordinator {
   constructor(host: HostContext, peers: OtherHosts) {
     this.#host = host
     this.#peers = peers
-    this.#path = join(host.settings.folder, 'order.json')
+    this.#path = join(host.settings.directory, 'order.json')
   }
 
   get progress(): MigrationProgress | undefined {
@@ -175,7 +175,8 @@ export class Coordinator {
     const { env, settings } = this.#host
     const coordinatorId = await this.#peers.ownNodeId()
     const head = { id: newId(env), goal: request.goal, coordinatorId }
-    const known = readJsonFile(env.files, this.#path, orderShape) ?? readJournal(env.files, settings.folder)
+    const known =
+      readJsonFile(env.files, this.#path, orderShape) ?? readJournal(env.files, settings.directory)
     if (known === undefined) {
       if (request.goal === 'switch') return this.#surveySwitch(head, request)
       throw wrongState('this host is not part of a migration')
@@ -228,14 +229,14 @@ export class Coordinator {
     head: Pick<MigrationPlan, 'id' | 'goal' | 'coordinatorId'>,
     { skip }: OrderRequest,
   ): Promise<Survey> {
-    const { env, dockerd, folders } = this.#host
+    const { env, dockerd, directories } = this.#host
     if (skip.length > 0)
       throw wrongState('a new switch cannot skip a host: remove it with "docker node rm --force"')
     const node = await getDockerNode(this.#host)
     const objects = await readSwarmObjects(dockerd)
     const paths = pathsToExamine(objects)
     const [hidden, responses, plugins] = await Promise.all([
-      readHiddenData(env.files, folders.docker, node.keys.dataKeys),
+      readHiddenData(env.files, directories.docker, node.keys.dataKeys),
       this.#ask(listHosts(objects), 'switch', paths, objects.networks.some(isEncrypted)),
       readServices(dockerd, { runtime: ['plugin'] }),
     ])
@@ -250,7 +251,7 @@ export class Coordinator {
       report: reportSwitch(swarm, responses, env.nowMs()),
       async prepare() {
         const plan = { ...planSwitch(swarm), ...head }
-        await stageNode(env, folders.staged, node, plan, {
+        await stageNode(env, directories.staged, node, plan, {
           objects: importObjects(swarm, env.nowMs()),
           idle: idleData(objects, inventories),
         })
@@ -261,8 +262,8 @@ export class Coordinator {
 
   /** Reads the state of the new Skep swarm. Returns undefined if this host has not joined it, or it has no leader. */
   async #readSkep(): Promise<SwarmObjects | undefined> {
-    const { env, folders, skepd } = this.#host
-    if (!folders.skep.holdsCertificate) return undefined
+    const { env, directories, skepd } = this.#host
+    if (!directories.skep.holdsCertificate) return undefined
     return inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
       env.log.warn({ err: error }, "could not read Skep's swarm")
       return undefined

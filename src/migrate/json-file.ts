@@ -22,9 +22,9 @@ export function readJsonFile<S extends TSchema>(
   throw wrongState(`${path} has an unknown format${reason}`)
 }
 
-/** Replaces a file atomically. The file and its folder survive a power loss. */
+/** Replaces a file atomically. The file and its directory survive a power loss. */
 export async function writeJsonFile(files: Files, path: string, value: object): Promise<void> {
-  files.makeFolder(dirname(path))
+  files.makeDirectory(dirname(path))
   await replaceFile(files, path, JSON.stringify(value, undefined, 2), 0o600)
-  await files.syncFolder(dirname(dirname(path)))
+  await files.syncDirectory(dirname(dirname(path)))
 }

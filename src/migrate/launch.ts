@@ -9,7 +9,7 @@ const program = fileURLToPath(new URL('./migration-main.js', import.meta.url))
 /** Starts the service behind `skep migrate`. It gets its own systemd unit, because it has to stop and start skepd. */
 export async function launchMigrationService(settings: MigrationSettings): Promise<void> {
   if (await isActive(unit)) {
-    if (existsSync(settings.folder)) return
+    if (existsSync(settings.directory)) return
     // The migration service is running but has no migration in progress. Restart it, in case skepd was upgraded or
     // reconfigured.
     await systemctl(`stop ${unit}`)

@@ -180,8 +180,10 @@ export interface MigrationStatus {
 /** The settings of this host that skepd passes to the migration service. */
 export interface MigrationSettings {
   readonly dataRoot: string
-  /** The folder for the migration journal. It exists from the first step until the migration is finished or undone. */
-  readonly folder: string
+  /**
+   * The directory for the migration journal. It exists from the first step until the migration is finished or undone.
+   */
+  readonly directory: string
   readonly skepdSocket: string
   readonly hostname: string
   readonly genericResources: readonly string[]

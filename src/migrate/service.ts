@@ -52,15 +52,15 @@ export class MigrationService {
    */
   async start(): Promise<void> {
     const { env, settings } = this.#host
-    if (!this.coordinator.resume() && this.#journal === undefined) await env.files.remove(settings.folder)
+    if (!this.coordinator.resume() && this.#journal === undefined) await env.files.remove(settings.directory)
   }
 
   /** Whether this host needs the migration service: it is in a Docker swarm, or has a migration to finish. */
   get isNeeded(): boolean {
-    const { env, settings, folders } = this.#host
+    const { env, settings, directories } = this.#host
     return (
-      env.files.list(settings.folder).length > 0 ||
-      readDockerAddresses(env.files, folders.docker) !== undefined
+      env.files.list(settings.directory).length > 0 ||
+      readDockerAddresses(env.files, directories.docker) !== undefined
     )
   }
 
@@ -72,11 +72,11 @@ export class MigrationService {
 
   /** Decrypts this manager's keys and unlocks its daemon. @throws {SwarmError} Unauthenticated for a wrong key. */
   async unlock(key: string): Promise<void> {
-    const { env, keys, folders, dockerd, skepd } = this.#host
+    const { env, keys, directories, dockerd, skepd } = this.#host
     await keys.unlock(key)
     await this.refresh()
     // Not awaited, because the daemon responds only once its swarm has a leader, which may depend on other hosts.
-    unlock(this.#host, folders.isSaved ? skepd : dockerd).catch((error: unknown) =>
+    unlock(this.#host, directories.isSaved ? skepd : dockerd).catch((error: unknown) =>
       env.log.warn({ err: error }, 'could not unlock the daemon'),
     )
   }
@@ -164,7 +164,7 @@ export class MigrationService {
   }
 
   get #journal() {
-    return readJournal(this.#host.env.files, this.#host.settings.folder)
+    return readJournal(this.#host.env.files, this.#host.settings.directory)
   }
 }
 

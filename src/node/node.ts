@@ -92,7 +92,7 @@ export class Node {
     this.partHost = {
       env,
       engine: options.host.engine,
-      swarmFolder: this.#directory.path,
+      swarmDirectory: this.#directory.path,
       archiveState: async (unlockKey) =>
         (await this.backup({ unlockKey, stale: false, ignoresAutolock: true })).content,
     }

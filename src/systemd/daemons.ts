@@ -86,8 +86,8 @@ export function removeUnits(): Promise<readonly string[]> {
     async () => {
       for (const path of [movedDockerSocket, socketUnit, serviceDropIn, dockerDropIn])
         await rm(path, { force: true })
-      for (const folder of [dirname(serviceDropIn), dirname(dockerDropIn)])
-        if (existsSync(folder) && (await readdir(folder)).length === 0) await rmdir(folder)
+      for (const directory of [dirname(serviceDropIn), dirname(dockerDropIn)])
+        if (existsSync(directory) && (await readdir(directory)).length === 0) await rmdir(directory)
     },
   )
 }

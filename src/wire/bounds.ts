@@ -130,5 +130,5 @@ function plainObject(
   return isSame ? fields : Object.fromEntries(kept)
 }
 
-/** The fields of a `DataMarker` that both a folder and a task's status have, apart from its ID. */
+/** The fields of a `DataMarker` that both a directory and a task's status have, apart from its ID. */
 export const markerFields = { atMs: Time, nodeId: Type.Optional(Id), retiredAtMs: Type.Optional(Time) }

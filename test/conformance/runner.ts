@@ -8,8 +8,8 @@ import type { Call, Context, Step } from './script.js'
 /** A daemon that the script is run against. */
 export interface Target {
   readonly listenAddr: string
-  /** Temporary folders of this run, which are replaced by placeholders in the responses. */
-  readonly folders?: ReadonlyMap<string, string>
+  /** Temporary directories of this run, which are replaced by placeholders in the responses. */
+  readonly directories?: ReadonlyMap<string, string>
   request(method: string, path: string, options?: RequestOptions): Promise<Reply>
 }
 
@@ -25,7 +25,7 @@ export async function runScript(target: Target, steps: readonly Step[]): Promise
   const names = new Map([
     [target.listenAddr, 'listen address'],
     [hostname(), 'hostname'],
-    ...(target.folders ?? []),
+    ...(target.directories ?? []),
   ])
   const ids = new Map<string, string>()
   const context = contextOf(target, ids, names)

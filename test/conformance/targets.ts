@@ -19,7 +19,7 @@ export async function openDockerd(options: DockerdOptions = {}): Promise<OpenTar
   }
   return {
     listenAddr: '127.0.0.1:2377',
-    folders: new Map([[dockerd.dir, 'engine folder']]),
+    directories: new Map([[dockerd.dir, 'engine directory']]),
     request: (...call) => dockerd.request(...call),
     stop: () => dockerd.stop(),
   }
@@ -37,9 +37,9 @@ export async function openSkepd(
     const skepd = await Skepd.start({ engine: dockerd.host, args, wrap })
     return {
       listenAddr: '127.0.0.1:2377',
-      folders: new Map([
-        [skepd.dir, 'skepd folder'],
-        [dockerd.dir, 'engine folder'],
+      directories: new Map([
+        [skepd.dir, 'skepd directory'],
+        [dockerd.dir, 'engine directory'],
       ]),
       request: (...call) => skepd.request(...call),
       stop: async () => {
@@ -58,7 +58,7 @@ export async function openSimulated(): Promise<OpenTarget> {
   const skepd = await Skepd.start()
   return {
     listenAddr: `127.0.0.1:${await freePort()}`,
-    folders: new Map([[skepd.dir, 'skepd folder']]),
+    directories: new Map([[skepd.dir, 'skepd directory']]),
     request: (...call) => skepd.request(...call),
     stop: async () => {
       await skepd.stop()

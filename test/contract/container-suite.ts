@@ -23,7 +23,7 @@ import { eventually } from '../lib/eventually.js'
 import { openReadyEngine } from '../lib/engines/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
-import { removeFolder } from '../lib/hosts/remove-folder.js'
+import { removeDirectory } from '../lib/hosts/remove-directory.js'
 
 const never = new AbortController().signal
 
@@ -39,7 +39,7 @@ export function containerSuite(
   skip: string | false,
   open: () => Promise<RealEngine>,
   capabilities: {
-    /** Set if the engine creates an empty folder when a bind mount's source does not exist. */
+    /** Set if the engine creates an empty directory when a bind mount's source does not exist. */
     readonly createsBindSources?: boolean
   } = {},
 ): void {
@@ -65,7 +65,7 @@ export function containerSuite(
       await executor?.close()
       await engine?.close()
       await host?.stop()
-      if (dataRoot !== '') removeFolder(dataRoot)
+      if (dataRoot !== '') removeDirectory(dataRoot)
     })
 
     /** Runs a script in a container and returns its output. */
@@ -159,12 +159,14 @@ export function containerSuite(
       ])
       assert.match(text, /Read-only file system/)
       assert.match(text, /^refused$/m)
-      const find = (...folders: string[]) =>
-        execFileSync('find', [...folders, '-path', `*${task.id}*`], { encoding: 'utf8' })
-      assert.equal(find('/dev/shm', '/run'), '', 'containers often mount these folders')
-      assert.equal(find(dataRoot).trim().split('\n').length, 4, 'a folder with three files')
-      const folder = execFileSync('stat', ['-c', '%a %u', join(dataRoot, 'task-files')], { encoding: 'utf8' })
-      assert.equal(folder, '700 0\n')
+      const find = (...directories: string[]) =>
+        execFileSync('find', [...directories, '-path', `*${task.id}*`], { encoding: 'utf8' })
+      assert.equal(find('/dev/shm', '/run'), '', 'containers often mount these directories')
+      assert.equal(find(dataRoot).trim().split('\n').length, 4, 'a directory with three files')
+      const directory = execFileSync('stat', ['-c', '%a %u', join(dataRoot, 'task-files')], {
+        encoding: 'utf8',
+      })
+      assert.equal(directory, '700 0\n')
       assert.match(readFileSync('/proc/self/mounts', 'utf8'), new RegExp(`${dataRoot}/task-files tmpfs`))
       await controller.removeFiles?.()
       assert.equal(find(dataRoot), '', 'nothing is left of the secrets')
@@ -188,7 +190,7 @@ export function containerSuite(
       await controller.remove(never)
     })
 
-    it('get user, folder, groups, tty, mounts and limits', async () => {
+    it('get user, directory, groups, tty, mounts and limits', async () => {
       const source = mkdtempSync(join(tmpdir(), 'skep-bind-'))
       chmodSync(source, 0o755)
       writeFileSync(join(source, 'f'), 'bound\n')
@@ -212,10 +214,10 @@ export function containerSuite(
           DNSConfig: { Nameservers: ['10.9.9.9'], Search: ['example.org'] },
         },
       )
-      const [uid, groups, folder, bound, readOnly, tmpfs, files, ...rest] = text.split('\n')
+      const [uid, groups, directory, bound, readOnly, tmpfs, files, ...rest] = text.split('\n')
       assert.equal(uid, '65534')
       assert.deepEqual(groups?.split(' ').sort(), ['12', '7'])
-      assert.equal(folder, '/tmp')
+      assert.equal(directory, '/tmp')
       assert.equal(bound, 'bound')
       assert.equal(readOnly, 'ro')
       assert.match(tmpfs ?? '', /tmpfs\s+1024/)

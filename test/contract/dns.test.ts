@@ -22,12 +22,12 @@ const table = networkTable(
 
 test('the processes of the DNS server', { skip: needs('nftables') }, async (t) => {
   const machine = await Machine.boot('dns')
-  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-dns-'))
   t.after(async () => {
     await machine.stop()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
-  const startDaemon = () => new CallProcess<NodeNetworkCalls>(machine.wrap, program, folder)
+  const startDaemon = () => new CallProcess<NodeNetworkCalls>(machine.wrap, program, directory)
   let daemon = startDaemon()
   const pidsOf = (half: 'monitor' | 'server'): readonly string[] =>
     [...machine.run('ps -eww -o pid=,args=').matchAll(/^ *(\d+) .*dns-(\w+)\.js/gm)].flatMap(

@@ -1,4 +1,4 @@
-// Reads the swarm folder and the API of a real dockerd, as `skep migrate` does.
+// Reads the swarm directory and the API of a real dockerd, as `skep migrate` does.
 import assert from 'node:assert/strict'
 import { createPrivateKey, randomBytes, X509Certificate } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -25,36 +25,36 @@ describe("Docker's swarm", { concurrency: true }, () => {
     )
 })
 
-function keysIn(folder: string, unlockKey?: string) {
+function keysIn(directory: string, unlockKey?: string) {
   const keys = readDockerKeys(
     systemFiles,
-    folder,
+    directory,
     unlockKey === undefined ? undefined : parseUnlockKey(unlockKey),
   )
   assert.ok(typeof keys === 'object')
   return keys
 }
 
-const hiddenIn = (folder: string, unlockKey?: string) =>
-  readHiddenData(systemFiles, folder, keysIn(folder, unlockKey).dataKeys)
+const hiddenIn = (directory: string, unlockKey?: string) =>
+  readHiddenData(systemFiles, directory, keysIn(directory, unlockKey).dataKeys)
 
 async function check(t: TestContext, version: DockerVersion): Promise<void> {
   const dockerd = await Dockerd.start({ version })
   const docker = new DockerCli(dockerd.host)
   t.after(() => Promise.resolve(docker.dispose()).then(() => dockerd.stop()))
   const api = apiAt(() => dockerd.socketPath)
-  const folder = join(dockerd.dir, 'data/swarm')
-  const snapshots = () => systemFiles.list(join(folder, 'raft/snap-v3-encrypted'))
-  assert.equal(readDockerKeys(systemFiles, folder, undefined), undefined)
-  assert.equal(readDockerAddresses(systemFiles, folder), undefined)
+  const directory = join(dockerd.dir, 'data/swarm')
+  const snapshots = () => systemFiles.list(join(directory, 'raft/snap-v3-encrypted'))
+  assert.equal(readDockerKeys(systemFiles, directory, undefined), undefined)
+  assert.equal(readDockerAddresses(systemFiles, directory), undefined)
   await docker.ok(`swarm init --advertise-addr ${address}`)
   const objects = await readSwarmObjects(api)
   const [node = assert.fail()] = objects.nodes
 
   await t.test("the node's identity and addresses", () => {
-    const identity = certificateIdentity(parseCertificate(keysIn(folder).credentials.certificatePem))
+    const identity = certificateIdentity(parseCertificate(keysIn(directory).credentials.certificatePem))
     assert.deepEqual(identity, { nodeId: node.ID, role: 'manager', clusterId: objects.swarm.ID })
-    assert.equal(readDockerAddresses(systemFiles, folder)?.AdvertiseAddr, `${address}:2377`)
+    assert.equal(readDockerAddresses(systemFiles, directory)?.AdvertiseAddr, `${address}:2377`)
   })
 
   const post = async (path: string, body: object, login = '') => {
@@ -84,7 +84,7 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
   await addSecret(400_000)
 
   const assertReads = async (unlockKey?: string) => {
-    const hidden = await hiddenIn(folder, unlockKey)
+    const hidden = await hiddenIn(directory, unlockKey)
     for (const [id, value] of secrets) assert.ok(hidden.secrets.get(id) === value, `secret ${id}`)
     assert.deepEqual(hidden.logins.get(serviceId), logins)
     const root = new X509Certificate(objects.swarm.TLSInfo.TrustRoot)
@@ -99,12 +99,12 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
   await t.test('a damaged file', async () => {
     const damage = (name: string, change: (bytes: Buffer) => Buffer) => {
       const copy = join(dockerd.dir, `copy-${randomBytes(4).toString('hex')}`)
-      cpSync(join(folder, 'certificates'), join(copy, 'certificates'), { recursive: true })
-      systemFiles.makeFolder(join(copy, 'raft/wal-v3-encrypted'))
-      writeFileSync(join(copy, name), change(readFileSync(join(folder, name))))
+      cpSync(join(directory, 'certificates'), join(copy, 'certificates'), { recursive: true })
+      systemFiles.makeDirectory(join(copy, 'raft/wal-v3-encrypted'))
+      writeFileSync(join(copy, name), change(readFileSync(join(directory, name))))
       return async () => hiddenIn(copy)
     }
-    const log = readdirSync(join(folder, 'raft/wal-v3-encrypted')).find((name) => name.endsWith('.wal'))
+    const log = readdirSync(join(directory, 'raft/wal-v3-encrypted')).find((name) => name.endsWith('.wal'))
     // The large secret fills the log at this offset.
     const flipped = (bytes: Buffer) => bytes.subarray(0, 2 ** 21).fill(0, 380_000, 380_016)
     await assert.rejects(
@@ -130,7 +130,7 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
     const untilReadable = async () => {
       const key = await readUnlockKey(api)
       await eventually('the new key to apply', () => {
-        const { unlockKey, dataKeys } = keysIn(folder, key)
+        const { unlockKey, dataKeys } = keysIn(directory, key)
         return unlockKey !== undefined && dataKeys.length === 1
       })
       await addSecret(1)
@@ -139,9 +139,9 @@ async function check(t: TestContext, version: DockerVersion): Promise<void> {
     }
     await docker.ok('swarm update --autolock')
     const first = await untilReadable()
-    assert.equal(readDockerKeys(systemFiles, folder, undefined), 'locked')
+    assert.equal(readDockerKeys(systemFiles, directory, undefined), 'locked')
     await docker.ok('swarm unlock-key --rotate')
     await untilReadable()
-    assert.throws(() => keysIn(folder, first), { code: 'Unauthenticated', message: /^wrong unlock key/ })
+    assert.throws(() => keysIn(directory, first), { code: 'Unauthenticated', message: /^wrong unlock key/ })
   })
 }

@@ -36,12 +36,16 @@ for (const version of dockerVersions) {
         `${JSON.stringify({ objects, ...data })}\n`,
       )
 
-    const folder = join(dockerd.dir, 'data/swarm')
-    const keys = readDockerKeys(systemFiles, folder, undefined)
+    const directory = join(dockerd.dir, 'data/swarm')
+    const keys = readDockerKeys(systemFiles, directory, undefined)
     assert.ok(typeof keys === 'object')
     const [node = assert.fail()] = objects.nodes
     const inventories = new Map([[node.ID, anInventory({ hostname: getHostname(node), ...data })]])
-    const swarm = { objects, hidden: await readHiddenData(systemFiles, folder, keys.dataKeys), inventories }
+    const swarm = {
+      objects,
+      hidden: await readHiddenData(systemFiles, directory, keys.dataKeys),
+      inventories,
+    }
     assert.deepEqual(findObstacles(swarm, Date.now()), [])
     assertKeepsTasks(swarm, await takeOver(swarm))
   })

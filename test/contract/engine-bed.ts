@@ -8,7 +8,7 @@ import type { DockerVersion } from '../lib/engines/docker-versions.js'
 import { Dockerd } from '../lib/engines/dockerd.js'
 import { openReadyEngine } from '../lib/engines/open-engine.js'
 import type { Bed, Behaviours } from './executor-suite.js'
-import { removeFolder } from '../lib/hosts/remove-folder.js'
+import { removeDirectory } from '../lib/hosts/remove-directory.js'
 
 export const image = 'busybox:latest'
 const script = (text: string) => ({ Image: image, Command: ['sh', '-c', text] })
@@ -60,7 +60,7 @@ export async function engineBed(
     async close() {
       await engine.close()
       await close()
-      removeFolder(dataRoot)
+      removeDirectory(dataRoot)
     },
   }
 }

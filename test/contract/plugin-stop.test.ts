@@ -11,13 +11,13 @@ import { MemoryDataPath } from '../lib/fakes/memory-data-path.js'
 import { SimulatedEnv } from '../lib/fakes/simulated-env.js'
 
 test('the network plugin responds to its last request and stops, although Docker keeps its connections open', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-plugin-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const socketPath = join(folder, 'plugin.sock')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-plugin-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const socketPath = join(directory, 'plugin.sock')
   const plugin = await NetworkPlugin.start({
     env: new SimulatedEnv(),
     dataPath: new MemoryDataPath(),
-    recordsPath: join(folder, 'records'),
+    recordsPath: join(directory, 'records'),
     socketPath,
   })
   const unused = text(connect(socketPath))

@@ -21,7 +21,7 @@ function openSockets(): readonly number[] {
     try {
       return readlinkSync(`/proc/self/fd/${fd}`).startsWith('socket:')
     } catch (error) {
-      // The descriptor that was used to list the folder is already closed.
+      // The descriptor that was used to list the directory is already closed.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
       throw error
     }
@@ -49,7 +49,7 @@ test('a port moves to other addresses while a starting program still has its soc
 })
 
 test(
-  'the IPv6 proxy of a former data root keeps its ports until that folder is deleted',
+  'the IPv6 proxy of a former data root keeps its ports until that directory is deleted',
   { skip },
   async (t) => {
     const socket = {
@@ -59,10 +59,13 @@ test(
       to: { host: '127.0.0.1', port: 80 },
     } as const
     const newRoot = () => {
-      const folder = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
-      const remove = () => rmSync(folder, { recursive: true, force: true })
+      const directory = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
+      const remove = () => rmSync(directory, { recursive: true, force: true })
       t.after(remove)
-      return { remove, publish: async () => (await new Ipv6Proxy(realEnv, folder).update([socket])).join() }
+      return {
+        remove,
+        publish: async () => (await new Ipv6Proxy(realEnv, directory).update([socket])).join(),
+      }
     }
     const [former, current] = [newRoot(), newRoot()]
     assert.equal(await former.publish(), '')

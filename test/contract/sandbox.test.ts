@@ -12,9 +12,9 @@ test(
   'a run of the tests has its own namespaces, and leaves only its cache',
   { skip: needs('netns') },
   (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-sandbox-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    const cache = mkdtempSync(join(folder, 'cache-'))
+    const directory = mkdtempSync(join(tmpdir(), 'skep-sandbox-'))
+    t.after(() => rmSync(directory, { recursive: true }))
+    const cache = mkdtempSync(join(directory, 'cache-'))
     const strays = ['/tmp', '/run', '/dev/shm', '/etc', '/var', homedir()].map((path) =>
       join(path, 'skep-stray'),
     )
@@ -30,7 +30,7 @@ test(
       ['--input-type=module', '-e', outer, inner],
       {
         encoding: 'utf8',
-        env: { ...process.env, TMPDIR: folder },
+        env: { ...process.env, TMPDIR: directory },
       },
     )
 
@@ -39,7 +39,7 @@ test(
     assert.equal(new Set(namespaces).size, 2 * links.length)
     assert.deepEqual(strays.filter(existsSync), [])
     assert.deepEqual(
-      readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path)),
+      readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((path) => join(directory, path)),
       [cache, join(cache, 'kept')],
     )
   },

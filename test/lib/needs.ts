@@ -50,9 +50,9 @@ export type Need =
   | 'java'
   | 'rust'
 
-/** The absolute path of an executable in PATH (and the usual sbin folders), or undefined. */
+/** The absolute path of an executable in PATH (and the usual sbin directories), or undefined. */
 export function findProgram(name: string): string | undefined {
-  const folders = [
+  const directories = [
     ...(process.env['PATH'] ?? '').split(delimiter),
     '/usr/sbin',
     '/sbin',
@@ -60,8 +60,8 @@ export function findProgram(name: string): string | undefined {
     '/usr/lib/podman',
     '/usr/libexec/podman',
   ]
-  return folders
-    .map((folder) => join(folder, name))
+  return directories
+    .map((directory) => join(directory, name))
     .find((path) => {
       try {
         accessSync(path, constants.X_OK)

@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 
 /**
- * The layers of ARCHITECTURE.md, lowest first. A unit is a folder below `src`, without the folders that are units
- * themselves. It imports only from lower layers and from itself.
+ * The layers of ARCHITECTURE.md, lowest first. A unit is a directory below `src`, without the directories that are
+ * units themselves. It imports only from lower layers and from itself.
  */
 const layers: readonly (readonly string[])[] = [
   ['env'],
@@ -32,7 +32,7 @@ const layers: readonly (readonly string[])[] = [
   ['main.ts', 'cli-main.ts'],
 ]
 
-/** Lower layers that a folder must still not import. Managers and workers meet only in `wire` and `node`. */
+/** Lower layers that a directory must still not import. Managers and workers meet only in `wire` and `node`. */
 const forbidden: Readonly<Record<string, readonly string[]>> = {
   manager: ['worker', 'cli'],
   worker: ['manager', 'store', 'raft', 'cli'],
@@ -53,7 +53,7 @@ function findRoot(start: string): string {
   return at
 }
 
-const isIn = (folder: string, path: string) => path === folder || path.startsWith(`${folder}/`)
+const isIn = (directory: string, path: string) => path === directory || path.startsWith(`${directory}/`)
 
 /** The innermost unit that contains the file. */
 function unitOf(file: string): string | undefined {
@@ -68,24 +68,26 @@ function imports(file: string): string[] {
   )
 }
 
-function sources(folder: string): string[] {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+function sources(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((file) => /\.(tsx?|mjs)$/.test(file))
-    .map((file) => join(folder, file))
+    .map((file) => join(directory, file))
 }
 
 const files = sources(src)
 
-test('a folder imports only from lower layers', () => {
+test('a directory imports only from lower layers', () => {
   const layerOf = (unit: string) => layers.findIndex((units) => units.includes(unit))
   const wrong = files.flatMap((file) => {
     const unit = unitOf(file)
     if (unit === undefined) return `${relative(root, file)} is in no layer`
-    const banned = Object.entries(forbidden).flatMap(([folder, others]) => (isIn(folder, unit) ? others : []))
+    const banned = Object.entries(forbidden).flatMap(([directory, others]) =>
+      isIn(directory, unit) ? others : [],
+    )
     return imports(file)
       .filter((target) => {
         const other = unitOf(target) ?? ''
-        const isBanned = banned.some((folder) => isIn(folder, relative(src, target)))
+        const isBanned = banned.some((directory) => isIn(directory, relative(src, target)))
         return other !== unit && (layerOf(other) >= layerOf(unit) || isBanned)
       })
       .map((target) => `${relative(root, file)} imports ${relative(root, target)}`)
@@ -141,8 +143,8 @@ test("the core's unit tests use no feature, and those of a feature use no other"
   assert.deepEqual(wrongImports(sources(join(root, 'test/unit')), isWrong), [])
 })
 
-test('no files or folders import each other in a cycle, not even for types', () => {
-  // An import is an edge between the two entries of the closest common folder.
+test('no files or directories import each other in a cycle, not even for types', () => {
+  // An import is an edge between the two entries of the closest common directory.
   const edges = new Map<string, Set<string>>()
   for (const file of files) {
     for (const target of imports(file)) {
@@ -165,7 +167,7 @@ test('no files or folders import each other in a cycle, not even for types', () 
 test('a function, class or constant is exported only if another file uses it', () => {
   const texts = new Map(
     ['src', 'test', 'bench', 'dashboard/src', 'scripts', 'packaging']
-      .flatMap((folder) => sources(join(root, folder)))
+      .flatMap((directory) => sources(join(root, directory)))
       .map((file) => [file, readFileSync(file, 'utf8')]),
   )
   const users = new Map<string, number>()
@@ -175,7 +177,7 @@ test('a function, class or constant is exported only if another file uses it', (
   const unused = [...texts].flatMap(([file, text]) =>
     [...text.matchAll(/^export (?:async )?(?:function\*?|class|const) (\w+)/gm)]
       .map(([, name = '']) => name)
-      // Schemas may be exported without users, because they document their folder's types.
+      // Schemas may be exported without users, because they document their directory's types.
       .filter((name) => users.get(name) === 1 && !name.endsWith('Schema'))
       .map((name) => `${relative(root, file)}: ${name}`),
   )

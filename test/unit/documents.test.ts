@@ -22,10 +22,10 @@ const pages = [
   ...filesIn('src', '.md'),
 ]
 
-function filesIn(folder: string, ending: string): readonly string[] {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+function filesIn(directory: string, ending: string): readonly string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith(ending))
-    .map((name) => join(folder, name))
+    .map((name) => join(directory, name))
 }
 
 /** The anchors that GitHub gives to the headings of a page. */
@@ -105,7 +105,7 @@ test('the documentation follows the commands of skep, and the table of Compose k
     assert.equal(readFileSync(path, 'utf8'), text, 'run `npm run schema`')
 })
 
-test('the folder that the README puts on the PATH has skep', () => {
+test('the directory that the README puts on the PATH has skep', () => {
   assert.match(readFileSync('README.md', 'utf8'), /PATH="\$PWD\/bin:\$PATH"/)
   assert.match(execFileSync('bin/skep', ['--help'], { encoding: 'utf8' }), /^Usage: +skep /m)
 })

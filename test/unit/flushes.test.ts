@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { flushes, lookalikes } from '../contract/flushes/list.js'
 
 const flushPattern =
-  /\.(data)?sync\(|\bf(data)?sync(Sync)?\(|\.syncFolder\(|syncFileSystem\(|[([]'sync'|\bsync -f|'(syncfs|fsync|fdatasync)'|O_D?SYNC|synchronous ?=|flush: true|--verify|(link|restic)\.flush\(|\.flush\([^)]/
+  /\.(data)?sync\(|\bf(data)?sync(Sync)?\(|\.syncDirectory\(|syncFileSystem\(|[([]'sync'|\bsync -f|'(syncfs|fsync|fdatasync)'|O_D?SYNC|synchronous ?=|flush: true|--verify|(link|restic)\.flush\(|\.flush\([^)]/
 
 test('test/contract/flushes/list.ts has each flush in src', () => {
   const paths = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((path) =>

@@ -42,8 +42,8 @@ const readsSentence = new RegExp(
 
 function filesMatching(pattern: RegExp): readonly string[] {
   return ['src', 'dashboard/src']
-    .flatMap((folder) =>
-      readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((file) => `${folder}/${file}`),
+    .flatMap((directory) =>
+      readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((file) => `${directory}/${file}`),
     )
     .filter((file) => /\.tsx?$/.test(file) && pattern.test(readFileSync(file, 'utf8')))
     .sort()

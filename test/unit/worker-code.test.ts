@@ -28,10 +28,10 @@ const shared = [
 
 /** Returns the source files of a bundle and of its static imports. */
 function sourcesOf(program: string): readonly string[] {
-  const folder = dirname(program)
+  const directory = dirname(program)
   // Every skepd loads these parts of the features at once.
-  const parts = readdirSync(folder).filter((name) => /^(worker|routes)-\w{8}\.js$/.test(name))
-  const files = new Set([program, ...parts.map((name) => join(folder, name))])
+  const parts = readdirSync(directory).filter((name) => /^(worker|routes)-\w{8}\.js$/.test(name))
+  const files = new Set([program, ...parts.map((name) => join(directory, name))])
   for (const file of files) {
     const imports = readFileSync(file, 'utf8').matchAll(/(?:from|import)\s*"(\.\/[^"]+)"/g)
     for (const [, name = ''] of imports) files.add(join(dirname(file), name.replaceAll('\\\n', '')))

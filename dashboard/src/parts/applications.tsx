@@ -61,7 +61,7 @@ export function Applications() {
         <div class="card empty">
           <strong>Nothing is deployed yet</strong>
           <p class="quiet">
-            Run <code>{aimedText('skep deploy')}</code> in the folder of a Compose file.
+            Run <code>{aimedText('skep deploy')}</code> in the directory of a Compose file.
           </p>
         </div>
       )}

@@ -39,8 +39,8 @@ function mountRows(
   { Mounts = [], Secrets = [], Configs = [] }: ContainerSpec,
   data: readonly string[],
 ): readonly MountRow[] {
-  const file = (source: string, folder: string, name = ''): MountRow => ({
-    target: name.startsWith('/') ? name : folder + name,
+  const file = (source: string, directory: string, name = ''): MountRow => ({
+    target: name.startsWith('/') ? name : directory + name,
     source,
     kind: 'read-only',
   })

@@ -91,7 +91,10 @@ export function addProjectFlags<T extends Pick<Command, 'addOption' | 'hook'>>(c
     single('-p, --project-name <STACK>', 'The name of the stack (default: that of the Compose project)'),
     list('--env-file <FILE>', 'Variables for the Compose files (default: .env)'),
     list('--profile <NAME>', 'Also take the services of a profile'),
-    single('--project-directory <DIR>', 'Where relative paths start (default: the folder of the first file)'),
+    single(
+      '--project-directory <DIR>',
+      'Where relative paths start (default: the directory of the first file)',
+    ),
   ]
   for (const option of options) command.addOption(option)
   command.hook('preAction', (own) => chooseProject(own.opts()))

@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
-import { FolderError, type ReadFile } from '../../compose/project.js'
+import { DirectoryError, type ReadFile } from '../../compose/project.js'
 import { type Layer, changed, changedByRules } from '../../compose/layer.js'
 import {
   asMapping,
@@ -28,12 +28,15 @@ import { ComposeError, located, Positions } from '../../compose/positions.js'
 import { checkFile, checkProject } from '../../compose/schema.js'
 import { shellWords } from '../../compose/shell-words.js'
 
-/** Returns a folder's `.env`, if it has one. Many Python projects have a folder of that name, which Compose ignores. */
+/**
+ * Returns a directory's `.env`, if it has one. Many Python projects have a directory of that name, which Compose
+ * ignores.
+ */
 export function standardEnvFiles(directory: string, readFile: ReadFile): readonly string[] {
   try {
     return [posix.join(directory, '.env')].filter((path) => readFile(path) !== undefined)
   } catch (error) {
-    if (error instanceof FolderError) return []
+    if (error instanceof DirectoryError) return []
     throw error
   }
 }
@@ -43,7 +46,7 @@ export interface LoadContext {
   readonly readFile: ReadFile
   /** The variables that are available for interpolation. */
   readonly environment: Environment
-  /** The base folder for relative paths. */
+  /** The base directory for relative paths. */
   readonly directory: string
   /** The chain of files that include the current one, outermost first. It is used to detect cycles. */
   readonly including: readonly string[]
@@ -168,7 +171,7 @@ function extendService(
   return { ...layer, tree: { ...layer.tree, services }, positions: merged.positions }
 }
 
-/** Loads a file that `extends` refers to. Its relative paths are resolved against its own folder. */
+/** Loads a file that `extends` refers to. Its relative paths are resolved against its own directory. */
 function extendedFile(file: string, context: LoadContext): Layer {
   const layer = documents(file, { ...context, directory: posix.dirname(file) }).reduce(
     (below, above) => mergeLayers(below, above, context),

@@ -35,7 +35,8 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
   ).map(absolute)
   const directory = invocation.directory === undefined ? undefined : absolute(invocation.directory)
   const start = directory ?? (flagged[0] === undefined ? workingDirectory : posix.dirname(flagged[0]))
-  // `COMPOSE_FILE` in this folder's `.env` may point to another folder. `loadProject` then reads the `.env` there too.
+  // `COMPOSE_FILE` in this directory's `.env` may point to another directory. `loadProject` then reads the `.env` there
+  // too.
   const environment = projectEnvironment(start, { ...invocation, envFiles })
   const listed = splitList(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
   const named = flagged.length > 0 ? flagged : listed.map(absolute)
@@ -45,7 +46,7 @@ export function locateProject(invocation: ComposeInvocation): ProjectFiles {
 }
 
 /**
- * Finds the project that this command means, from its flags, its variables and its folder.
+ * Finds the project that this command means, from its flags, its variables and its directory.
  * @throws as `locateProject`.
  */
 export function locateHere(variables: Environment = {}): ProjectSource {
@@ -88,14 +89,16 @@ export function isTrue(value: string | undefined): boolean {
   return /^(1|t|true|y)$/i.test(value ?? '')
 }
 
-/** Searches `start` and its parent folders for a Compose file. Returns it, and its override file if there is one. */
+/**
+ * Searches `start` and its parent directories for a Compose file. Returns it, and its override file if there is one.
+ */
 function standardFiles(start: string, readFile: ReadFile): readonly string[] {
-  for (let folder = start; ; folder = posix.dirname(folder)) {
+  for (let directory = start; ; directory = posix.dirname(directory)) {
     const [main, override] = [standardNames, overrideNames].map((names) =>
-      names.map((name) => posix.join(folder, name)).find((file) => readFile(file) !== undefined),
+      names.map((name) => posix.join(directory, name)).find((file) => readFile(file) !== undefined),
     )
     if (main !== undefined) return override === undefined ? [main] : [main, override]
-    if (folder === '/') {
+    if (directory === '/') {
       throw new NoComposeFile(`no ${standardNames.join(', ')} here or above; name a file with -f`)
     }
   }
@@ -108,7 +111,7 @@ export interface ProjectSource {
   readonly namesFiles?: boolean
   /** Env files to read instead of the `.env` in the project's directory. */
   readonly envFiles: readonly string[]
-  /** The base folder for relative paths. Default: the folder of the first file. */
+  /** The base directory for relative paths. Default: the directory of the first file. */
   readonly directory?: string | undefined
   /** The project name. It overrides `COMPOSE_PROJECT_NAME` and the `name` in the files. */
   readonly name?: string

@@ -60,7 +60,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   const inactive = Object.fromEntries(
     Object.entries(complete.services).filter(([, service]) => !hasProfile(service, profiles)),
   )
-  const isNamedAfterFolder = !(source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name'])
+  const isNamedAfterDirectory = !(source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name'])
   const envFiles = chooseEnvFiles(directory, source).map((path) => {
     const names = Object.keys(parseEnvFile(read(path) ?? '', createLookup(variables)))
     return { path, variables: names.filter((name) => words.has(name)) }
@@ -70,7 +70,7 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
     model: withoutUnused(model),
     inputs: { files, namesFiles, envFiles, profiles: chosenProfiles.filter(Boolean), words },
     directory,
-    isNamedAfterFolder,
+    isNamedAfterDirectory,
     positions,
     environment,
     warnings: [...warnings],

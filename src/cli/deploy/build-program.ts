@@ -1,10 +1,10 @@
 import { constants } from 'node:fs'
 import { resolve } from 'node:path'
-import { configFolder } from '../../client/contexts.js'
+import { configDirectory } from '../../client/contexts.js'
 import { mayAccess } from '../../client/endpoint.js'
 
 /** Behaviour: docker/cli, cli-plugins/manager/manager_unix.go. */
-const systemFolders = ['local/lib', 'local/libexec', 'lib', 'libexec'].map((lib) => `/usr/${lib}/docker`)
+const systemDirectories = ['local/lib', 'local/libexec', 'lib', 'libexec'].map((lib) => `/usr/${lib}/docker`)
 
 /**
  * Returns the program that takes the arguments of `docker build`, and its variables. Like Compose, this prefers buildx
@@ -16,8 +16,8 @@ export function buildProgram(given: NodeJS.ProcessEnv): { path: string; variable
   const variables = { ...given, BUILDX_NO_DEFAULT_ATTESTATIONS: '1' }
   // Only `docker` is sure to obey these.
   const needsDocker = given['DOCKER_BUILDKIT'] || given['DOCKER_HOST']?.startsWith('tcp:')
-  const buildx = [configFolder(given), ...systemFolders]
-    .map((folder) => resolve(folder, 'cli-plugins/docker-buildx'))
+  const buildx = [configDirectory(given), ...systemDirectories]
+    .map((directory) => resolve(directory, 'cli-plugins/docker-buildx'))
     .find((path) => mayAccess(path, constants.X_OK))
   // Only the context's own builder puts the result into the engine's image store. `docker` chooses it by itself.
   return needsDocker || buildx === undefined

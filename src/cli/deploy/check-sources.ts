@@ -154,7 +154,7 @@ function suggestCommand(
   const paths = [...files, ...envFiles]
   const lacking = paths.filter((path) => path !== standardInput && !existsSync(path))
   const isUsualEnvFile = envFiles.join() === join(directory, '.env') && !process.env['COMPOSE_ENV_FILES']
-  const needsName = projectFlags.projectName !== undefined || !project.isNamedAfterFolder
+  const needsName = projectFlags.projectName !== undefined || !project.isNamedAfterDirectory
   const command = commandWith({
     projectName: needsName || directory !== project.directory ? name : undefined,
     projectDirectory: dirname(files[0] ?? '') === directory ? undefined : flagPath(directory),

@@ -6,7 +6,7 @@ import type { StackSource } from '../../model/objects.js'
 /** The project of this command, and its machine. */
 export interface Checkout extends ProjectInputs {
   readonly directory: string
-  /** The top folder of the Git repository that contains `directory`. */
+  /** The top directory of the Git repository that contains `directory`. */
   readonly repository: string | undefined
   /** The names of the shell's variables. */
   readonly shellVariables: readonly string[]
@@ -135,4 +135,4 @@ function locateFiles(
   })
 }
 
-const isInside = (folder: string, path: string) => !/^\.\.(\/|$)/.test(relative(folder, path))
+const isInside = (directory: string, path: string) => !/^\.\.(\/|$)/.test(relative(directory, path))

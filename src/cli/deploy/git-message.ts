@@ -1,10 +1,10 @@
-// A repository's own settings can name programs, and anyone who can write a project's folder chooses them. That includes
-// a container that mounts it. So Git must not start any of them.
+// A repository's own settings can name programs, and anyone who can write a project's directory chooses them. That
+// includes a container that mounts it. So Git must not start any of them.
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { userFolder } from '../../client/user-folder.js'
+import { userDirectory } from '../../client/user-directory.js'
 
 const timeoutMs = 5000
 
@@ -15,11 +15,13 @@ async function git(cwd: string, args: readonly string[], variables: NodeJS.Proce
   return (await promisify(execFile)('git', line, { cwd, env, timeout: timeoutMs })).stdout.trim()
 }
 
-/** Describes a folder's Git commit, such as `3f2c1ab Add a cart`. `-dirty` follows the hash if tracked files differ. */
-export async function gitMessage(folder: string): Promise<string | undefined> {
+/**
+ * Describes a directory's Git commit, such as `3f2c1ab Add a cart`. `-dirty` follows the hash if tracked files differ.
+ */
+export async function gitMessage(directory: string): Promise<string | undefined> {
   try {
-    const mark = (await hasChanges(folder)) ? '-dirty' : ''
-    return await git(folder, ['log', '-1', '--no-show-signature', `--format=%h${mark} %<(100,trunc)%s`])
+    const mark = (await hasChanges(directory)) ? '-dirty' : ''
+    return await git(directory, ['log', '-1', '--no-show-signature', `--format=%h${mark} %<(100,trunc)%s`])
   } catch {
     // A project needs neither Git nor a commit.
     return undefined
@@ -30,20 +32,20 @@ export async function gitMessage(folder: string): Promise<string | undefined> {
  * Whether tracked files differ from the commit. No flag keeps `git status` from running the repository's filters, so it
  * gets an empty repository that borrows the index and the objects.
  */
-async function hasChanges(folder: string): Promise<boolean> {
+async function hasChanges(directory: string): Promise<boolean> {
   const paths = ['--show-toplevel', '--git-path', 'index', '--git-path', 'objects']
-  const facts = await git(folder, ['rev-parse', ...paths, 'HEAD'])
+  const facts = await git(directory, ['rev-parse', ...paths, 'HEAD'])
   const [top = '', index = '', objects = '', commit = ''] = facts.split('\n')
-  const empty = mkdtempSync(join(userFolder(), 'git-'))
+  const empty = mkdtempSync(join(userDirectory(), 'git-'))
   try {
     mkdirSync(join(empty, 'refs'))
     writeFileSync(join(empty, 'HEAD'), commit)
     const flags = ['--porcelain', '--untracked-files=no', '--ignore-submodules=dirty', '--no-renames']
-    const changes = await git(folder, ['-c', 'core.fileMode=false', 'status', ...flags, '.'], {
+    const changes = await git(directory, ['-c', 'core.fileMode=false', 'status', ...flags, '.'], {
       GIT_DIR: empty,
       GIT_WORK_TREE: top,
-      GIT_INDEX_FILE: resolve(folder, index),
-      GIT_OBJECT_DIRECTORY: resolve(folder, objects),
+      GIT_INDEX_FILE: resolve(directory, index),
+      GIT_OBJECT_DIRECTORY: resolve(directory, objects),
     })
     return changes !== ''
   } finally {
@@ -51,13 +53,16 @@ async function hasChanges(folder: string): Promise<boolean> {
   }
 }
 
-/** Returns the commit with which a `gitMessage` begins, if the folder's history lacks it. A shallow clone cannot tell. */
-export async function missingCommit(folder: string, message = ''): Promise<string | undefined> {
+/**
+ * Returns the commit with which a `gitMessage` begins, if the directory's history lacks it. A shallow clone cannot
+ * tell.
+ */
+export async function missingCommit(directory: string, message = ''): Promise<string | undefined> {
   const [, commit] = /^([\da-f]{7,})(?:-dirty)? /.exec(message) ?? []
   const isShallow =
-    commit && (await git(folder, ['rev-parse', '--is-shallow-repository']).catch(() => undefined))
+    commit && (await git(directory, ['rev-parse', '--is-shallow-repository']).catch(() => undefined))
   if (commit === undefined || isShallow !== 'false') return undefined
-  return git(folder, ['merge-base', '--is-ancestor', commit, 'HEAD']).then(
+  return git(directory, ['merge-base', '--is-ancestor', commit, 'HEAD']).then(
     () => undefined,
     () => commit,
   )

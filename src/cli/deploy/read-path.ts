@@ -5,7 +5,7 @@ import { errorText } from '../../model/errors.js'
 import { shippingLimits, type ShippedEntry } from '../../model/stacks/shipped-files.js'
 
 /**
- * Reads a file or folder that a service bind-mounts from the Compose project, so that it can be copied to the nodes.
+ * Reads a file or directory that a service bind-mounts from the Compose project, so that it can be copied to the nodes.
  * Gives up as soon as it exceeds the size limits.
  */
 export function readPath(root: string): PathContent {
@@ -22,7 +22,7 @@ function readEntries(root: string, rootStats: Stats): PathContent {
   const entries: ShippedEntry[] = []
   const paths = ['.']
   let bytes = 0
-  // Breadth-first walk: each folder appends its children to `paths`, and this loop reaches them later.
+  // Breadth-first walk: each directory appends its children to `paths`, and this loop reaches them later.
   for (const path of paths) {
     const file = join(root, path)
     const stats = path === '.' ? rootStats : lstatSync(file)
@@ -31,7 +31,7 @@ function readEntries(root: string, rootStats: Stats): PathContent {
       if (paths.length + names.length > shippingLimits.entries)
         return unshippable(`has more than ${shippingLimits.entries} files`)
       paths.push(...names.map((name) => `${path}/${name}`))
-      entries.push({ path, kind: 'folder', ...chooseModeAndOwner(stats, 0o005), data: Buffer.alloc(0) })
+      entries.push({ path, kind: 'directory', ...chooseModeAndOwner(stats, 0o005), data: Buffer.alloc(0) })
     } else if (stats.isSymbolicLink()) {
       entries.push({ path, kind: 'link', mode: 0o777, uid: 0, gid: 0, data: readlinkSync(file, 'buffer') })
     } else if (stats.isFile()) {

@@ -3,7 +3,7 @@ import { registryAuthHeader } from '../../worker/executor/registry/credentials.j
 import { DockerConfigCredentials } from '../../worker/executor/registry/docker-config.js'
 import { parseImageReference } from '../../model/images/image-reference.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { configFolder } from '../../client/contexts.js'
+import { configDirectory } from '../../client/contexts.js'
 import { env } from '../env.js'
 
 /**
@@ -37,7 +37,7 @@ export async function pullHeaders(image: string): Promise<Readonly<Record<string
 }
 
 function userCredentials(): DockerConfigCredentials {
-  return new DockerConfigCredentials(env, join(configFolder(process.env), 'config.json'))
+  return new DockerConfigCredentials(env, join(configDirectory(process.env), 'config.json'))
 }
 
 function parseRegistry(image: string): string | undefined {

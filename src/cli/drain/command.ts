@@ -13,7 +13,7 @@ move without their data. Refuses if no other node can run a task that has no dat
 With --move-data, it drains the node only after all data of its services has moved.`,
   )
   .argument('<NODE>')
-  .option('--move-data', 'First move the volumes and folders of services to other nodes', false)
+  .option('--move-data', 'First move the volumes and directories of services to other nodes', false)
   .option('--wait', 'End when no task runs on the node', false)
   .option('--dry-run', 'Only print what would happen', false)
   .addOption(hostOption())

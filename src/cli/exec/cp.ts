@@ -8,7 +8,7 @@ import { connect } from '../target.js'
 export const cpCommand = new Command('cp')
   .summary('Copy files to or from a service, on any node')
   .description(
-    `Copies a file or a folder out of the first replica, or into all of them. Write one side as SERVICE:PATH. The other is a
+    `Copies a file or a directory out of the first replica, or into all of them. Write one side as SERVICE:PATH. The other is a
 local path, or - for a tar archive. A stopped service takes files only into its volumes. Needs the docker CLI, and the role admin.`,
   )
   .argument('<SOURCE>')

@@ -16,7 +16,7 @@ import type { SpecsHistory } from '../../routes/schema/types.js'
 export const rollbackCommand = new Command('rollback')
   .summary('Return a stack to its last working deployment')
   .description(
-    `Returns a stack to its last working deployment, by default that of this folder's Compose project. The stack gets all
+    `Returns a stack to its last working deployment, by default that of this directory's Compose project. The stack gets all
 its services, networks, configs and secrets back at once, as with 'skep deploy --prune'. Its data stays as it is, and
 jobs that have completed, such as migrations, do not run again. A second rollback goes no further back.
 

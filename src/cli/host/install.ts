@@ -51,9 +51,9 @@ export async function installSkep(
 ): Promise<void> {
   const content = await (source === undefined ? readFile(path) : packSource(source))
   const checksum = createHash('sha256').update(content).digest('hex')
-  const upload = shell`folder=${packageCache} name=${basename(path)}
-mkdir -p "$folder"
-cd "$folder"
+  const upload = shell`directory=${packageCache} name=${basename(path)}
+mkdir -p "$directory"
+cd "$directory"
 read -r key
 cat >upload
 echo ${checksum} ' upload' | sha256sum --check`
@@ -97,8 +97,8 @@ trap '[ $? = 0 ] || tail -n 15 $log >&2; rm $log' EXIT
 export const buildImage = 'node:22-bookworm'
 
 /** Returns the last commit of a Git clone as a `tar.gz`. Files that Git does not know may be secret, and stay here. */
-async function packSource(folder: string): Promise<Buffer> {
-  const options = { cwd: folder, encoding: 'buffer', maxBuffer: Infinity } as const
+async function packSource(directory: string): Promise<Buffer> {
+  const options = { cwd: directory, encoding: 'buffer', maxBuffer: Infinity } as const
   return (await promisify(execFile)('git', ['archive', '--format=tar.gz', 'HEAD'], options)).stdout
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { packageFolder, packageVersion } from '../../env/package-version.js'
+import { packageDirectory, packageVersion } from '../../env/package-version.js'
 import { compareVersions } from '../../model/api-version.js'
 import type { HostInventory } from './facts.js'
 
@@ -19,18 +19,18 @@ export const packageRemedy =
 
 /**
  * Lists packages. By default, these are the ones that this copy of the source has built, or that this host was
- * installed from, and then those that a host can build. The current folder does not count, because it may be somebody
- * else's project.
- * @param given files or folders.
+ * installed from, and then those that a host can build. The current directory does not count, because it may be
+ * somebody else's project.
+ * @param given files or directories.
  * @throws {Error} if one of them does not exist, or has no package.
  */
 export function findPackages(given: readonly string[] = []): readonly PackageFile[] {
   const packagesAt = (path: string) =>
     packagesAmong(statSync(path).isDirectory() ? readdirSync(path).map((name) => join(path, name)) : [path])
   if (given.length === 0) {
-    const source = packageFolder()
-    const folders = source === undefined ? [packageCache] : [join(source, 'build/packages'), packageCache]
-    return [...folders.filter(existsSync).flatMap(packagesAt), ...buildablePackages(source)]
+    const source = packageDirectory()
+    const directories = source === undefined ? [packageCache] : [join(source, 'build/packages'), packageCache]
+    return [...directories.filter(existsSync).flatMap(packagesAt), ...buildablePackages(source)]
   }
   return given.flatMap((path) => {
     if (statSync(path, { throwIfNoEntry: false }) === undefined)

@@ -12,8 +12,8 @@ import { missingCommit } from '../deploy/git-message.js'
 import type { Deployments } from '../deploy/history.js'
 
 /** Says why the checkout is behind, if Git knows that it lacks the commit of the latest deployment. */
-export async function lagInGit(folder: string, deployments: Deployments): Promise<string | undefined> {
-  const commit = await missingCommit(folder, deployments.find(({ author }) => author)?.message)
+export async function lagInGit(directory: string, deployments: Deployments): Promise<string | undefined> {
+  const commit = await missingCommit(directory, deployments.find(({ author }) => author)?.message)
   return commit && `this checkout lacks the deployed commit ${commit}`
 }
 

@@ -51,7 +51,7 @@ export const downCommand = new Command('down')
   .summary('Remove a stack or services, and perhaps the data')
   .description(
     `Lists what goes, asks, and removes it. A stack loses its services, networks, secrets, configs and history. External
-volumes, paths of the hosts and backups always stay. Without a name, takes this folder's Compose project. Without a
+volumes, paths of the hosts and backups always stay. Without a name, takes this directory's Compose project. Without a
 terminal, only a full name needs --yes.`,
   )
   .argument('[SERVICE|STACK...]')

@@ -26,8 +26,8 @@ interface ProjectFile {
 }
 
 /**
- * Gives services the edited files of this folder's project, as a restart does in Compose. All their settings stay as they
- * are deployed.
+ * Gives services the edited files of this directory's project, as a restart does in Compose. All their settings stay as
+ * they are deployed.
  * @param named the names on the command line, whose profiles become active.
  * @param applies false only warns of the files.
  * @returns false if an edit stays unapplied.

@@ -12,7 +12,7 @@ export const killCommand = new Command('kill')
   .summary('Kill the containers of services, or send them a signal')
   .description(
     `Sends a signal to each container, on any node. After SIGKILL, the services stay stopped. If another signal ends a
-container, its restart policy applies. Without a name, takes this folder's Compose project. Needs the role admin.`,
+container, its restart policy applies. Without a name, takes this directory's Compose project. Needs the role admin.`,
   )
   .argument('[SERVICE|STACK...]')
   .option('-s, --signal <SIGNAL>', 'The signal', nonEmpty, 'SIGKILL')

@@ -15,7 +15,7 @@ function newCommand(action: ServiceAction, summary: string, description: string)
     .summary(summary)
     .description(
       `${description}
-Without a name, takes this folder's Compose project. Waits for the services, and has the exit codes of 'skep deploy'.`,
+Without a name, takes this directory's Compose project. Waits for the services, and has the exit codes of 'skep deploy'.`,
     )
     .argument('[SERVICE|STACK...]')
     .option('-d, --detach', 'Do not wait for the services', false)
@@ -102,7 +102,7 @@ export const startCommand = newCommand(
 export const restartCommand = newCommand(
   'restart',
   'Replace the containers of services, in turn',
-  `Gives each replica a new container with the deployed image and settings. In the project's folder, it also applies the
+  `Gives each replica a new container with the deployed image and settings. In the project's directory, it also applies the
 configs, secrets and mounted files that you have edited, unless your checkout is older than the release.`,
 )
   .option('--no-deps', 'Refuse if other services would restart too')

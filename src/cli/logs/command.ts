@@ -28,7 +28,7 @@ export const logsCommand = new Command('logs')
   .summary('Print the logs of services or of a stack')
   .description(
     `Prints the logs of all replicas, on all nodes, in the order of their times. Ended tasks of the current release count
-too. Without a name, prints those of this folder's Compose project. Exits with 1 if a log is incomplete.`,
+too. Without a name, prints those of this directory's Compose project. Exits with 1 if a log is incomplete.`,
   )
   .argument('[SERVICE|STACK...]')
   .option('-a, --all', 'Also print the logs of earlier releases', false)

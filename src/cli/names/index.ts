@@ -31,7 +31,7 @@ import {
 /** A shorter start of an ID, such as `db`, is more likely a mistaken name. */
 const leastIdLength = 6
 
-/** This folder's project has the service, but the swarm does not. */
+/** This directory's project has the service, but the swarm does not. */
 export class NotDeployed extends Error {}
 
 export async function listServices(api: Api) {
@@ -61,7 +61,9 @@ export async function findServices(api: Api, wanted: string): Promise<readonly s
   return lookUp(await listServices(api), wanted, 'service').services
 }
 
-/** Like `findServices`, but a service of this folder's project that is not deployed stands for none, as in Compose. */
+/**
+ * Like `findServices`, but a service of this directory's project that is not deployed stands for none, as in Compose.
+ */
 export async function findDeployed(api: Api, wanted: string): Promise<readonly string[]> {
   try {
     return await findServices(api, wanted)
@@ -82,8 +84,8 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
 }
 
 /**
- * A service of this folder's project never means anything else. Otherwise, after `skep down db`, a repeat would remove
- * the stack `db`, and `skep exec db` would write to it.
+ * A service of this directory's project never means anything else. Otherwise, after `skep down db`, a repeat would
+ * remove the stack `db`, and `skep exec db` would write to it.
  * @throws {NotDeployed}
  */
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
@@ -100,12 +102,12 @@ async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   )
 }
 
-/** @throws {Error} if the name of another stack is also that of a service in this folder's project. */
+/** @throws {Error} if the name of another stack is also that of a service in this directory's project. */
 export function mustMeanStack(name: string): void {
   const here = projectHere()?.stack
   if (here !== undefined && here !== name && declarationHere('services', name) !== undefined)
     throw new Error(
-      `${name} can mean stack ${name} or service ${toServiceName(here, name)}: write the service's full name, or leave this folder`,
+      `${name} can mean stack ${name} or service ${toServiceName(here, name)}: write the service's full name, or leave this directory`,
     )
 }
 
@@ -193,14 +195,16 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
     )
 }
 
-/** Gives a folder of this project its name from the Compose file, such as `./data`. Returns other names as they are. */
+/**
+ * Gives a directory of this project its name from the Compose file, such as `./data`. Returns other names as they are.
+ */
 export type ShortPath = (name: string) => string
 
 export async function shortPaths(api: Api): Promise<ShortPath> {
   const here = projectHere()
   const all = here === undefined ? [] : listNamedObjects(await listServices(api))
-  const folders = all.filter(({ name, stack }) => name.startsWith('/') && stack === here?.stack)
-  return (path) => folders.find(({ name }) => name === path)?.short ?? path
+  const directories = all.filter(({ name, stack }) => name.startsWith('/') && stack === here?.stack)
+  return (path) => directories.find(({ name }) => name === path)?.short ?? path
 }
 
 function onlyOne(wanted: string, names: readonly string[]): string {
@@ -211,17 +215,17 @@ function onlyOne(wanted: string, names: readonly string[]): string {
 
 /** Returns the Compose project of this command, if it has a readable one or a name for it. */
 export function projectHere(): CurrentProject | undefined {
-  const folders = { workingDirectory: process.cwd(), home: homedir() }
+  const directories = { workingDirectory: process.cwd(), home: homedir() }
   const found = readHere((source) => ({
     stack: source.name ?? resolveProjectName(source),
     directory: source.directory ?? dirname(source.files[0] ?? ''),
-    ...folders,
+    ...directories,
   }))
   const stack = projectFlags.projectName ?? (process.env['COMPOSE_PROJECT_NAME'] || undefined)
-  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...folders })
+  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...directories })
 }
 
-/** Returns the entry of this folder's project. @throws {ComposeError} if a mistake in its files may hide one. */
+/** Returns the entry of this directory's project. @throws {ComposeError} if a mistake in its files may hide one. */
 export function declarationHere(section: 'services' | 'volumes', key: string) {
   // A mistake in `.env` must neither hide the project's names nor block full ones.
   const variables = projectHere() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
@@ -240,7 +244,7 @@ function readHere<T>(
   try {
     return read(source ?? locateHere(variables))
   } catch (error) {
-    // A full name must work in any folder, also in that of another user.
+    // A full name must work in any directory, also in that of another user.
     if (error instanceof ignored || (error as NodeJS.ErrnoException).code === 'EACCES') return undefined
     throw error
   }
@@ -249,6 +253,6 @@ function readHere<T>(
 /** Returns the stack that a command without a name means. @throws {Error} outside a readable Compose project. */
 export function stackHere(): string {
   const stack = projectHere()?.stack ?? readHere(resolveProjectName, NoComposeFile)
-  if (stack === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
+  if (stack === undefined) throw new Error('this directory has no Compose project: name a service or a stack')
   return stack
 }

@@ -20,7 +20,7 @@ export interface KnownService {
   readonly data?: readonly StoredData[]
 }
 
-/** The Compose project in whose folder the command runs. */
+/** The Compose project in whose directory the command runs. */
 export interface CurrentProject {
   readonly stack: string
   readonly directory: string
@@ -103,9 +103,9 @@ function matchesShortName(
   if (here === undefined || stack !== here.stack || short === undefined) return false
   if (kind === 'service') return !wanted.includes('/') && name === toServiceName(stack, wanted)
   if (!name.startsWith('/')) return short === wanted
-  const resolve = (folder: string, path: string) =>
+  const resolve = (workingDirectory: string, path: string) =>
     posix.resolve(
-      folder,
+      workingDirectory,
       path.replace(/^~\//, () => `${here.home}/`),
     )
   return wanted.includes('/') && resolve(here.directory, short) === resolve(here.workingDirectory, wanted)
@@ -157,16 +157,18 @@ export function dataNamed(
 }
 
 /**
- * Gives `SERVICE:PATH` the full name of its service, and a folder such as `./data` its path on the node. Keeps each part
- * that is no short name in `stack`, and a suffix such as `:ro`.
+ * Gives `SERVICE:PATH` the full name of its service, and a directory such as `./data` its path on the node. Keeps each
+ * part that is no short name in `stack`, and a suffix such as `:ro`.
  */
 export function fullMount(all: readonly NamedObject[], stack: string, mount: string): string {
   const [key = '', ...rest] = mount.split(':')
   const own = all.filter((object) => object.stack === stack)
   const exists = (name: string) => own.some((object) => object.kind === 'service' && object.name === name)
   const service = [key, toServiceName(stack, key)].find(exists) ?? key
-  const folders = own.filter(({ name, services }) => name.startsWith('/') && services.includes(service))
-  return [service, ...rest.map((part) => folders.find(({ short }) => short === part)?.name ?? part)].join(':')
+  const directories = own.filter(({ name, services }) => name.startsWith('/') && services.includes(service))
+  return [service, ...rest.map((part) => directories.find(({ short }) => short === part)?.name ?? part)].join(
+    ':',
+  )
 }
 
 /**
@@ -179,11 +181,11 @@ export function fullGrant(all: readonly NamedObject[], stack: string, grant: str
   const mount = fullMount(all, stack, wanted)
   if (isNamedAfter(stack, mount) && parseMountGrant(mount).path.startsWith('/')) return `mount=${mount}`
   throw new UnknownName(
-    `${grant} names no service and folder of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH:ro`,
+    `${grant} names no service and directory of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH:ro`,
   )
 }
 
-/** Creates the error for an unknown name. It suggests only names that work in this folder. */
+/** Creates the error for an unknown name. It suggests only names that work in this directory. */
 export function unknownName(
   all: readonly NamedObject[],
   wanted: string,

@@ -14,8 +14,8 @@ const statuses = ['created', 'running', 'restarting', 'exited', 'dead', 'paused'
 export const psCommand = new Command('ps')
   .summary('List the replicas of services, with node, state and ports')
   .description(
-    `Lists each replica, and each service that has none. Without a name, lists this folder's Compose project. In any other
-folder, it lists the whole swarm.`,
+    `Lists each replica, and each service that has none. Without a name, lists this directory's Compose project. In any other
+directory, it lists the whole swarm.`,
   )
   .argument('[SERVICE|STACK...]')
   .option('-a, --all', 'Also list earlier tasks, with their errors', false)
@@ -96,7 +96,7 @@ async function composeJson(api: Api, row: Row & { readonly containerId: string }
   }
 }
 
-/** Reads the rows of the named services. Without a name, those of this folder's project, or else of the swarm. */
+/** Reads the rows of the named services. Without a name, those of this directory's project, or else of the swarm. */
 export async function readRows(api: Api, names: readonly string[], all: boolean): Promise<readonly Row[]> {
   const named = (await Promise.all(names.map((name) => findDeployed(api, name)))).flat()
   const here = names.length === 0 ? projectHere() : undefined

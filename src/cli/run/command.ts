@@ -34,7 +34,7 @@ export const runCommand = containerCommand('run')
     `Runs COMMAND once, or else the service's own command, with its image, variables, secrets, networks and data. The task
 gets your standard input, and a terminal if you have one, but no ports. Ctrl+C stops it. Options come before SERVICE.
 
-A name from this folder's Compose file means the file's version, and starts the services that it depends on. No running
+A name from this directory's Compose file means the file's version, and starts the services that it depends on. No running
 service is replaced. A full name, such as shop_web, means the deployed version.
 
 Without COMMAND, a deployed job with the label skep.cron starts a run. Ctrl+C does not stop that run.
@@ -92,7 +92,7 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
       process.exitCode = await withFileVersion(api, project, wanted, { ...options, replaced }, run)
     } else if (deployed === undefined || volume || options.build || options.pull)
       throw new Error(
-        "--volume, --build and --pull need the service's name from the Compose file, in its folder",
+        "--volume, --build and --pull need the service's name from the Compose file, in its directory",
       )
     else {
       const spec = await findRunningSpec(api, deployed)

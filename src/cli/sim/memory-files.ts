@@ -18,7 +18,7 @@ export function memoryFiles(): Files {
     stream: (path, start) => Readable.from([readContent(path).subarray(start)]),
     size: (path) => files.get(path)?.length,
     list: (path) => [...files.keys()].flatMap((file) => (dirname(file) === path ? basename(file) : [])),
-    makeFolder: () => undefined,
+    makeDirectory: () => undefined,
     async write(path, content) {
       files.set(path, typeof content === 'string' ? Buffer.from(content) : await buffer(content))
     },
@@ -27,7 +27,7 @@ export function memoryFiles(): Files {
       return Promise.resolve()
     },
     remove: (path) => Promise.resolve(void files.delete(path)),
-    syncFolder: () => Promise.resolve(),
+    syncDirectory: () => Promise.resolve(),
     space: () => ({ freeBytes: sizeBytes, totalBytes: sizeBytes, freeInodes: 0, totalInodes: 0 }),
   }
 }

@@ -125,7 +125,7 @@ export class SimNode {
       engine: new SimulatedEngine(env, world),
       examine: () => Promise.resolve([]),
       network: { ...simulatedNetwork, ...(addr !== undefined && { description: { addr } }) },
-      swarmFolder: '',
+      swarmDirectory: '',
       archiveState: () => Promise.reject(new Error('a simulated node runs no manager')),
       parts: this.#shape.parts ?? [],
       openStorage: () => Promise.resolve(this.#tasks),

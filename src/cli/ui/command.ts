@@ -74,13 +74,13 @@ const openers: Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>> 
  * @returns a function that deletes the file.
  */
 function openBrowser(url: string): () => void {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-ui-'))
-  const file = join(folder, 'dashboard.html')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-ui-'))
+  const file = join(directory, 'dashboard.html')
   const page = `<!doctype html><title>Skep</title><meta http-equiv="refresh" content="0; url=${url}">\n`
   writeFileSync(file, page, { mode: 0o600 })
   const [program, ...args] = openers[process.platform] ?? ['xdg-open']
   const child = spawn(program, [...args, file], { stdio: 'ignore', detached: true })
   child.once('error', () => undefined)
   child.unref()
-  return () => rmSync(folder, { recursive: true, force: true })
+  return () => rmSync(directory, { recursive: true, force: true })
 }

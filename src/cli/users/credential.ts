@@ -26,7 +26,10 @@ export function checkOutput(output: string, replace: boolean): void {
   accessSync(isContextFile(output) || !existsSync(output) ? dirname(output) : output, constants.W_OK)
 }
 
-/** Writes an archive for `docker context import`, or a folder for `DOCKER_CERT_PATH`. Source: docker/cli cli/context/store. */
+/**
+ * Writes an archive for `docker context import`, or a directory for `DOCKER_CERT_PATH`. Source: docker/cli
+ * cli/context/store.
+ */
 export async function writeCredential(
   output: string,
   { user, host, ca, certificate, key }: Credential,

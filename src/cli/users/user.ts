@@ -38,7 +38,7 @@ admin may do everything. If a deployer's stack already runs, the command offers 
   )
   .requiredOption(
     '-o, --output <FILE>',
-    "A file NAME.dockercontext for 'docker context import', or a folder for ca.pem, cert.pem and key.pem",
+    "A file NAME.dockercontext for 'docker context import', or a directory for ca.pem, cert.pem and key.pem",
   )
   .option('--replace', 'Replace the user with this name, whose old credential then ends', false)
   .option('-y, --yes', 'Grant what the running stacks need, without asking', false)

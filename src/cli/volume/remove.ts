@@ -48,20 +48,20 @@ function fullName({ volumes }: NodeVolumeList, wanted: string): string {
   const [name, other] = meanings.filter((meaning) => known.includes(meaning))
   if (other !== undefined)
     throw new Error(
-      `${wanted} can mean volume ${name} or ${other}: write the first in full, or delete the second from another folder`,
+      `${wanted} can mean volume ${name} or ${other}: write the first in full, or delete the second from another directory`,
     )
   // Otherwise a repeated `skep volume rm data` would delete somebody else's volume `data`.
   const declared = declaredName(wanted)
   if (declared !== undefined && declared !== name)
     throw new UnknownName(
-      `${wanted} means volume ${declared} in this folder${known.includes(declared) ? ': write that name' : ", and no node has it: see 'skep volume ls'"}`,
+      `${wanted} means volume ${declared} in this directory${known.includes(declared) ? ': write that name' : ", and no node has it: see 'skep volume ls'"}`,
     )
   if (name !== undefined) return name
   const hint = didYouMean(meanings.flatMap((meaning) => nearest(meaning, known))) ?? "See 'skep volume ls'"
   throw new UnknownName(`no node has volume ${wanted}. ${hint}`)
 }
 
-/** Returns the full name of the volume that this folder's project has under `key`. */
+/** Returns the full name of the volume that this directory's project has under `key`. */
 function declaredName(key: string): string | undefined {
   const volume = declarationHere('volumes', key)
   if (volume === undefined) return undefined

@@ -12,7 +12,7 @@ The first start also needs --join-token and --manager.
 'docker node ls' shows the witness as a drained manager. To remove it, stop it and run 'docker node rm'. A swarm has
 at most one witness.`,
   )
-  .requiredOption('--data-root <DIR>', 'Folder for its certificate and its vote', nonEmpty)
+  .requiredOption('--data-root <DIR>', 'Directory for its certificate and its vote', nonEmpty)
   .option('--join-token <TOKEN>', 'Manager token, for the first start: docker swarm join-token -q manager')
   .option(
     '--manager <HOST:PORT>',

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { emptyFolder, packFiles, withMountPoints } from '../../model/stacks/shipped-files.js'
+import { emptyDirectory, packFiles, withMountPoints } from '../../model/stacks/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { getMounts, type ProjectBind } from './binds.js'
@@ -21,7 +21,7 @@ const longestName = 55
  */
 export function toArchive(stack: string, bind: ProjectBind, others: readonly ProjectBind[]): SecretSpec {
   const { content, name, service, target } = bind
-  const own = content.kind === 'entries' ? content.entries : [emptyFolder]
+  const own = content.kind === 'entries' ? content.entries : [emptyDirectory]
   const files = fileTargets(service, others)
   const points = getMounts(service).map(({ Target = '' }) => Target)
   const entries = withMountPoints(own, target, points, files)

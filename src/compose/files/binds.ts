@@ -30,10 +30,10 @@ export interface Bind {
   readonly refusal: (text: string) => ComposeError
 }
 
-/** A bind mount of files in the user's project or home folder, as opposed to a path on the node. */
+/** A bind mount of files in the user's project or home directory, as opposed to a path on the node. */
 export interface ProjectBind extends Bind {
   readonly content: PathContent
-  /** Whether the files lie outside the project's folder. A symbolic link may lead there. */
+  /** Whether the files lie outside the project's directory. A symbolic link may lead there. */
   readonly isOutside: boolean
 }
 
@@ -146,15 +146,15 @@ export function nodeMount(
   }
 }
 
-/** Files such as `.gitkeep`, which only exist because Git cannot store empty folders. */
+/** Files such as `.gitkeep`, which only exist because Git cannot store empty directories. */
 const placeholder = /^\.\/\.(gitkeep|keep|gitignore)$/
 
 /**
- * Whether the path holds no real data: it is missing, or is a folder that is empty except for files like `.gitkeep`.
+ * Whether the path holds no real data: it is missing, or is a directory that is empty except for files like `.gitkeep`.
  */
 export function isBlank(content: PathContent): boolean {
   if (content.kind !== 'entries') return content.kind === 'missing'
   return content.entries.every(({ path, kind }) =>
-    path === '.' ? kind === 'folder' : placeholder.test(path),
+    path === '.' ? kind === 'directory' : placeholder.test(path),
   )
 }

@@ -51,7 +51,7 @@ export async function placeHostPaths(
       (bind) => keepsData(bind) && reader.source !== '/' && overlap(reader.source, bind.source),
     )
     const home = await homeOf(reader, writers, nodes, facts)
-    // A writer creates its folder, but a reader may start first.
+    // A writer creates its directory, but a reader may start first.
     change(reader, { mount: nodeMount(reader, reader.source, writers.length > 0, facts.deployed) })
     if (home !== undefined) {
       const { nodeId, hostname } = home
@@ -89,7 +89,7 @@ async function homeOf(
   const inside = all.filter(
     (data) => isWithin(source, data.source) || services.some(({ Name }) => Name === data.writer.spec.Name),
   )
-  // A folder such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
+  // A directory such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
   const isFree = getConstraints(service).length === 0 && deployedDataMounts(service).length === 0
   const [home, ...otherHomes] = listDataNodes(inside.length === 0 && isFree ? all : inside)
   if (home !== undefined) {

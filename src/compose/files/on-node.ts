@@ -40,7 +40,7 @@ export interface WrittenPath extends StoredData {
   readonly writer: ServiceData
 }
 
-/** Returns the data that services have written to `path`, or to a folder above or below it. */
+/** Returns the data that services have written to `path`, or to a directory above or below it. */
 export function writtenAt(path: string, services: readonly ServiceData[]): readonly WrittenPath[] {
   return services.flatMap((writer) =>
     writer.data.flatMap((data) =>
@@ -150,7 +150,7 @@ async function takesOwnFiles(
 }
 
 /**
- * Refuses to give a project's folder the path at which another stack has its data. Unrelated projects often have the
+ * Refuses to give a project's directory the path at which another stack has its data. Unrelated projects often have the
  * same path, for example in CI.
  */
 async function mustNotCollide(
@@ -166,7 +166,7 @@ async function mustNotCollide(
     )
     if (rival === undefined || (await compare(source)).same) continue
     throw refusal(
-      `${name} would be ${nodePath} on the node, where ${rival.writer.spec.Name} has its data. Use a named volume or another folder. To share the data, write its absolute path in a project outside that folder`,
+      `${name} would be ${nodePath} on the node, where ${rival.writer.spec.Name} has its data. Use a named volume or another directory. To share the data, write its absolute path in a project outside that directory`,
     )
   }
 }
@@ -212,16 +212,16 @@ function needsOneNode(group: readonly NodeBind[]): boolean {
   return services.length > 1 && !hasOnePath && !services.every(isPlaced)
 }
 
-/** A service's named volume that bind-mounts a project folder via `driver_opts`. It ties the service to one node. */
+/** A service's named volume that bind-mounts a project directory via `driver_opts`. It ties the service to one node. */
 interface DeviceVolume extends DataHome {
   /** A sentence for the deployment plan that the user sees. */
   readonly note: string
 }
 
 /**
- * Finds the node for each volume whose `driver_opts` bind-mount a project folder. The folder must already exist there,
- * because container engines do not create it.
- * @throws {ComposeError} if the manager does not have the folder, or another node has the volume's data.
+ * Finds the node for each volume whose `driver_opts` bind-mount a project directory. The directory must already exist
+ * there, because container engines do not create it.
+ * @throws {ComposeError} if the manager does not have the directory, or another node has the volume's data.
  */
 export async function locateDeviceVolumes(
   { model, positions, directory }: Project,
@@ -236,7 +236,7 @@ export async function locateDeviceVolumes(
     const refusal = (text: string) => positions.error(text, ['volumes', key, 'driver_opts', 'device'])
     if (!same)
       throw refusal(
-        `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this folder`,
+        `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this directory`,
       )
     const homes = listDataNodes(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
     if (homes.length > 0 && !homes.some((home) => home.nodeId === nodeId))

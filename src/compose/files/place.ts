@@ -66,7 +66,7 @@ export async function placeBinds(
     }))
   const getRecordedPaths = (group: readonly ProjectBind[]) =>
     recordedPaths(group, deployed, (name) => resolveBindSource(project, name))
-  // A service that may write to a folder above the whole project, such as `/home`, says nothing about the project.
+  // A service that may write to a directory above the whole project, such as `/home`, says nothing about the project.
   const concernsProject = ({ source }: WrittenPath) =>
     !isWithin(project.directory, source) || isWithin(source, project.directory)
   const written = (nodePath: string) => {
@@ -139,7 +139,7 @@ export async function placeBinds(
       ...remarks(false),
       ...(isOneHost ? [] : devices).map(({ serviceName, note }) => ({ serviceName, text: note })),
     ],
-    warnings: [...remarks(true).map(noteText), ...temporaryFolderWarnings(decisions)],
+    warnings: [...remarks(true).map(noteText), ...temporaryDirectoryWarnings(decisions)],
     leaveData: await shippedData(shipped, facts),
   }
 }
@@ -179,18 +179,19 @@ async function shippedData(
   return names
 }
 
-/** Folders that many systems keep in memory, or clean regularly. */
-const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
+/** Directories that many systems keep in memory, or clean regularly. */
+const temporaryDirectories = ['/tmp', '/var/tmp', '/run', '/dev/shm']
 
 /**
- * Warns about writable bind mounts under temporary folders such as `/tmp`, where CI systems often check out projects.
+ * Warns about writable bind mounts under temporary directories such as `/tmp`, where CI systems often check out
+ * projects.
  */
-function temporaryFolderWarnings(decisions: readonly BindDecision[]): readonly string[] {
+function temporaryDirectoryWarnings(decisions: readonly BindDecision[]): readonly string[] {
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
     ReadOnly !== true &&
     !isScratchBind(bind) &&
-    temporaryFolders.some((folder) => isWithin(Source, folder))
+    temporaryDirectories.some((directory) => isWithin(Source, directory))
       ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. Use a named volume, or an absolute path that lasts`
       : [],
   )
@@ -227,7 +228,7 @@ function ship(
     sizes.set(archive.Name, size)
     const isMissing = bind.content.kind === 'missing'
     const text = isMissing
-      ? 'does not exist, so the service gets an empty folder'
+      ? 'does not exist, so the service gets an empty directory'
       : 'is shipped with the stack; later changes need a deployment'
     shipped.push({ bind, archive, text, isWarning: isMissing })
   }

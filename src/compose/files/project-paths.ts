@@ -9,7 +9,7 @@ import type { NodeBind } from './on-node.js'
 
 /**
  * Returns where a group of overlapping mounts is on the node, according to an earlier deployment. That deployment may
- * have run in another folder, or on another machine.
+ * have run in another directory, or on another machine.
  * @param resolve turns a name such as `./data` into a path of this machine.
  * @returns a function that converts a path of this machine. It changes nothing if no deployment knows the files.
  */
@@ -34,17 +34,17 @@ export function recordedPaths(
 
 /**
  * `blog/docker` and `shop/docker` are both the stack `docker`, but one must not get the other's `./data`.
- * @throws {ComposeError} if the data belongs to another project folder, and only their names link them. On
- *   another machine, that folder is usually a second checkout, so it counts only if it has no service in common.
+ * @throws {ComposeError} if the data belongs to another project directory, and only their names link them. On
+ *   another machine, that directory is usually a second checkout, so it counts only if it has no service in common.
  */
 export function mustNotBeNamesake(
-  { directory, isNamedAfterFolder, model }: Project,
+  { directory, isNamedAfterDirectory, model }: Project,
   { name, source, nodePath, refusal }: NodeBind,
   services: readonly ServiceSpec[],
   { realPath, deployed }: BindFacts,
 ): void {
   const other = posix.resolve(nodePath, posix.relative(source, directory))
-  if (!isNamedAfterFolder || realPath(other) === realPath(directory)) return
+  if (!isNamedAfterDirectory || realPath(other) === realPath(directory)) return
   const isKnown = (other: ServiceSpec) =>
     deployed.some(
       ({ spec }) => spec.Name === other.Name || repositoryOfImage(spec) === repositoryOfImage(other),

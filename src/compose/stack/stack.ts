@@ -5,7 +5,7 @@ import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../mod
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js'
 import { located } from '../positions.js'
-import { type Project, FolderError, type ReadFile } from '../project.js'
+import { type Project, DirectoryError, type ReadFile } from '../project.js'
 import { adaptToSwarm, type Unused } from './adapt/index.js'
 import { toDependencies } from './dependencies.js'
 import { filled, present } from './present.js'
@@ -97,9 +97,9 @@ function readSource(file: string, readFile: ReadFile): Buffer | undefined {
   try {
     return readFile(file)
   } catch (error) {
-    if (!(error instanceof FolderError)) throw error
+    if (!(error instanceof DirectoryError)) throw error
     const remedy =
-      'list the folder under the `volumes` of its services with :ro, and Skep ships it as a secret'
+      'list the directory under the `volumes` of its services with :ro, and Skep ships it as a secret'
     throw new Error(`${error.message}; ${remedy}`, { cause: error })
   }
 }

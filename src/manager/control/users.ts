@@ -138,7 +138,7 @@ const isTaskLimit = (grant: string) => grant.startsWith('tasks=')
 function checkGrant(stack: string, grant: string): void {
   if (grant.startsWith('mount=') && !grant.endsWith(':ro'))
     throw badRequest(
-      `${grant} cannot be granted, because a deployer may not write to a folder of the host: add :ro, or move the files into a volume`,
+      `${grant} cannot be granted, because a deployer may not write to a directory of the host: add :ro, or move the files into a volume`,
     )
   if (!isValidGrant(grant))
     throw badRequest(`invalid grant "${grant}": want KIND=VALUE, of ${Object.keys(grantForms).join(', ')}`)

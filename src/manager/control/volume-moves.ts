@@ -104,7 +104,7 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
   return volumes
 }
 
-/** Refuses to move a folder in which another task has scratch. That task would go on writing to the old copy. */
+/** Refuses to move a directory in which another task has scratch. That task would go on writing to the old copy. */
 function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node): void {
   const paths = volumes.filter((name) => name.startsWith('/'))
   for (const task of paths.length === 0 ? [] : view.tasks.by('node', source.id).filter(mayRun)) {

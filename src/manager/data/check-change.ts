@@ -118,7 +118,7 @@ function describeSeparation(
   const instead = (other: ServiceSpec) => {
     const mount = mountAt(other, data.target)
     const part = mount?.VolumeOptions?.Subpath
-    const source = `${part ? `the folder ${part} of ` : ''}${mount?.Source || 'something else'}`
+    const source = `${part ? `the directory ${part} of ` : ''}${mount?.Source || 'something else'}`
     return `would ${mount === undefined ? 'no longer mount it' : `mount ${source}`} at ${data.target}`
   }
   const next = change.after.find(({ Name }) => Name === spec.Name)

@@ -113,7 +113,8 @@ export function handOver(
   const all = [target, ...sources]
   const mounts = all.flatMap(({ mountedBy }) => mountedBy)
   for (const source of sources) {
-    // If the same host has rejoined as a new node, both records describe one folder. So the source is not an old copy.
+    // If the same host has rejoined as a new node, both records describe one directory. So the source is not an old
+    // copy.
     if (source.id !== target.id && isOnHost(tx, source, tx.nodes.get(target.nodeId)))
       tx.remove('localVolumes', source.id)
     else retireCopy(tx, source)

@@ -25,7 +25,7 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
 /** Whether the task is a new database that has yet to open its port. Without a health check, it counts as running. */
 export function runsInit(task: Task): boolean {
   const markers = task.status.data?.markers ?? []
-  // A client with the database's image has such a folder too, but leaves it empty.
+  // A client with the database's image has such a directory too, but leaves it empty.
   const isUnfinished = ({ init, marker }: MountMarker) =>
     init === 'begun' && (isOpeningPorts(task) || (isPortless(task) && marker.hasFiles))
   return runsAsDesired(task) && markers.some(isUnfinished)

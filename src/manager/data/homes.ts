@@ -148,8 +148,8 @@ function findFormerPath(view: View, task: Task, mount: LocalMount): LocalVolume 
 }
 
 /**
- * Returns the data that a read-only bind mount shows. A folder such as `/srv` may contain the data of any service, so
- * that of other stacks counts only if there is nothing else.
+ * Returns the data that a read-only bind mount shows. A directory such as `/srv` may contain the data of any service,
+ * so that of other stacks counts only if there is nothing else.
  */
 export function copiesToRead(
   view: View,

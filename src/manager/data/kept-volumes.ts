@@ -1,6 +1,6 @@
 // Decides which anonymous volumes must outlast their tasks, because they may be the only copy of data. See DESIGN.md.
 import { isDeepStrictEqual } from 'node:util'
-import { isDatabaseFolder } from '../../model/volumes/database-folders.js'
+import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
 import { volumeKey } from '../../model/volumes/local-volumes.js'
 import { declaredKind, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { AnonymousVolume, KeptVolume, Service, Task } from '../../model/objects.js'
@@ -22,7 +22,7 @@ export interface VolumeWithOwner {
 /** Whether the loss of the files at a path is certain to hurt, so that even an update or a scaling keeps them. */
 export function isKnownData({ spec }: Service, target: string): boolean {
   const kind = declaredKind(spec, target)
-  return kind === undefined ? isDatabaseFolder(target) : kind === 'data'
+  return kind === undefined ? isDatabaseDirectory(target) : kind === 'data'
 }
 
 /** Returns what the service's tasks must record in `keptVolumes`. Writes nothing. */

@@ -3,7 +3,7 @@ import {
   getHostname,
   type LocalVolume,
   type NodeRef,
-  type FoundFolder,
+  type FoundDirectory,
   type DataMarker,
 } from '../../model/objects.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
@@ -31,10 +31,10 @@ export function markDataUnconfirmed(tx: Tx): void {
 export type LocateResult =
   /** The newest files are on this node. */
   | { readonly kind: 'found'; readonly nodeId: string; readonly marker: DataMarker }
-  /** The recorded folder may still be the right one, but this host has used another one of that name since. */
+  /** The recorded directory may still be the right one, but this host has used another one of that name since. */
   | { readonly kind: 'contested'; readonly node: NodeRef }
   /** Only the user knows whether `seenOn` is the same host, which has joined again. */
-  | { readonly kind: 'missing'; readonly seenOn?: FoundFolder }
+  | { readonly kind: 'missing'; readonly seenOn?: FoundDirectory }
   /** A node that may have newer files has not answered yet. */
   | { readonly kind: 'unanswered' }
 
@@ -69,14 +69,14 @@ export function locate(
   const wasUsedThere = ({ node, marker }: (typeof newer)[number]) => marker.nodeId === node.id
   // A restored swarm's record is too old to tell whether that host still has the newest files.
   const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOnHost(view, copy, node)
-  // A folder that somebody has only copied is not the data while the original may still exist.
+  // A directory that somebody has only copied is not the data while the original may still exist.
   const same = newer.filter(
     (one) =>
       one.marker.id === recorded.id && (wasUsedThere(one) || isRetired || isRemoved || isSameHost(one)),
   )
   const others = newer.filter((one) => wasUsedThere(one) && one.marker.id !== recorded.id)
   const [rival] = copy.isUnconfirmed && hasOneCopy(view, copy) ? others : []
-  // If the recorded folder is retired, a restore or an empty start has replaced it. Accept the other folder then,
+  // If the recorded directory is retired, a restore or an empty start has replaced it. Accept the other directory then,
   // unless a copy of the recorded one is in use too.
   const successor = rival === undefined ? same[0] : isRetired && same.length === 0 ? rival : undefined
   if (successor !== undefined) return { kind: 'found', nodeId: successor.node.id, marker: successor.marker }
@@ -100,7 +100,10 @@ export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: 
   )
 }
 
-/** Whether each service that uses the volume needs only one copy, so that a second folder cannot be another replica's. */
+/**
+ * Whether each service that uses the volume needs only one copy, so that a second directory cannot be another
+ * replica's.
+ */
 function hasOneCopy(view: View, { users }: LocalVolume): boolean {
   return users.every((replica) => copiesNeededBy(serviceOfReplica(view, replica)?.spec ?? {}) <= 1)
 }

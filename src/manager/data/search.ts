@@ -53,7 +53,7 @@ export async function askNodes(
 
 /** The result of a search: where a task should start. */
 interface Finding {
-  /** The nodes that have files. If none has, those that have an empty folder, unless all have one. */
+  /** The nodes that have files. If none has, those that have an empty directory, unless all have one. */
   readonly withData: readonly (Answer & { readonly facts: DataFacts })[]
   /** The nodes that may have files, but did not answer. */
   readonly unsearched: readonly Node[]

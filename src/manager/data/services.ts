@@ -94,7 +94,7 @@ export function droppedMounts(view: View, copy: LocalVolume): readonly RecordedM
 /** Accepts that services go on without the data of these dropped mounts. A rollback finds it again. */
 export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly RecordedMount[]): LocalVolume {
   const { users, mountedBy } = withoutMounts(copy, mounts)
-  // A replica may still mount the volume at another path, or another folder of it.
+  // A replica may still mount the volume at another path, or another directory of it.
   const staying = copy.users.filter((replica) => {
     const service = serviceOfReplica(tx, replica)
     return users.includes(replica) || service === undefined || mountsCopy(service, replica, copy)

@@ -83,7 +83,7 @@ export function describeWait(
       const { copy, newerOn, seenOn } = wait
       if (seenOn !== undefined)
         return [
-          `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and a node named ${seenOn.hostname} has that folder now`,
+          `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and a node named ${seenOn.hostname} has that directory now`,
           {
             goal: `keep these files, which were in use at ${formatSecond(seenOn.atMs)} or later`,
             command: useCommand(view, copy, nodeArgument(view, seenOn)),

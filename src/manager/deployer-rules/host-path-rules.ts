@@ -52,7 +52,7 @@ export const keptProjectPaths: Rule<string> = (text, scope) => {
   // The user has written the mount, and not this label. So an objection to the mount is enough.
   if (mount !== undefined && grantedPath(mount, scope) !== undefined) return undefined
   return refuse(
-    `${name} is not a folder that an administrator has mounted in this service`,
+    `${name} is not a directory that an administrator has mounted in this service`,
     'Use a named volume, or have an administrator deploy the project once',
   )
 }

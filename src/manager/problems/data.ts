@@ -68,7 +68,7 @@ export function droppedDataProblems(view: View): readonly Problem[] {
           before !== undefined &&
           !isRollback(service) &&
           isSameData(getDataId(before, buildReplicaIdentity(service, slot)), { ...copy, subpath })
-        const data = `${subpath && `the folder ${subpath} of `}${volumeKey(copy)}`
+        const data = `${subpath && `the directory ${subpath} of `}${volumeKey(copy)}`
         return {
           id: problemId('unmounted', copy.id, name, subpath),
           kind: 'data-left-behind',
@@ -171,7 +171,7 @@ export function failedInitProblems(view: View): readonly Problem[] {
     const erase =
       copy.type === 'volume'
         ? `run ${inline(argv('skep volume rm', copy.source, { '--node': node }))}`
-        : `empty that folder on ${node}`
+        : `empty that directory on ${node}`
     return {
       id: failedInitId(copy),
       kind: 'half-initialized',
@@ -194,7 +194,7 @@ function mayMountLocally(service: Service): boolean {
   return liveReleases(service).some(({ spec }) => listSpecMounts(spec).length > 0)
 }
 
-/** How long the status notes that a task has started on a replaced folder. */
+/** How long the status notes that a task has started on a replaced directory. */
 const replacedNoteMs = 24 * 3600_000
 
 /** Notes the tasks that have started on files without a marker, in case the user has not put them there. */
@@ -305,7 +305,7 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
     return [
       { text: `Mount the share on ${node}. The task then starts by itself.` },
       {
-        text: `To start without the share, ${isUnmounted ? 'remove it from /etc/fstab' : 'put a file into that folder'}.`,
+        text: `To start without the share, ${isUnmounted ? 'remove it from /etc/fstab' : 'put a file into that directory'}.`,
       },
     ]
   if (expected !== undefined && expected.marker === undefined)

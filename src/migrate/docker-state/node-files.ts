@@ -27,22 +27,22 @@ export type DockerAddresses = Static<typeof AddressesSchema>
 const addressesShape = new Shape(AddressesSchema)
 
 /** Reads the addresses that Docker saved at `docker swarm init` or `join`. Undefined if the node is in no swarm. */
-export const readDockerAddresses = (files: Files, folder: string): DockerAddresses | undefined =>
-  readJsonFile(files, join(folder, 'docker-state.json'), addressesShape)
+export const readDockerAddresses = (files: Files, directory: string): DockerAddresses | undefined =>
+  readJsonFile(files, join(directory, 'docker-state.json'), addressesShape)
 
 /**
- * Reads a node's certificate and keys from Docker's swarm folder.
- * @returns undefined if the folder has none; `locked` if the key file is encrypted and `unlockKey` is undefined.
+ * Reads a node's certificate and keys from Docker's swarm directory.
+ * @returns undefined if the directory has none; `locked` if the key file is encrypted and `unlockKey` is undefined.
  * @throws {SwarmError} Unauthenticated for a wrong unlock key; FailedPrecondition for an unknown format.
  * Behaviour: moby/swarmkit ca/keyreadwriter.go, manager/deks.go.
  */
 export function readDockerKeys(
   files: Files,
-  folder: string,
+  directory: string,
   unlockKey: Buffer | undefined,
 ): DockerKeys | 'locked' | undefined {
   const [keyText, certificatePem, rootPem] = ['swarm-node.key', 'swarm-node.crt', 'swarm-root-ca.crt'].map(
-    (name) => files.read(join(folder, 'certificates', name)),
+    (name) => files.read(join(directory, 'certificates', name)),
   )
   if (keyText === undefined || certificatePem === undefined || rootPem === undefined) return undefined
   const block = parsePem(keyText).find(({ label }) => /^(ENCRYPTED )?PRIVATE KEY$/.test(label))

@@ -25,7 +25,7 @@ const entryRecord = 2
 const normalEntry = 0
 
 /**
- * Reads the Raft data in a Docker manager's swarm folder, even while dockerd runs. Also reads the entries after the
+ * Reads the Raft data in a Docker manager's swarm directory, even while dockerd runs. Also reads the entries after the
  * saved commit index, which may be uncommitted, because that index lags behind the real one.
  * @param keys the keys that encrypt the Raft data.
  * @throws {SwarmError} FailedPrecondition for an unknown format.
@@ -33,11 +33,11 @@ const normalEntry = 0
  */
 export async function readHiddenData(
   files: Files,
-  folder: string,
+  directory: string,
   keys: readonly Uint8Array[],
 ): Promise<HiddenData> {
   const listPaths = (name: string, suffix: string) => {
-    const path = join(folder, 'raft', name)
+    const path = join(directory, 'raft', name)
     const names = files.list(path).filter((file) => file.endsWith(suffix))
     return names.sort().map((file) => join(path, file))
   }

@@ -6,7 +6,7 @@ import { Shape } from '../../model/validation/shape.js'
 import { isSocketOn } from '../../systemd/daemons.js'
 import { apiAt, type DockerApi } from '../docker-api.js'
 import type { MigrationSettings } from '../protocol.js'
-import { SwarmFolders } from './folders.js'
+import { SwarmDirectories } from './directories.js'
 import { readJournal } from './journal.js'
 import { HostKeys } from './keys.js'
 
@@ -17,7 +17,7 @@ export interface HostContext {
   readonly dockerRoot: string
   readonly dockerd: DockerApi
   readonly skepd: DockerApi
-  readonly folders: SwarmFolders
+  readonly directories: SwarmDirectories
   readonly keys: HostKeys
 }
 
@@ -38,7 +38,7 @@ const retryMs = 1000
 export async function openHost(env: IoEnv, settings: MigrationSettings): Promise<HostContext> {
   const dockerd = apiAt(() => (isSocketOn() ? movedDockerSocket : dockerSocket))
   const skepd = apiAt(() => settings.skepdSocket)
-  let dockerRoot = readJournal(env.files, settings.folder)?.dockerRoot
+  let dockerRoot = readJournal(env.files, settings.directory)?.dockerRoot
   while (dockerRoot === undefined) {
     try {
       dockerRoot = (await readInfo(dockerd)).DockerRootDir ?? '/var/lib/docker'
@@ -47,7 +47,7 @@ export async function openHost(env: IoEnv, settings: MigrationSettings): Promise
       await sleep(env, retryMs)
     }
   }
-  const folders = new SwarmFolders(env.files, settings, dockerRoot)
-  const keys = new HostKeys(env, folders, [dockerd, skepd])
-  return { env, settings, dockerRoot, dockerd, skepd, folders, keys }
+  const directories = new SwarmDirectories(env.files, settings, dockerRoot)
+  const keys = new HostKeys(env, directories, [dockerd, skepd])
+  return { env, settings, dockerRoot, dockerd, skepd, directories, keys }
 }

@@ -48,7 +48,7 @@ export async function takeInventory(
   }
 }
 
-/** Returns the paths that are on a local disk, and are a file or a folder with entries. */
+/** Returns the paths that are on a local disk, and are a file or a directory with entries. */
 export async function pathsWithData(paths: readonly string[]): Promise<readonly string[]> {
   const mountInfo = await readMountInfo()
   const hasData = async (path: string) => {
@@ -58,11 +58,12 @@ export async function pathsWithData(paths: readonly string[]): Promise<readonly 
   return (await Promise.all(paths.map(hasData))).flat()
 }
 
-function detectPhase({ env, settings, folders }: HostContext): Inventory['phase'] {
-  const journal = readJournal(env.files, settings.folder)
+function detectPhase({ env, settings, directories }: HostContext): Inventory['phase'] {
+  const journal = readJournal(env.files, settings.directory)
   if (journal === undefined) return 'docker'
   if (!journal.hasStoppedTasks) return 'prepared'
-  const hasSwitched = journal.plan.goal !== 'undo' && folders.isSaved && !folders.staged.holdsCertificate
+  const hasSwitched =
+    journal.plan.goal !== 'undo' && directories.isSaved && !directories.staged.holdsCertificate
   return hasSwitched ? 'skep' : 'switching'
 }
 
@@ -85,11 +86,11 @@ async function listContainers({ dockerd }: HostContext, goal: Goal, phase: Inven
 }
 
 async function checkSwitch(host: HostContext): Promise<Findings> {
-  const { settings, dockerRoot, folders } = host
+  const { settings, dockerRoot, directories } = host
   if (detectPhase(host) !== 'docker') return { obstacles: [], warnings: [] }
   let warnings: readonly string[] = []
   const failures = await tryEach(async () => (warnings = await checkHost()))
-  const folder = lstatSync(folders.docker)
+  const directory = lstatSync(directories.docker)
   return {
     warnings,
     obstacles: [
@@ -100,15 +101,19 @@ async function checkSwitch(host: HostContext): Promise<Findings> {
         `${settings.networkProblem}. Then restart skepd`,
       ),
       ...obstacleIf(
-        folders.skep.holdsCertificate,
+        directories.skep.holdsCertificate,
         'skepd is in another swarm',
         `Run "docker -H unix://${settings.skepdSocket} swarm leave --force" there`,
       ),
-      ...obstacleIf(folders.isSaved, `${folders.saved} is left from an earlier migration`, 'Delete it'),
       ...obstacleIf(
-        !folder.isDirectory() || folder.dev !== statSync(dockerRoot).dev,
-        `${folders.docker} is a link or a mount point, so it cannot be renamed`,
-        'Stop dockerd, and move the files into a plain folder of that name',
+        directories.isSaved,
+        `${directories.saved} is left from an earlier migration`,
+        'Delete it',
+      ),
+      ...obstacleIf(
+        !directory.isDirectory() || directory.dev !== statSync(dockerRoot).dev,
+        `${directories.docker} is a link or a mount point, so it cannot be renamed`,
+        'Stop dockerd, and move the files into a plain directory of that name',
       ),
     ],
   }

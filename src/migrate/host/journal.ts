@@ -29,10 +29,10 @@ const shape = new Shape(JournalSchema)
 /** The migration state that each host keeps on disk. It contains no specs, secrets or keys. */
 export type HostJournal = Spec<typeof JournalSchema>
 
-export const journalPath = (folder: string): string => join(folder, 'journal.json')
+export const journalPath = (directory: string): string => join(directory, 'journal.json')
 
-export const readJournal = (files: Files, folder: string): HostJournal | undefined =>
-  readJsonFile(files, journalPath(folder), shape)
+export const readJournal = (files: Files, directory: string): HostJournal | undefined =>
+  readJsonFile(files, journalPath(directory), shape)
 
-export const writeJournal = (files: Files, folder: string, journal: HostJournal): Promise<void> =>
-  writeJsonFile(files, journalPath(folder), journal)
+export const writeJournal = (files: Files, directory: string, journal: HostJournal): Promise<void> =>
+  writeJsonFile(files, journalPath(directory), journal)

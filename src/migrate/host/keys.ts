@@ -4,7 +4,7 @@ import { hasCode, wrongState } from '../../model/errors.js'
 import type { DockerApi } from '../docker-api.js'
 import { readDockerKeys, type DockerKeys } from '../docker-state/node-files.js'
 import { readUnlockKey } from '../swarm-objects.js'
-import type { SwarmFolders } from './folders.js'
+import type { SwarmDirectories } from './directories.js'
 
 /**
  * Loads and decrypts this node's TLS keys. Autolock unlock keys come from dockerd, skepd or the user, and are kept only
@@ -12,14 +12,14 @@ import type { SwarmFolders } from './folders.js'
  */
 export class HostKeys {
   readonly #env: IoEnv
-  readonly #folders: SwarmFolders
+  readonly #directories: SwarmDirectories
   readonly #daemons: readonly DockerApi[]
   /** All known autolock unlock keys. Docker and Skep have different ones if the key has been rotated in either. */
   readonly #unlockKeys = new Set<string>()
 
-  constructor(env: IoEnv, folders: SwarmFolders, daemons: readonly DockerApi[]) {
+  constructor(env: IoEnv, directories: SwarmDirectories, daemons: readonly DockerApi[]) {
     this.#env = env
-    this.#folders = folders
+    this.#directories = directories
     this.#daemons = daemons
   }
 
@@ -30,14 +30,15 @@ export class HostKeys {
   /** Checks and remembers an unlock key. @throws {SwarmError} Unauthenticated if it cannot decrypt the key files. */
   async unlock(text: string): Promise<void> {
     const key = parseUnlockKey(text)
-    const opensSkep = (await this.#folders.skep.loadKeys(key).catch(() => undefined))?.unlockKey !== undefined
-    if (!opensSkep) readDockerKeys(this.#env.files, this.#folders.ofDockerSwarm, key)
+    const opensSkep =
+      (await this.#directories.skep.loadKeys(key).catch(() => undefined))?.unlockKey !== undefined
+    if (!opensSkep) readDockerKeys(this.#env.files, this.#directories.ofDockerSwarm, key)
     this.#unlockKeys.add(text)
   }
 
   /** Loads this node's Docker keys. @throws {SwarmError} FailedPrecondition if the key file has an unknown format. */
   docker(): Promise<DockerKeys | 'locked' | undefined> {
-    return this.#open((key) => readDockerKeys(this.#env.files, this.#folders.ofDockerSwarm, key))
+    return this.#open((key) => readDockerKeys(this.#env.files, this.#directories.ofDockerSwarm, key))
   }
 
   /** @throws {SwarmError} FailedPrecondition if Docker's keys are missing or locked. */
@@ -53,7 +54,7 @@ export class HostKeys {
    * Both root CAs are trusted, because during `skep migrate --undo` the hosts switch CAs one at a time.
    */
   async credentials(): Promise<NodeCredentials | 'locked' | undefined> {
-    const { skep } = this.#folders
+    const { skep } = this.#directories
     const found = [
       await this.docker(),
       skep.holdsCertificate

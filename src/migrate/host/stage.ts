@@ -31,7 +31,7 @@ export interface SwarmContent {
 const writesAtOnce = 500
 
 /**
- * Writes this node's key, certificate and addresses to Skep's state folder. On the manager that bootstraps Skep's
+ * Writes this node's key, certificate and addresses to Skep's state directory. On the manager that bootstraps Skep's
  * swarm, it also writes an encrypted database with all objects (`content`). The other managers get them through Raft.
  */
 export async function stageNode(

@@ -57,8 +57,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await begin(host, plan)
     const node = await getDockerNode(host)
     const { nodeId } = certificateIdentity(parseCertificate(node.keys.credentials.certificatePem))
-    // Prepare Skep's state folder. The host that coordinates the migration has already prepared its own.
-    if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.folders.staged, node, plan)
+    // Prepare Skep's state directory. The host that coordinates the migration has already prepared its own.
+    if (nodeId !== plan.coordinatorId) await stageNode(host.env, host.directories.staged, node, plan)
   },
 
   async 'stop-tasks'(host, plan) {
@@ -66,7 +66,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await stopContainers(host, plan)
   },
 
-  async 'stop-docker'({ env, folders }) {
+  async 'stop-docker'({ env, directories }) {
     const stopped = stopDockerd()
     // Kill dockerd if it is slow to stop: a manager without a quorum waits 20 s for a leader. This is safe, because its
     // containers have already stopped.
@@ -74,16 +74,16 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
       await tryEach(() => systemctl('kill --signal=KILL docker.service'))
     await stopped
     await stopDaemons()
-    await folders.save()
+    await directories.save()
     await removeLeftovers(hostKernel, hostKernel)
   },
 
   async 'start-skep'(host) {
-    if (host.folders.staged.holdsCertificate) {
+    if (host.directories.staged.holdsCertificate) {
       // Stop the daemons again, in case a reboot since the previous step has restarted them.
       await stopDaemons()
       await installUnits(requireJournal(host).socketAccess)
-      await host.folders.activate()
+      await host.directories.activate()
     }
     await startDaemons()
     await unlock(host, host.skepd)
@@ -106,8 +106,8 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     await begin(host, plan)
   },
 
-  async 'pause-skep'({ env, folders, skepd }) {
-    if (!folders.skep.holdsCertificate || !(await isActive('skepd.service'))) return
+  async 'pause-skep'({ env, directories, skepd }) {
+    if (!directories.skep.holdsCertificate || !(await isActive('skepd.service'))) return
     const untilMs = env.monotonicMs() + pauseTimeoutMs
     for (;;) {
       const [err] = await tryEach(() => tolerating([503], setAvailability(skepd, 'all', ['active', 'pause'])))
@@ -119,14 +119,14 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   },
 
   async 'leave-skep'(host, plan) {
-    const { env, folders, dockerd, skepd } = host
-    if (!folders.isSaved) return []
+    const { env, directories, dockerd, skepd } = host
+    if (!directories.isSaved) return []
     await stopContainers(host, plan)
     if (await isActive('skepd.service')) await tolerating([503], skepd.send('POST', '/swarm/leave?force=1'))
     else {
       // skepd is not running, so it cannot leave the swarm itself. Delete its state and network directly, so
       // that the migration can be undone even if skepd is broken.
-      await env.files.remove(folders.skep.path)
+      await env.files.remove(directories.skep.path)
       await tryEach(
         () => execute('nft', ['delete', 'table', 'inet', 'skep']),
         // The host's interface goes with this namespace. Docker needs its name for the bridge.
@@ -150,12 +150,12 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   },
 
   async 'start-docker'(host) {
-    const { env, folders } = host
-    if (folders.isSaved) {
+    const { env, directories } = host
+    if (directories.isSaved) {
       await stopDockerd()
       const failures = await removeUnits()
       if (isSocketOn()) throw new Error(`could not give the socket back: ${failures.join('; ')}`)
-      await folders.restore()
+      await directories.restore()
     }
     await startDaemons().catch((error: unknown) => {
       env.log.warn({ err: error }, 'could not start both daemons; starting dockerd alone')
@@ -167,19 +167,19 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     throw new Error('dockerd lost its swarm networks when it was unlocked, and must start again')
   },
 
-  async clean({ env, settings, folders, dockerd }, { goal }) {
+  async clean({ env, settings, directories, dockerd }, { goal }) {
     await releaseVolumes(dockerd)
-    if (goal === 'finish') await env.files.remove(folders.saved)
-    // Delete this host's migration journal first. On the coordinator, the same folder holds the progress file, which
+    if (goal === 'finish') await env.files.remove(directories.saved)
+    // Delete this host's migration journal first. On the coordinator, the same directory holds the progress file, which
     // makes this step run again after a crash.
-    await env.files.remove(journalPath(settings.folder))
-    await env.files.remove(settings.folder)
+    await env.files.remove(journalPath(settings.directory))
+    await env.files.remove(settings.directory)
   },
 }
 
 /** @throws {SwarmError} FailedPrecondition if this host is not in Docker's swarm, or is locked. */
-export async function getDockerNode({ env, folders, keys }: HostContext): Promise<DockerNode> {
-  const addresses = readDockerAddresses(env.files, folders.ofDockerSwarm)
+export async function getDockerNode({ env, directories, keys }: HostContext): Promise<DockerNode> {
+  const addresses = readDockerAddresses(env.files, directories.ofDockerSwarm)
   if (addresses === undefined) throw wrongState("this host is not in Docker's swarm")
   return { keys: await keys.mustOpenDocker(), addresses }
 }
@@ -241,9 +241,9 @@ async function begin(
   { env, settings, dockerRoot, dockerd }: HostContext,
   plan: MigrationPlan,
 ): Promise<void> {
-  const before = readJournal(env.files, settings.folder)
+  const before = readJournal(env.files, settings.directory)
   const gatewayBridge = before?.gatewayBridge ?? (await readGatewayBridge(dockerd))
-  await writeJournal(env.files, settings.folder, {
+  await writeJournal(env.files, settings.directory, {
     plan,
     dockerRoot,
     socketAccess: before?.socketAccess ?? (await socketAccess()),
@@ -256,11 +256,11 @@ async function begin(
 }
 
 function requireJournal({ env, settings }: HostContext): HostJournal {
-  const journal = readJournal(env.files, settings.folder)
-  if (journal === undefined) throw wrongState(`${journalPath(settings.folder)} is missing`)
+  const journal = readJournal(env.files, settings.directory)
+  if (journal === undefined) throw wrongState(`${journalPath(settings.directory)} is missing`)
   return journal
 }
 
 function amend(host: HostContext, changes: Partial<HostJournal>): Promise<void> {
-  return writeJournal(host.env.files, host.settings.folder, { ...requireJournal(host), ...changes })
+  return writeJournal(host.env.files, host.settings.directory, { ...requireJournal(host), ...changes })
 }

@@ -86,7 +86,7 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
       `${counted(tasks.filter(isRunning).length, 'running task')}. Each restarts once, on its node, with its volumes but without its logs`,
     ],
     differences: [
-      'A copy of /var/lib/docker/swarm no longer saves the swarm, because that folder will be gone. Change such backup jobs to "skep backup file"',
+      'A copy of /var/lib/docker/swarm no longer saves the swarm, because that directory will be gone. Change such backup jobs to "skep backup file"',
       ...listDifferences(objects, inventories),
       ...idleDataTexts(objects, inventories),
       ...ofHosts.differences,

@@ -60,14 +60,16 @@ export function isForbiddenGrant(grant: string): boolean {
 }
 
 /**
- * Whether a normalised path is, holds or lies in a folder with the engine's sockets, the kernel's files or other stacks' data.
- * A read-only mount protects none of them.
+ * Whether a normalised path is, holds or lies in a directory with the engine's sockets, the kernel's files or other
+ * stacks' data. A read-only mount protects none of them.
  */
 function isSystemPath(path: string): boolean {
-  return systemFolders.some((folder) => `${path}/`.startsWith(`${folder}/`) || folder.startsWith(`${path}/`))
+  return systemDirectories.some(
+    (directory) => `${path}/`.startsWith(`${directory}/`) || directory.startsWith(`${path}/`),
+  )
 }
 
-const systemFolders = ['/dev', '/proc', '/run', '/sys', '/var/run'].concat(
+const systemDirectories = ['/dev', '/proc', '/run', '/sys', '/var/run'].concat(
   ['containerd', 'containers', 'docker', 'skep'].map((name) => `/var/lib/${name}`),
 )
 

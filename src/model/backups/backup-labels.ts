@@ -47,7 +47,7 @@ function checkPaths(spec: ServiceSpec, { before, failoverMs }: BackupRules): voi
     if (outer !== undefined)
       throw badLabel(
         label,
-        `label ${label} leaves out ${target}, but a backup of ${outer.target} has its files: mount separate volumes or folders`,
+        `label ${label} leaves out ${target}, but a backup of ${outer.target} has its files: mount separate volumes or directories`,
       )
     if (failoverMs !== undefined)
       throw badLabel(label, `label skep.failover needs a backup of all data: add ${target} to ${label}`)

@@ -98,7 +98,7 @@ export function repositoryAccess(target: BackupTarget, path: string, generation 
   const former = target.former?.[generation]
   return {
     url: former === undefined ? target.url : posix.dirname(target.url),
-    path: posix.join(former?.folder ?? '', path),
+    path: posix.join(former?.directory ?? '', path),
     password: createHmac('sha256', (former ?? target).key)
       .update(path)
       .digest('hex'),
@@ -108,8 +108,8 @@ export function repositoryAccess(target: BackupTarget, path: string, generation 
 }
 
 /**
- * Returns restic's name for a repository. A REST server allows two levels of folders, and may need one for the user. So
- * dots join Skep's own folders there, as in `key-3fa2b1c4.stacks.shop`.
+ * Returns restic's name for a repository. A REST server allows two levels of directories, and may need one for the
+ * user. So dots join Skep's own directories there, as in `key-3fa2b1c4.stacks.shop`.
  */
 export function getRepositoryUrl({ url, path }: { readonly url: string; readonly path: string }): string {
   if (!url.startsWith('rest:')) return `${url}/${path}`
@@ -117,17 +117,17 @@ export function getRepositoryUrl({ url, path }: { readonly url: string; readonly
 }
 
 /**
- * Gives a target another key, and a subfolder for new repositories. A new password for the old ones would not protect
- * later backups, because restic keeps a repository's master key.
+ * Gives a target another key, and a subdirectory for new repositories. A new password for the old ones would not
+ * protect later backups, because restic keeps a repository's master key.
  */
 export function withNewKey({ former = [], ...target }: BackupTarget, key: string): BackupTarget {
-  const [parent, folder] =
+  const [parent, directory] =
     former.length === 0 ? [target.url, ''] : [posix.dirname(target.url), posix.basename(target.url)]
   const url = `${parent}/key-${createHash('sha256').update(key).digest('hex').slice(0, 8)}`
-  return { ...target, url, key, former: [...former, { key: target.key, folder }] }
+  return { ...target, url, key, former: [...former, { key: target.key, directory }] }
 }
 
-/** Returns the folder of a volume or host path inside a snapshot. */
+/** Returns the directory of a volume or host path inside a snapshot. */
 export function snapshotPath({ type, source }: VolumeName): string {
   return type === 'volume' ? `/volumes/${source}` : `/paths${posix.normalize(source)}`
 }
@@ -222,6 +222,6 @@ export function toEnvironment({ url, credentials }: Pick<BackupTarget, 'url' | '
     throw badRequest("the credentials must hold a private SSH key, and the output of 'ssh-keyscan HOST'")
   }
   throw badRequest(
-    'invalid backup target: want s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/FOLDER or /FOLDER, without a password and without a final slash',
+    'invalid backup target: want s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/DIRECTORY or /DIRECTORY, without a password and without a final slash',
   )
 }

@@ -262,7 +262,7 @@ export const labelTable = {
     ...ofService,
     value: anyText('JSON'),
     isInternal: true,
-    doc: "Set by `skep deploy`: [where the project's folders are on the node](deployments.md#deploy-from-several-machines)",
+    doc: "Set by `skep deploy`: [where the project's directories are on the node](deployments.md#deploy-from-several-machines)",
   },
   'skep.update.deadline': {
     ...ofService,

@@ -20,14 +20,14 @@ const marks = {
 /** A node's report that one of its disks is short of room. It has no figure that changes from moment to moment. */
 export interface DiskPressure {
   readonly level: keyof typeof marks
-  /** A folder on that disk. */
+  /** A directory on that disk. */
   readonly path: string
   readonly resource: 'bytes' | 'inodes'
   /** The size of the disk, in `resource`. */
   readonly total: number
 }
 
-/** The file system that holds a folder. */
+/** The file system that holds a directory. */
 export interface MeasuredDisk extends DiskSpace {
   readonly path: string
 }

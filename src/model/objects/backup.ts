@@ -3,7 +3,7 @@ import type { Meta } from './meta.js'
 
 /** Where the swarm stores its backups, and the secrets to access them. */
 export interface BackupTarget {
-  /** In restic's syntax. The repositories are folders below it. */
+  /** In restic's syntax. The repositories are directories below it. */
   readonly url: string
   /** The content of the user's credentials file. See `variablesOf`. */
   readonly credentials: string
@@ -13,10 +13,10 @@ export interface BackupTarget {
   readonly image: string
   readonly setAtMs?: number
   /**
-   * The keys that `skep keys rotate` has replaced, oldest first, each with the folder of its repositories. If there are
-   * any, `url` is a subfolder too. The folders are relative to its parent, and the first one is empty.
+   * The keys that `skep keys rotate` has replaced, oldest first, each with the directory of its repositories. If there
+   * are any, `url` is a subdirectory too. The directories are relative to its parent, and the first one is empty.
    */
-  readonly former?: readonly { readonly key: string; readonly folder: string }[]
+  readonly former?: readonly { readonly key: string; readonly directory: string }[]
 }
 
 /** The state of one `BackupPlan`. The ID is a replica, such as `db.1`, or a name in parentheses. */

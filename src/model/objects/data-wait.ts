@@ -1,5 +1,5 @@
 import type { Hold } from '../volumes/hold.js'
-import type { Copy, LocalVolume, FoundFolder } from './local-volume.js'
+import type { Copy, LocalVolume, FoundDirectory } from './local-volume.js'
 import type { NodeRef } from './node.js'
 
 /** Why a task's local data keeps it from getting a node. `manager/data/waits.ts` has the messages and the remedies. */
@@ -29,7 +29,7 @@ export type DataWait =
       readonly kind: 'unconfirmed'
       readonly copy: Copy
       readonly newerOn?: NodeRef
-      readonly seenOn?: FoundFolder
+      readonly seenOn?: FoundDirectory
     }
   /** The task needs two copies on different nodes. `oldSinceMs` is set if `stays` is beside an old copy of `moves`. */
   | { readonly kind: 'apart'; readonly stays: Copy; readonly moves: Copy; readonly oldSinceMs?: number }

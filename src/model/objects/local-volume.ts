@@ -22,7 +22,7 @@ export interface LocalVolume extends Meta {
   readonly mountedBy: readonly RecordedMount[]
   /** When the last replica stopped using this copy. It is then outdated, and tasks use it only if a user chooses it. */
   readonly oldSinceMs?: number
-  /** Set once the node has written `oldSinceMs` into the marker of the folder. */
+  /** Set once the node has written `oldSinceMs` into the marker of the directory. */
   readonly isMarkedOld?: true
   /** Set if only a search of the nodes has seen this copy. No task has used it, and no user has chosen it. */
   readonly isFound?: true
@@ -35,16 +35,16 @@ export interface LocalVolume extends Meta {
   /** For an unconfirmed copy: a node with other, newer files under this name. A user must choose. */
   readonly newerOn?: NodeRef
   /**
-   * For an unconfirmed copy: another node that has its folder. That may be the same host after a rejoin, or a clone.
+   * For an unconfirmed copy: another node that has its directory. That may be the same host after a rejoin, or a clone.
    */
-  readonly seenOn?: FoundFolder
+  readonly seenOn?: FoundDirectory
   /** The nodes that have not answered since a restored swarm chose these files, whose marker was then from `atMs`. */
   readonly unsearched?: { readonly nodes: readonly NodeRef[]; readonly atMs: number }
   /** With `oldSinceMs`: a restored swarm has started on older files than these. Set until a user uses or forgets them. */
   readonly isNewer?: true
   /** The newest marker that the node has reported. Absent if the data may never have existed. */
   readonly marker?: DataMarker
-  /** Set while no task runs on the copy, and its folder does not match `marker`. Only for the status. */
+  /** Set while no task runs on the copy, and its directory does not match `marker`. Only for the status. */
   readonly isMismatched?: true
   /** The task whose failed first start has left these files half written. Set until they are replaced or accepted. */
   readonly failedInit?: { readonly taskId: string; readonly replica: string }
@@ -66,8 +66,8 @@ export interface FileChange {
 /** Names one node's copy of a volume or path. */
 export type Copy = Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'>
 
-/** A node on which a search found a folder. The folder's marker shows that a task last used it at `atMs`. */
-export interface FoundFolder extends NodeRef {
+/** A node on which a search found a directory. The directory's marker shows that a task last used it at `atMs`. */
+export interface FoundDirectory extends NodeRef {
   readonly atMs: number
 }
 
@@ -96,19 +96,19 @@ export interface RecordedMount {
 }
 
 /**
- * An ID and a time that a node writes into the extended attributes of a data folder while a task uses it. The managers record
- * the newest one, so they notice if the folder was replaced, or restored from an older snapshot.
+ * An ID and a time that a node writes into the extended attributes of a data directory while a task uses it. The
+ * managers record the newest one, so they notice if the directory was replaced, or restored from an older snapshot.
  */
 export interface DataMarker {
-  /** Identifies the folder. Absent if skepd cannot write extended attributes there. */
+  /** Identifies the directory. Absent if skepd cannot write extended attributes there. */
   readonly id?: string
   /** Unix ms. It grows with each marker, even if the node's clock steps back. */
   readonly atMs: number
-  /** The node whose task wrote the marker. It stays the same when somebody copies the folder. */
+  /** The node whose task wrote the marker. It stays the same when somebody copies the directory. */
   readonly nodeId?: string
   /** When the copy became outdated. In `LocalVolume.marker`, it means that a user has chosen that copy again. */
   readonly retiredAtMs?: number
-  /** Whether the folder had files. The node reports this, but does not write it onto the folder. */
+  /** Whether the directory had files. The node reports this, but does not write it onto the directory. */
   readonly hasFiles?: boolean
 }
 
@@ -120,8 +120,10 @@ export interface ExpectedData {
   readonly isFirstStart?: true
   /** The node's copy has been out of date since this time (Unix ms), so the task may start only if it has no files. */
   readonly oldSinceMs?: number
-  /** The swarm knows no copy on this node. A folder with a marker is then left over from before the node rejoined. */
+  /**
+   * The swarm knows no copy on this node. A directory with a marker is then left over from before the node rejoined.
+   */
   readonly mustBeNew?: true
-  /** The service has used this path on a network file system. An empty local folder is then only the mount point. */
+  /** The service has used this path on a network file system. An empty local directory is then only the mount point. */
   readonly wasOnShare?: true
 }

@@ -121,7 +121,7 @@ export interface MountMarker {
   readonly index: number
   readonly marker: DataMarker
   /**
-   * Tracks the first start in a database's folder, under `skep deploy`. `begun`: it was empty when the task started.
+   * Tracks the first start in a database's directory, under `skep deploy`. `begun`: it was empty when the task started.
    * `failed`: the task then wrote files, and failed before it accepted connections.
    */
   readonly init?: 'begun' | 'failed'

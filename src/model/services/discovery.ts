@@ -18,7 +18,7 @@ type Labels = Readonly<Record<string, string>> | undefined
 export const usesDiscovery = (serviceLabels: Labels): boolean => serviceLabels?.[apiLabel] !== undefined
 
 /** Well-known host directories that, if mounted, let a container control the engine or skepd. */
-export const controlFolders: readonly string[] = [
+export const controlDirectories: readonly string[] = [
   '/proc',
   '/var/lib/skep',
   ...['containerd', 'docker', 'podman'].flatMap((name) => [`/run/${name}`, `/var/run/${name}`]),
@@ -44,9 +44,9 @@ export function checkDiscovery({ Labels: labels = {}, TaskTemplate: task }: Serv
       .filter((label) => Object.entries(labels).some((entry) => entry.join('=') === label))
       .map((label) => `the label ${label}`),
     ...mounts.flatMap(listHostPaths).flatMap((path) => {
-      if (hasDotDot(path) || controlFolders.some((folder) => overlaps(path, folder)))
+      if (hasDotDot(path) || controlDirectories.some((directory) => overlaps(path, directory)))
         return `the mount of ${path}`
-      const parent = writable.find((folder) => isWithin(path, folder) && !isWithin(folder, path))
+      const parent = writable.find((directory) => isWithin(path, directory) && !isWithin(directory, path))
       return parent === undefined ? [] : `the mount of ${path} below the writable mount of ${parent}`
     }),
   ]

@@ -12,7 +12,7 @@ export const proxyNetwork = { id: 'skephttp00000000000000000', name: 'skep-http'
 export const proxyName = 'skep-http'
 export const defaultProxyMemoryBytes = 512 * 2 ** 20
 /** Where a proxy finds its routes. */
-export const proxyFolder = '/etc/skep-http'
+export const proxyDirectory = '/etc/skep-http'
 /** The port at a proxy's address in the proxy network on which skepd answers ACME challenges. */
 export const challengePort = 61080
 /** Precedes the token in the URL of a challenge. Source: RFC 8555, section 8.3. */

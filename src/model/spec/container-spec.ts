@@ -43,7 +43,7 @@ export const CredentialSpecSchema = struct(
   'CredentialSpec',
   {
     Config: text('ID of the config that contains the credential spec.', 'always'),
-    File: text('Name of a file in the `CredentialSpecs` folder of the engine’s data root.', 'always'),
+    File: text('Name of a file in the `CredentialSpecs` directory of the engine’s data root.', 'always'),
     Registry: text('Name of a value in the Windows registry of the node.', 'always'),
   },
   'Where a Windows container finds its group managed service account. Set exactly one member.',
@@ -194,7 +194,7 @@ export const ContainerSpecSchema = struct(
     TTY: flag('Allocates a terminal. Messages in the log then have no headers.'),
     OpenStdin: flag('Keeps the standard input open.'),
     ReadOnly: flag('Makes the root file system read-only.'),
-    Mounts: list(MountSchema, 'Volumes, folders and other file systems that the containers mount.'),
+    Mounts: list(MountSchema, 'Volumes, directories and other file systems that the containers mount.'),
     StopGracePeriod: nanoseconds(
       'Time between the stop signal and the kill. If absent, 10 seconds.',
       'pointer',

@@ -12,7 +12,7 @@ export const BindOptionsSchema = struct(
       'Whether mounts below the source and below the target appear on the other side. If empty, `rprivate`.',
     ),
     NonRecursive: flag('Excludes the mounts below the source.'),
-    CreateMountpoint: flag('Creates the source folder on the node if it is missing.'),
+    CreateMountpoint: flag('Creates the source directory on the node if it is missing.'),
     ReadOnlyNonRecursive: flag('If the mount is read-only, leaves the mounts below the source writable.'),
     ReadOnlyForceRecursive: flag(
       'If the mount is read-only, refuses to start when the mounts below the source cannot be made read-only, too.',
@@ -38,7 +38,7 @@ export const VolumeOptionsSchema = struct(
       'Leaves a new volume empty. Otherwise it starts with the files that the image has at the target.',
     ),
     Labels: stringMap('Labels of the volume, if the mount creates it.'),
-    Subpath: text('Folder inside the volume to mount instead of the whole volume. It must exist.'),
+    Subpath: text('Directory inside the volume to mount instead of the whole volume. It must exist.'),
     DriverConfig: VolumeDriverSchema,
   },
   'Options of mounts of type `volume`.',
@@ -47,7 +47,7 @@ export const VolumeOptionsSchema = struct(
 
 export const ImageOptionsSchema = struct(
   'ImageOptions',
-  { Subpath: text('Folder inside the image to mount instead of the whole image.') },
+  { Subpath: text('Directory inside the image to mount instead of the whole image.') },
   'Options of mounts of type `image`.',
 )
 

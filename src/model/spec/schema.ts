@@ -2,7 +2,7 @@ import { Type, type Static, type TOptional, type TProperties, type TSchema } fro
 import { mapValues } from '../../env/own.js'
 
 /**
- * Building blocks of the schemas in this folder.
+ * Building blocks of the schemas in this directory.
  *
  * The schemas describe user input as Docker's Go structs decode it: every field is optional, field names are
  * case-insensitive, and unknown fields are dropped. Three annotations add what JSON Schema cannot express:

@@ -20,7 +20,7 @@ const Id = Type.Integer({ minimum: 0, maximum: 2 ** 32 - 2 })
 const HeaderSchema = Type.Object({
   /** The path in the archive: `.` for the root, which is the first entry, or else `./…`. Parents precede children. */
   path: Type.String(),
-  kind: Type.Union([Type.Literal('file'), Type.Literal('folder'), Type.Literal('link')]),
+  kind: Type.Union([Type.Literal('file'), Type.Literal('directory'), Type.Literal('link')]),
   mode: Type.Integer({ minimum: 0, maximum: 0o777 }),
   uid: Id,
   gid: Id,
@@ -36,9 +36,9 @@ export interface ShippedEntry extends Readonly<Omit<Static<typeof HeaderSchema>,
   readonly data: Buffer
 }
 
-export const emptyFolder: ShippedEntry = {
+export const emptyDirectory: ShippedEntry = {
   path: '.',
-  kind: 'folder',
+  kind: 'directory',
   mode: 0o755,
   uid: 0,
   gid: 0,
@@ -81,8 +81,8 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
     const isInside =
       kinds.size === 0
         ? path === '.' && kind !== 'link'
-        : innerPath.test(path) && kinds.get(posix.dirname(path)) === 'folder'
-    if (!isInside || kinds.has(path)) throw new Error('the archive has an entry outside its folders')
+        : innerPath.test(path) && kinds.get(posix.dirname(path)) === 'directory'
+    if (!isInside || kinds.has(path)) throw new Error('the archive has an entry outside its directories')
     kinds.set(path, kind)
     at += size
     return { ...header, data: plain.subarray(at - size, at) }
@@ -90,11 +90,11 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
 }
 
 /**
- * Adds mount points to an archived folder, for other mounts nested inside it. The folder is mounted read-only, so the
- * engine cannot create them itself. Skips mount points whose path leads through a symbolic link or a file.
- * @param target the folder's path in the container.
+ * Adds mount points to an archived directory, for other mounts nested inside it. The directory is mounted read-only, so
+ * the engine cannot create them itself. Skips mount points whose path leads through a symbolic link or a file.
+ * @param target the directory's path in the container.
  * @param points the mount points in the container. Those outside `target` are ignored.
- * @param files additional mount points that must be files instead of folders.
+ * @param files additional mount points that must be files instead of directories.
  */
 export function withMountPoints(
   entries: readonly ShippedEntry[],
@@ -109,15 +109,15 @@ export function withMountPoints(
     const names = posix.relative(target, inner).split('/')
     for (let depth = 1; depth <= names.length; depth++) {
       const path = `./${names.slice(0, depth).join('/')}`
-      if (all.get(posix.dirname(path))?.kind !== 'folder') continue
-      const kind = depth === names.length && files.includes(point) ? 'file' : 'folder'
-      // `skep deploy` cannot tell whether a path on the node is a file or a folder, so it may have put an empty folder
-      // in the archive as the mount point. If a file is needed there, replace the folder.
+      if (all.get(posix.dirname(path))?.kind !== 'directory') continue
+      const kind = depth === names.length && files.includes(point) ? 'file' : 'directory'
+      // `skep deploy` cannot tell whether a path on the node is a file or a directory, so it may have put an empty
+      // directory in the archive as the mount point. If a file is needed there, replace the directory.
       const isGuess =
         kind === 'file' &&
-        all.get(path)?.kind === 'folder' &&
+        all.get(path)?.kind === 'directory' &&
         !entries.some((entry) => entry.path.startsWith(`${path}/`))
-      if (!all.has(path) || isGuess) all.set(path, { ...emptyFolder, path, kind })
+      if (!all.has(path) || isGuess) all.set(path, { ...emptyDirectory, path, kind })
     }
   }
   return [...all.values()]

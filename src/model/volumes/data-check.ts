@@ -14,15 +14,15 @@ export interface DataFacts {
   /** False for network file systems, memory, sockets and devices. */
   readonly isLocal: boolean
   readonly exists: boolean
-  /** Set for a volume without driver options, if skepd can see its folder. */
+  /** Set for a volume without driver options, if skepd can see its directory. */
   readonly isPlain?: boolean
-  /** Absent for a single file, and if skepd cannot see the folder. */
+  /** Absent for a single file, and if skepd cannot see the directory. */
   readonly hasFiles?: boolean
-  /** Set for a folder without a marker: whether it has nothing but `lost+found`, dot files and empty folders. */
+  /** Set for a directory without a marker: whether it has nothing but `lost+found`, dot files and empty directories. */
   readonly isBlank?: boolean
   /** Set for an anonymous volume that has no content apart from its image's. Only the leader's call reports it. */
   readonly isUnwritten?: boolean
-  /** The marker on the folder. */
+  /** The marker on the directory. */
   readonly marker?: Omit<DataMarker, 'hasFiles'> & { readonly id: string }
   /** A running container that mounts it writable, and is not a task of this node. */
   readonly writer?: string
@@ -65,7 +65,7 @@ export function mismatchText(
 
 /**
  * Like `describeDifference`, but returns only the differences that keep a task from starting. Files without a marker are the user's
- * will, such as a fresh clone or an unpacked archive. A folder that had no files has lost none.
+ * will, such as a fresh clone or an unpacked archive. A directory that had no files has lost none.
  */
 export function findBlockingDifference(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
   if (facts.marker === undefined && (facts.isBlank === false || marker?.hasFiles === false)) return undefined
@@ -74,8 +74,8 @@ export function findBlockingDifference(facts: DataFacts, marker: DataMarker | un
 }
 
 /**
- * Returns the marker ID for a folder that has taken the place of another. Tasks that still expect the former folder
- * recognise it, so neither a second replica nor a crash before the node's report leads to a wait.
+ * Returns the marker ID for a directory that has taken the place of another. Tasks that still expect the former
+ * directory recognise it, so neither a second replica nor a crash before the node's report leads to a wait.
  */
 export function replacementId(formerId: string): string {
   return createHash('sha256').update(formerId).digest('hex').slice(0, 25)
@@ -91,7 +91,7 @@ export function describeDifference(facts: DataFacts, marker: DataMarker | undefi
   const isEmptied = marker.hasFiles === true && facts.hasFiles === false
   if (isEmptied && (marker.id === undefined || found?.id !== marker.id)) return 'is empty, but had files'
   if (marker.id === undefined) return undefined
-  if (found?.id !== marker.id) return 'is not the folder that was used before'
+  if (found?.id !== marker.id) return 'is not the directory that was used before'
   if (found.atMs >= marker.atMs) return undefined
   return `has data from ${formatSecond(found.atMs)}, but was in use until ${formatSecond(marker.atMs)}`
 }

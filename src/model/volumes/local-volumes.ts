@@ -15,7 +15,7 @@ export interface LocalMount extends VolumeName {
   readonly index: number
   /** The path in the container, normalised. */
   readonly target: string
-  /** The folder of the volume that the container sees, or ''. */
+  /** The directory of the volume that the container sees, or ''. */
   readonly subpath: string
   readonly isReadOnly: boolean
 }
@@ -52,16 +52,16 @@ export function parseSlot(replica: string): number | undefined {
   return digits === undefined ? undefined : Number(digits)
 }
 
-/** Whether a host path is `folder` or lies below it. */
-export function isWithin(path: string, folder: string): boolean {
+/** Whether a host path is `directory` or lies below it. */
+export function isWithin(path: string, directory: string): boolean {
   const splitPath = (text: string) => text.split('/').filter((name) => name !== '' && name !== '.')
   const names = splitPath(path)
-  return splitPath(folder).every((name, at) => name === names[at])
+  return splitPath(directory).every((name, at) => name === names[at])
 }
 
 /** Whether both names are host paths, and the first lies below the second. */
-export function isBelow(name: string, folder: string): boolean {
-  return name.startsWith('/') && folder.startsWith('/') && name !== folder && isWithin(name, folder)
+export function isBelow(name: string, directory: string): boolean {
+  return name.startsWith('/') && directory.startsWith('/') && name !== directory && isWithin(name, directory)
 }
 
 /** Whether both are host paths, and one contains the other. */
@@ -275,7 +275,9 @@ export function volumeOnNode(name: VolumeName, { id, description }: Node): Volum
   })
 }
 
-/** Whether a volume is a plain folder: the `local` driver, and no options except the UID/GID ones used with Podman. */
+/**
+ * Whether a volume is a plain directory: the `local` driver, and no options except the UID/GID ones used with Podman.
+ */
 export function isPlainVolume({
   Driver,
   Options,

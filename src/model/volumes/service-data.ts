@@ -7,7 +7,7 @@ import type { Mount, ServiceSpec } from '../spec/index.js'
 
 /**
  * The service label in which `skep deploy` records where the project's files are on the node, as JSON:
- * `{"./data":"/home/ann/shop/data"}`. A deployment from another folder reads it, and so mounts the same data.
+ * `{"./data":"/home/ann/shop/data"}`. A deployment from another directory reads it, and so mounts the same data.
  */
 export const projectPathsLabel = 'skep.project-paths'
 

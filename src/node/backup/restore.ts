@@ -29,7 +29,7 @@ export async function unpackBackup(
       if (!missing.delete(name)) throw missingFileError(name)
       const path = join(directory.path, name)
       await files.write(path, content, name.endsWith('.crt') ? 0o644 : 0o600)
-      await files.syncFolder(dirname(path))
+      await files.syncDirectory(dirname(path))
     },
   )
   for (const name of missing) throw missingFileError(name)

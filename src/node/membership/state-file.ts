@@ -65,7 +65,7 @@ export class SwarmDirectory {
     return join(this.path, 'raft', 'manager.db')
   }
 
-  /** The folder of the files that keep room for a full disk. */
+  /** The directory of the files that keep room for a full disk. */
   get reserve(): string {
     return join(this.path, 'reserve')
   }
@@ -101,7 +101,7 @@ export class SwarmDirectory {
 
   async complete(): Promise<void> {
     await this.#files.remove(this.#incompletePath)
-    await this.#files.syncFolder(this.path)
+    await this.#files.syncDirectory(this.path)
   }
 
   /** Whether an init, join, restore or leave has begun and not completed, for example because of a crash. */
@@ -115,8 +115,8 @@ export class SwarmDirectory {
   }
 
   create(): void {
-    for (const folder of [this.certificates, dirname(this.managerDatabase), dirname(this.workerDatabase)])
-      this.#files.makeFolder(folder)
+    for (const directory of [this.certificates, dirname(this.managerDatabase), dirname(this.workerDatabase)])
+      this.#files.makeDirectory(directory)
   }
 
   /**
@@ -159,9 +159,9 @@ export class SwarmDirectory {
 
   /** Deletes temporary database copies that were left behind by a crash during a backup. */
   async removeLeftovers(): Promise<void> {
-    const folder = dirname(this.managerDatabase)
-    for (const name of this.#files.list(folder).filter((entry) => entry.startsWith(copyPrefix)))
-      await this.#files.remove(join(folder, name))
+    const directory = dirname(this.managerDatabase)
+    for (const name of this.#files.list(directory).filter((entry) => entry.startsWith(copyPrefix)))
+      await this.#files.remove(join(directory, name))
   }
 
   /** Removes the files that only managers have, after a demotion. */
@@ -184,9 +184,9 @@ export class SwarmDirectory {
 
   async #mark(): Promise<void> {
     // A user may have deleted the directory.
-    this.#files.makeFolder(this.path)
+    this.#files.makeDirectory(this.path)
     await this.#files.write(this.#incompletePath, '', 0o600)
-    await this.#files.syncFolder(this.path)
+    await this.#files.syncDirectory(this.path)
   }
 
   get #incompletePath(): string {

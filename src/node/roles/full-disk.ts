@@ -43,7 +43,7 @@ export class FullDiskPause {
   #cause = ''
   #cancelPoll: () => void = () => undefined
 
-  /** @param path a folder on the voter's disk. */
+  /** @param path a directory on the voter's disk. */
   constructor(env: IoEnv, path: string, onRoom: () => void) {
     this.#env = env
     this.#path = path

@@ -71,7 +71,7 @@ export async function startRoles(
     ),
     ownDisk: { ...env, dataRoot: dirname(directory.path) },
     openStorage: () => openTaskDatabase(env, directory),
-    swarmFolder: directory.path,
+    swarmDirectory: directory.path,
     archiveState,
     parts: parts.worker,
     managerHandlers: [handle(dataKeyCall, () => manager.replaceDataKey().then(() => null))],

@@ -14,7 +14,7 @@ export type AdmissionOptions = Readonly<
 type Admission = Pick<Membership<WitnessState>, 'keys' | 'state'>
 
 /**
- * Loads the witness's membership from its folder or, at the first start, joins the swarm.
+ * Loads the witness's membership from its directory or, at the first start, joins the swarm.
  * @throws {Error} if required flags are missing, the files are damaged, or the managers refuse.
  */
 export async function admit(

@@ -41,11 +41,11 @@ export class WitnessDirectory {
   /** Deletes the vote file, after the witness was removed from Raft. */
   async forgetVote(): Promise<void> {
     await this.#files.remove(this.#votePath)
-    await this.#files.syncFolder(this.path)
+    await this.#files.syncDirectory(this.path)
   }
 
   create(): void {
-    this.#files.makeFolder(this.certificates)
+    this.#files.makeDirectory(this.certificates)
   }
 
   /** @throws {Error} when the file is damaged. */

@@ -18,7 +18,7 @@ import type { Membership } from '../membership/membership.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
 
 type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine' | 'findTakenPorts'> &
-  Pick<PartHost, 'swarmFolder' | 'archiveState'> &
+  Pick<PartHost, 'swarmDirectory' | 'archiveState'> &
   Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
   Partial<Pick<AgentOptions, 'dial' | 'ownDisk'>> & {
     readonly parts: readonly NewWorkerPart[]

@@ -9,7 +9,7 @@ import { objectResponse, oneOf, optional, requestStruct, responseStruct, time } 
 const image = text('An image with restic 0.18 or newer and a shell. If empty, restic’s own.')
 const target = {
   url: text(
-    '`s3:https://HOST/BUCKET`, `rest:https://HOST`, `sftp:USER@HOST:/FOLDER`, or a folder that all nodes share.',
+    '`s3:https://HOST/BUCKET`, `rest:https://HOST`, `sftp:USER@HOST:/DIRECTORY`, or a directory that all nodes share.',
   ),
   credentials: optional(
     text(

@@ -22,11 +22,11 @@ const NodeVolumeSchema = responseStruct(
     options: optional(
       Type.Record(Type.String(), Type.String(), {
         description:
-          'Options of the driver, unless the volume is a plain folder. Only administrators get them.',
+          'Options of the driver, unless the volume is a plain directory. Only administrators get them.',
       }),
     ),
     stackName: optional(text('The stack whose task has created it. Only administrators get it.')),
-    isPlain: optional(flag('True for a plain folder: the driver `local` without mount options.')),
+    isPlain: optional(flag('True for a plain directory: the driver `local` without mount options.')),
     sizeBytes: optional(int64('Bytes in its files, without holes. Absent if unknown.')),
     users: texts('Slots whose data this is, such as `db.1`, and other services that mount it now.'),
     removedUsers: texts('Those of `users` whose service no longer exists.'),

@@ -12,7 +12,7 @@ const compare = operation({
   description:
     'A bind mount shows the files of the client only if the client runs on the node. `skep deploy` asks this before it ties a service to the node.',
   query: {
-    path: text('Absolute path of a file or folder.'),
+    path: text('Absolute path of a file or directory.'),
     identity: text(
       'The file as the client sees it: the boot ID of its kernel, the device and the inode, joined by colons.',
     ),

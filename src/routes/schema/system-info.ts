@@ -173,7 +173,7 @@ export const SystemInfoSchema = responseStruct(
     GenericResources: optional(
       nullable(list(GenericResourceSchema, 'Resources that the engine declares, such as GPUs.')),
     ),
-    DockerRootDir: text('Folder in which the engine stores its data.'),
+    DockerRootDir: text('Directory in which the engine stores its data.'),
     ...proxies,
     Name: text('Host name.'),
     Labels: texts(
@@ -200,7 +200,9 @@ export const SystemInfoSchema = responseStruct(
     FirewallBackend: optional(nullable(FirewallInfoSchema)),
     CDISpecDirs: optional(
       nullable(
-        texts('Folders in which the engine looks for devices that follow the Container Device Interface.'),
+        texts(
+          'Directories in which the engine looks for devices that follow the Container Device Interface.',
+        ),
       ),
     ),
     DiscoveredDevices: optional(nullable(list(DeviceInfoSchema, 'Devices that containers can use.'))),

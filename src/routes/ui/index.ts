@@ -12,7 +12,7 @@ export type UiMode = 'read' | 'full'
 export interface UiOptions {
   readonly mode: UiMode
   /** The directory that contains the dashboard, as built by scripts/bundle.mjs. */
-  readonly folder: string
+  readonly directory: string
 }
 
 interface Asset {
@@ -36,11 +36,11 @@ const types: Readonly<Record<string, string>> = {
 }
 
 /** Serves the dashboard. Every path under `/ui` that is not an asset returns the page, which does its own routing. */
-export function uiRoutes(app: FastifyInstance, { mode, folder }: UiOptions): void {
+export function uiRoutes(app: FastifyInstance, { mode, directory }: UiOptions): void {
   let read: Page | undefined
   const page = () => {
     try {
-      read ??= readPage(folder, mode)
+      read ??= readPage(directory, mode)
       return read
     } catch (error) {
       const text = `the dashboard is missing from this installation: ${errorText(error)}`
@@ -65,15 +65,18 @@ export function uiRoutes(app: FastifyInstance, { mode, folder }: UiOptions): voi
 }
 
 /** Reads the built dashboard: `index.html`, and the compressed files that it loads. */
-function readPage(folder: string, mode: string): Page {
-  const html = readFileSync(join(folder, 'index.html'), 'utf8').replace('data-mode=""', `data-mode="${mode}"`)
-  const files = readdirSync(folder).filter((file) => file.endsWith('.gz'))
+function readPage(directory: string, mode: string): Page {
+  const html = readFileSync(join(directory, 'index.html'), 'utf8').replace(
+    'data-mode=""',
+    `data-mode="${mode}"`,
+  )
+  const files = readdirSync(directory).filter((file) => file.endsWith('.gz'))
   return {
     document: asset('text/html; charset=utf-8', gzipSync(html)),
     assets: new Map(
       files.map((file) => {
         const name = file.slice(0, -'.gz'.length)
-        return [name, asset(types[extname(name)] ?? 'text/plain', readFileSync(join(folder, file)))]
+        return [name, asset(types[extname(name)] ?? 'text/plain', readFileSync(join(directory, file)))]
       }),
     ),
   }

@@ -26,7 +26,7 @@ export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
   }
 }
 
-/** Has a node write into the marker of a folder that it is an old copy. @throws if the node does not answer. */
+/** Has a node write into the marker of a directory that it is an old copy. @throws if the node does not answer. */
 export type MarkOld = (node: Node, name: VolumeName, retiredAtMs: number) => Promise<unknown>
 
 export function markThrough(getCallee: CalleeOf): MarkOld {

@@ -34,7 +34,7 @@ export interface PartHost {
   readonly env: IoEnv
   readonly engine: HostEngine
   /** `DATA_ROOT/swarm`. */
-  readonly swarmFolder: string
+  readonly swarmDirectory: string
   /** Streams a backup of this node's manager, which `key` alone unlocks. */
   readonly archiveState: (key: string) => Promise<AsyncIterable<Buffer>>
 }

@@ -3,7 +3,7 @@ import { abortable } from '../../env/abortable.js'
 import { inTime, withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { mismatchText, findBlockingDifference, writerText } from '../../model/volumes/data-check.js'
-import { isDatabaseFolder } from '../../model/volumes/database-folders.js'
+import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
 import { errorText } from '../../model/errors.js'
 import {
   listTaskMounts,
@@ -39,7 +39,7 @@ export class DataError extends TaskError {
 
 export type Inspector = Pick<
   DataInspector,
-  'inspect' | 'fingerprint' | 'isBlank' | 'createFolder' | 'mark' | 'renew'
+  'inspect' | 'fingerprint' | 'isBlank' | 'createDirectory' | 'mark' | 'renew'
 >
 
 /**
@@ -132,7 +132,7 @@ export class DataChecker {
         !data.exists && spec.ContainerSpec?.Mounts?.[mount.index]?.BindOptions?.CreateMountpoint,
     )
     for (const { mount } of missing)
-      await this.#step(signal, this.#inspector.createFolder(expandVolumeName(mount, this.#node).source))
+      await this.#step(signal, this.#inspector.createDirectory(expandVolumeName(mount, this.#node).source))
     if (missing.length > 0) found = await this.#inspect(signal)
     const markers = await this.#step(signal, this.#firstMarkers(found))
     const files = await this.#step(signal, this.#takeFingerprints(found))
@@ -168,7 +168,7 @@ export class DataChecker {
       if (!(await task.isRunning())) return
       const found = await this.#inspect(new AbortController().signal)
       const { markers: known = [] } = task.status().data ?? {}
-      // A folder with a marker stays the one that the container has mounted, even if its path now leads elsewhere.
+      // A directory with a marker stays the one that the container has mounted, even if its path now leads elsewhere.
       const hasMarker = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
       this.#used = found.map((data, at) => (hasMarker(at) ? (this.#used[at] ?? data) : data))
       const markers = await this.#markers(this.#used, known)
@@ -323,7 +323,7 @@ export class DataChecker {
     return mount.type === 'volume' && this.#unprepared[this.#mounts.indexOf(mount)]?.isBlank !== false
   }
 
-  /** Says since when a folder is an old copy, by the managers' record or by its own marker. */
+  /** Says since when a directory is an old copy, by the managers' record or by its own marker. */
   #oldSinceMs({ marker }: InspectedData, expected: ExpectedData): number | undefined {
     if (expected.marker !== undefined) return undefined
     // A newer marker comes from a task that was placed here at the same time.
@@ -368,7 +368,7 @@ export class DataChecker {
     const blank = new Set<number>()
     if (this.#task.origin?.fromCompose)
       for (const { mount, data } of this.#data(found))
-        if (!mount.isReadOnly && isDatabaseFolder(mount.target) && (await this.#inspector.isBlank(data)))
+        if (!mount.isReadOnly && isDatabaseDirectory(mount.target) && (await this.#inspector.isBlank(data)))
           blank.add(mount.index)
     const markers = await this.#markers(found, [])
     return markers.map((mount) => (blank.has(mount.index) ? { ...mount, init: 'begun' } : mount))

@@ -32,8 +32,8 @@ import { isUnwritten } from './written-files.js'
 import { hostFiles } from '../transfer/volumes/volume-files.js'
 
 export interface InspectedData extends DataFacts {
-  /** The folder that has the data, if skepd can see it. */
-  readonly folder?: string
+  /** The directory that has the data, if skepd can see it. */
+  readonly directory?: string
   /** The file that has the data, if the path names a single one. */
   readonly file?: string
   /** All running containers that write there, apart from this node's tasks. `writer` names the first. */
@@ -58,7 +58,7 @@ export class DataInspector {
   readonly #volumes: EngineVolumes
   readonly #isSimulated: boolean
   readonly #nodeId: string
-  /** The last marker that is being written onto each folder. Tasks that share a folder must take turns. */
+  /** The last marker that is being written onto each directory. Tasks that share a directory must take turns. */
   readonly #markerWrites = new Map<string, Promise<unknown>>()
 
   constructor(env: Env, engine: HostEngine, nodeId: string) {
@@ -105,28 +105,29 @@ export class DataInspector {
   async #describe(names: readonly VolumeName[]): Promise<DataFacts[]> {
     const described: DataFacts[] = []
     for (const [at, inspected] of (await this.inspect(names)).entries()) {
-      const { folder, writers: _writers, medium: _medium, ...facts } = inspected
-      const isAnonymous = folder !== undefined && anonymousName.test(names[at]?.source ?? '')
-      const isAsInImage = isAnonymous && (await ifVisible(isUnwritten(folder)))
+      const { directory, writers: _writers, medium: _medium, ...facts } = inspected
+      const isAnonymous = directory !== undefined && anonymousName.test(names[at]?.source ?? '')
+      const isAsInImage = isAnonymous && (await ifVisible(isUnwritten(directory)))
       described.push(isAsInImage ? { ...facts, isUnwritten: true } : facts)
     }
     return described
   }
 
   /**
-   * Creates the folder of a bind mount as the engine would, so that it has a marker before the first start. Does nothing
-   * if skepd may see other files than the engine. The engine then creates it, and it gets its marker while the task runs.
+   * Creates the directory of a bind mount as the engine would, so that it has a marker before the first start. Does
+   * nothing if skepd may see other files than the engine. The engine then creates it, and it gets its marker while the
+   * task runs.
    */
-  async createFolder(path: string): Promise<void> {
-    const owner = await this.#volumes.ownerOfNewFolders()
+  async createDirectory(path: string): Promise<void> {
+    const owner = await this.#volumes.ownerOfNewDirectories()
     if (owner === undefined) return
     if ((await ifVisible(mkdir(path, { recursive: true, mode: 0o755 }))) !== undefined)
       await chown(path, owner.uid, owner.gid)
   }
 
-  /** Looks again whether the folder is blank (see `DataFacts.isBlank`). Undefined if skepd cannot see it. */
-  async isBlank({ folder }: InspectedData): Promise<boolean | undefined> {
-    return folder === undefined ? undefined : ifVisible(isBlankFolder(folder))
+  /** Looks again whether the directory is blank (see `DataFacts.isBlank`). Undefined if skepd cannot see it. */
+  async isBlank({ directory }: InspectedData): Promise<boolean | undefined> {
+    return directory === undefined ? undefined : ifVisible(isBlankDirectory(directory))
   }
 
   /**
@@ -134,12 +135,12 @@ export class DataInspector {
    * @param subpath see `LocalMount.subpath`.
    */
   async fingerprint(
-    { folder, file }: InspectedData,
+    { directory, file }: InspectedData,
     subpath: string,
     signal: AbortSignal,
   ): Promise<string | undefined> {
     if (this.#isSimulated) return 'simulated'
-    const root = folder ?? file
+    const root = directory ?? file
     if (root === undefined) return undefined
     const path = resolve(root, subpath)
     try {
@@ -152,12 +153,17 @@ export class DataInspector {
     }
   }
 
-  /** Writes into the marker of a folder with files that it is an old copy. The next start on it removes that. */
+  /** Writes into the marker of a directory with files that it is an old copy. The next start on it removes that. */
   async markOld(name: VolumeName, retiredAtMs: number): Promise<void> {
-    const [{ folder, hasFiles } = { folder: undefined, hasFiles: false }] = await this.inspect([name])
-    if (folder === undefined || hasFiles !== true) return
-    await this.#serially(folder, async () =>
-      this.#write(folder, { id: newId(this.#env), atMs: 0, ...(await readMarker(folder)), retiredAtMs }),
+    const [{ directory, hasFiles } = { directory: undefined, hasFiles: false }] = await this.inspect([name])
+    if (directory === undefined || hasFiles !== true) return
+    await this.#serially(directory, async () =>
+      this.#write(directory, {
+        id: newId(this.#env),
+        atMs: 0,
+        ...(await readMarker(directory)),
+        retiredAtMs,
+      }),
     )
   }
 
@@ -166,52 +172,62 @@ export class DataInspector {
    * @param after the recorded marker, which the new one must be newer than.
    * @returns the new marker, which is on disk by then.
    */
-  mark({ folder }: InspectedData, after?: DataMarker): Promise<DataMarker> {
+  mark({ directory }: InspectedData, after?: DataMarker): Promise<DataMarker> {
     const atMs = Math.max(Math.round(this.#env.nowMs()), (after?.atMs ?? 0) + 1)
-    if (folder === undefined) return Promise.resolve({ atMs })
-    return this.#serially(folder, async () => {
-      const known = await readMarker(folder)
+    if (directory === undefined) return Promise.resolve({ atMs })
+    return this.#serially(directory, async () => {
+      const known = await readMarker(directory)
       const id = known?.id ?? (after?.id === undefined ? newId(this.#env) : replacementId(after.id))
-      return this.#write(folder, { id, atMs: Math.max(atMs, (known?.atMs ?? 0) + 1), nodeId: this.#nodeId })
+      return this.#write(directory, {
+        id,
+        atMs: Math.max(atMs, (known?.atMs ?? 0) + 1),
+        nodeId: this.#nodeId,
+      })
     })
   }
 
   /**
-   * Renews a running task's marker. Returns `last` if the folder no longer has that marker: someone has put another folder
-   * in its place, while the container still uses the first one.
+   * Renews a running task's marker. Returns `last` if the directory no longer has that marker: someone has put another
+   * directory in its place, while the container still uses the first one.
    */
-  renew({ folder }: InspectedData, last: DataMarker): Promise<DataMarker> {
+  renew({ directory }: InspectedData, last: DataMarker): Promise<DataMarker> {
     const { id } = last
-    if (folder === undefined) return Promise.resolve(last)
-    return this.#serially(folder, async () => {
-      const known = await readMarker(folder)
+    if (directory === undefined) return Promise.resolve(last)
+    return this.#serially(directory, async () => {
+      const known = await readMarker(directory)
       if (known?.id !== id || (known?.atMs ?? Infinity) < last.atMs) return last
       const atMs = Math.max(Math.round(this.#env.nowMs()), (known ?? last).atMs + 1)
-      const marker = await this.#write(folder, { id: newId(this.#env), ...known, atMs, nodeId: this.#nodeId })
+      const marker = await this.#write(directory, {
+        id: newId(this.#env),
+        ...known,
+        atMs,
+        nodeId: this.#nodeId,
+      })
       return id === undefined || marker.id === id ? marker : last
     })
   }
 
-  async #write(folder: string, marker: StoredMarker): Promise<DataMarker> {
-    const hasFiles = !(await hostFiles.isEmpty(folder))
+  async #write(directory: string, marker: StoredMarker): Promise<DataMarker> {
+    const hasFiles = !(await hostFiles.isEmpty(directory))
     try {
-      // A container may have swapped the folder for a link since its inspection.
-      await withExactFile(folder, (file) => writeMarker(file, marker))
+      // A container may have swapped the directory for a link since its inspection.
+      await withExactFile(directory, (file) => writeMarker(file, marker))
       return { ...marker, hasFiles }
     } catch (error) {
-      // The task can run without a marker. Its node then notices only if the folder disappears or loses all its files.
-      this.#env.log.debug({ folder, err: error }, 'cannot write the data marker')
+      // The task can run without a marker. Its node then notices only if the directory disappears or loses all its
+      // files.
+      this.#env.log.debug({ directory, err: error }, 'cannot write the data marker')
       return { atMs: marker.atMs, hasFiles }
     }
   }
 
-  async #serially(folder: string, work: () => Promise<DataMarker>): Promise<DataMarker> {
-    const done = Promise.allSettled([this.#markerWrites.get(folder)]).then(work)
-    this.#markerWrites.set(folder, done)
+  async #serially(directory: string, work: () => Promise<DataMarker>): Promise<DataMarker> {
+    const done = Promise.allSettled([this.#markerWrites.get(directory)]).then(work)
+    this.#markerWrites.set(directory, done)
     try {
       return await done
     } finally {
-      if (this.#markerWrites.get(folder) === done) this.#markerWrites.delete(folder)
+      if (this.#markerWrites.get(directory) === done) this.#markerWrites.delete(directory)
     }
   }
 }
@@ -231,7 +247,8 @@ async function inspectVolume(
   const device = boundPath(volume)
   if (device !== undefined) return { ...(await inspectPath(device, mountInfo, fstab)), exists: true }
   // A volume on a device of its own is mounted only while a container uses it.
-  const files = isPlainVolume(volume) && mountInfo !== undefined && (await inspectFolder(volume.Mountpoint))
+  const files =
+    isPlainVolume(volume) && mountInfo !== undefined && (await inspectDirectory(volume.Mountpoint))
   return {
     isLocal: true,
     exists: true,
@@ -268,7 +285,7 @@ export async function inspectPath(
   const actual = findFileSystemType(target, mountInfo)
   if (!keepsLocalData(actual)) return offDisk(target, actual)
   const file = await stat(target)
-  if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectFolder(target)) }
+  if (file.isDirectory()) return { isLocal: true, exists: true, ...(await inspectDirectory(target)) }
   return file.isFile() ? { isLocal: true, exists: true, file: target } : notLocal
 }
 
@@ -277,26 +294,26 @@ function offDisk(path: string, fileSystem: string): InspectedData {
   return /^\/(run|dev|proc|sys)(\/|$)/.test(path) ? notLocal : { ...notLocal, medium: 'memory' }
 }
 
-async function inspectFolder(path: string): Promise<Partial<InspectedData>> {
-  const folder = await ifVisible(realpath(path))
-  const isEmpty = folder === undefined ? undefined : await ifVisible(hostFiles.isEmpty(folder))
-  if (folder === undefined || isEmpty === undefined) return {}
-  const marker = await readMarker(folder)
-  if (marker !== undefined) return { folder, hasFiles: !isEmpty, marker }
-  return { folder, hasFiles: !isEmpty, isBlank: (await ifVisible(isBlankFolder(folder))) ?? true }
+async function inspectDirectory(path: string): Promise<Partial<InspectedData>> {
+  const directory = await ifVisible(realpath(path))
+  const isEmpty = directory === undefined ? undefined : await ifVisible(hostFiles.isEmpty(directory))
+  if (directory === undefined || isEmpty === undefined) return {}
+  const marker = await readMarker(directory)
+  if (marker !== undefined) return { directory, hasFiles: !isEmpty, marker }
+  return { directory, hasFiles: !isEmpty, isBlank: (await ifVisible(isBlankDirectory(directory))) ?? true }
 }
 
 /** Bounds the search in a tree that a container has made. */
-const maxBlankFolders = 32
+const maxBlankDirectories = 32
 
 /** A new disk has `lost+found`, and a clone may have `.gitkeep`. Neither is data. */
-async function isBlankFolder(root: string): Promise<boolean> {
-  const folders = [root]
-  for (const folder of folders)
-    for await (const entry of await opendir(folder)) {
+async function isBlankDirectory(root: string): Promise<boolean> {
+  const directories = [root]
+  for (const directory of directories)
+    for await (const entry of await opendir(directory)) {
       if (entry.name.startsWith('.') || entry.name === 'lost+found') continue
-      if (!entry.isDirectory() || folders.length > maxBlankFolders) return false
-      folders.push(join(folder, entry.name))
+      if (!entry.isDirectory() || directories.length > maxBlankDirectories) return false
+      directories.push(join(directory, entry.name))
     }
   return true
 }
@@ -310,21 +327,28 @@ function ifVisible<T>(call: Promise<T>): Promise<T | undefined> {
 async function findWriters(
   containers: readonly VolumeUser[],
   source: string,
-  { isLocal, folder }: InspectedData,
+  { isLocal, directory }: InspectedData,
   mountInfo = '',
 ): Promise<readonly string[]> {
   if (!isLocal) return []
-  const isFolder = async (path: string) => {
-    if (folder === undefined || !path.startsWith('/') || !keepsLocalData(findFileSystemType(path, mountInfo)))
+  const isDirectory = async (path: string) => {
+    if (
+      directory === undefined ||
+      !path.startsWith('/') ||
+      !keepsLocalData(findFileSystemType(path, mountInfo))
+    )
       return false
     const other = await ifVisible(realpath(path))
-    // Also count a mount of a direct subfolder, because PostgreSQL 18 moved its mount one level up. Top-level folders
-    // such as `/srv` are exempt, because file managers mount them.
-    return other === folder || (other !== undefined && dirname(other) === folder && dirname(folder) !== '/')
+    // Also count a mount of a direct subdirectory, because PostgreSQL 18 moved its mount one level up. Top-level
+    // directories such as `/srv` are exempt, because file managers mount them.
+    return (
+      other === directory ||
+      (other !== undefined && dirname(other) === directory && dirname(directory) !== '/')
+    )
   }
   const names = new Set<string>()
   for (const { name, writable } of containers) {
-    for (const other of writable) if (other === source || (await isFolder(other))) names.add(name)
+    for (const other of writable) if (other === source || (await isDirectory(other))) names.add(name)
   }
   return [...names]
 }

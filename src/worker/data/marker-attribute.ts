@@ -4,9 +4,9 @@ import { lastTimeMs } from '../../model/text/time.js'
 import { cFunctionInPool } from '../../env/libc.js'
 
 /**
- * Keeps a marker in an extended attribute of a folder. It is part of the data, so snapshots, `cp -a` and volume moves take
- * it along. It adds no file, which would stop PostgreSQL's `initdb`. Containers can neither see nor change a `trusted`
- * attribute, because that needs CAP_SYS_ADMIN.
+ * Keeps a marker in an extended attribute of a directory. It is part of the data, so snapshots, `cp -a` and volume
+ * moves take it along. It adds no file, which would stop PostgreSQL's `initdb`. Containers can neither see nor change a
+ * `trusted` attribute, because that needs CAP_SYS_ADMIN.
  */
 
 export type StoredMarker = NonNullable<DataFacts['marker']>
@@ -19,11 +19,11 @@ const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: retired=(\d+))?$/
 const getxattr = cFunctionInPool('long', 'getxattr', 'const char *, const char *, void *, size_t')
 const setxattr = cFunctionInPool('int', 'setxattr', 'const char *, const char *, void *, size_t, int')
 
-/** Returns undefined if the folder has no marker, or if the host has no such attributes. */
-export async function readMarker(folder: string): Promise<StoredMarker | undefined> {
+/** Returns undefined if the directory has no marker, or if the host has no such attributes. */
+export async function readMarker(directory: string): Promise<StoredMarker | undefined> {
   if (process.platform !== 'linux') return undefined
   const value = Buffer.alloc(maxBytes)
-  const length = await getxattr(folder, name, value, maxBytes)
+  const length = await getxattr(directory, name, value, maxBytes)
   const [, id, atMs, nodeId, retiredAtMs] =
     format.exec(value.toString('latin1', 0, Math.max(0, length))) ?? []
   if (id === undefined) return undefined
@@ -38,12 +38,13 @@ export async function readMarker(folder: string): Promise<StoredMarker | undefin
 
 /** Resolves when the marker is on disk. @throws {Error} without root, or if the file system refuses the attribute. */
 export async function writeMarker(
-  folder: string,
+  directory: string,
   { id, atMs, nodeId, retiredAtMs }: StoredMarker,
 ): Promise<void> {
   const old = retiredAtMs === undefined ? '' : ` retired=${Math.floor(retiredAtMs)}`
   const value = Buffer.from(`${id} ${atMs}${nodeId === undefined ? '' : ` node=${nodeId}`}${old}`)
-  const isSet = process.platform === 'linux' && (await setxattr(folder, name, value, value.length, 0)) === 0
+  const isSet =
+    process.platform === 'linux' && (await setxattr(directory, name, value, value.length, 0)) === 0
   if (!isSet) throw new Error(`cannot set the attribute ${name}`)
-  await systemFiles.syncFolder(folder)
+  await systemFiles.syncDirectory(directory)
 }

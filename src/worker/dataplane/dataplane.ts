@@ -64,7 +64,7 @@ import { DriftWatch } from './watch/drift-watch.js'
 
 export interface KernelDataPathOptions {
   readonly env: Env
-  /** An existing folder in which the data path records this host's containers across restarts. */
+  /** An existing directory in which the data path records this host's containers across restarts. */
   readonly stateDir: string
   /** The address to which other nodes send VXLAN packets. Empty means the address that the managers see. */
   readonly addr: string

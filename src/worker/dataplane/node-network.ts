@@ -66,15 +66,15 @@ export class NodeNetwork {
   /**
    * Opens the data path and starts the network plugin. Call it before the engine starts.
    * @param stateDir is created if it does not exist.
-   * @param runFolder has the locks. Default: `/run`.
+   * @param runDirectory has the locks. Default: `/run`.
    */
-  static async open(env: Env, stateDir: string, runFolder?: string): Promise<NodeNetwork> {
+  static async open(env: Env, stateDir: string, runDirectory?: string): Promise<NodeNetwork> {
     await mkdir(stateDir, { recursive: true, mode: 0o700 })
     const dns = new DnsSupervisor(env, stateDir)
     const recordsPath = join(stateDir, 'engine-networks.json')
     let dataPath: DataPath | undefined
     try {
-      dataPath = await openDataPath({ env, stateDir, addr: '', dns }, runFolder)
+      dataPath = await openDataPath({ env, stateDir, addr: '', dns }, runDirectory)
       return new NodeNetwork(env, dataPath, await NetworkPlugin.start({ env, dataPath, recordsPath }))
     } catch (error) {
       await dataPath?.close()
@@ -161,11 +161,11 @@ export class NodeNetwork {
 }
 
 /** Sets up container networking on this host. @throws {NoDataPathError} if the host cannot support it. */
-export async function openDataPath(options: KernelDataPathOptions, runFolder = '/run'): Promise<DataPath> {
+export async function openDataPath(options: KernelDataPathOptions, runDirectory = '/run'): Promise<DataPath> {
   const { env, stateDir } = options
   const probed = await probeHost(hostKernel, new BootFile(env, join(stateDir, 'trials.json'), PassedSchema))
   if ('problem' in probed) throw new NoDataPathError(probed.problem, probed.cause)
-  const release = lockHostNetwork(runFolder)
+  const release = lockHostNetwork(runDirectory)
   if (release === undefined) {
     throw new NoDataPathError(
       'another skepd carries the networks of this host: end it, then restart this one',
@@ -185,16 +185,16 @@ export async function openDataPath(options: KernelDataPathOptions, runFolder = '
 /**
  * Takes the lock that lets only one process change the host's network. Only root can take it, or any other lock that
  * the data path needs.
- * @param runFolder the host's `/run`.
+ * @param runDirectory the host's `/run`.
  * @returns a function that releases the lock, or undefined if another process holds it.
  */
-export function lockHostNetwork(runFolder: string): (() => void) | undefined {
-  // `ip netns add` waits for a lock on this folder, which any user who can open the folder could hold.
-  const namespaces = join(runFolder, 'netns')
+export function lockHostNetwork(runDirectory: string): (() => void) | undefined {
+  // `ip netns add` waits for a lock on this directory, which any user who can open the directory could hold.
+  const namespaces = join(runDirectory, 'netns')
   mkdirSync(namespaces, { recursive: true, mode: 0o700 })
   chmodSync(namespaces, 0o700)
-  const folder = join(runFolder, 'skep')
-  mkdirSync(folder, { recursive: true, mode: 0o711 })
+  const directory = join(runDirectory, 'skep')
+  mkdirSync(directory, { recursive: true, mode: 0o711 })
   // Daemons in different network namespaces can share `/run`, and each has a network of its own.
-  return lockFile(join(folder, `network-${statSync('/proc/thread-self/ns/net').ino}.lock`))
+  return lockFile(join(directory, `network-${statSync('/proc/thread-self/ns/net').ino}.lock`))
 }

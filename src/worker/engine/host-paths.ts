@@ -75,7 +75,7 @@ export async function followPath(source: string): Promise<FollowedPath> {
       const target = await readlink(next)
       if (isAbsolute(target)) path = '/'
       names.unshift(...target.split('/'))
-      if (steps + names.length > maxSteps) throw wrongState(`${source} leads through too many folders`)
+      if (steps + names.length > maxSteps) throw wrongState(`${source} leads through too many directories`)
     }
   }
   return { path, links }

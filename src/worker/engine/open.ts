@@ -24,7 +24,7 @@ export interface OpenEngineOptions {
   readonly awaitsMigration?: boolean
   /** If true, `auto` never simulates. It waits for an engine instead. */
   readonly isSystemService?: boolean
-  /** The folder in which the simulated engine saves its state. */
+  /** The directory in which the simulated engine saves its state. */
   readonly dataRoot: string
   readonly simulated: { readonly cpus: number | undefined; readonly memoryBytes: number | undefined }
 }

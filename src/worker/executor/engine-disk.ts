@@ -1,9 +1,9 @@
-import type { EngineFolders } from '../engine/folders.js'
+import type { EngineDirectories } from '../engine/directories.js'
 
 /** The engine's data on this host, and the parts of it that Skep may remove. Methods throw `SwarmError`. */
 export interface EngineDisk {
   /** Known after `Executor.describe`. */
-  readonly folders: EngineFolders | undefined
+  readonly directories: EngineDirectories | undefined
   /** Whether a pull is in progress. */
   readonly isPulling: boolean
   /** Changes whenever Skep has pulled a new image. */

@@ -95,7 +95,10 @@ export interface Dependencies {
     signal: AbortSignal,
     onProgress?: (text: string) => void,
   ) => Promise<boolean>
-  /** Set if the container will never start. `prepare` then creates no volume or folder, because data may arrive there. */
+  /**
+   * Set if the container will never start. `prepare` then creates no volume or directory, because data may arrive
+   * there.
+   */
   readonly isRehearsal?: true
   /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */
   readonly linkProxy?: (container: ProxyContainer) => ProxyLink
@@ -114,8 +117,8 @@ export interface FileMount {
 
 export interface ProxyContainer {
   readonly api: EngineApi
-  /** Creates the task's private folder in memory, and returns its path. */
-  readonly taskFolder: () => Promise<string>
+  /** Creates the task's private directory in memory, and returns its path. */
+  readonly taskDirectory: () => Promise<string>
   /** Returns the container's interfaces, while it has any. */
   readonly endpoints: () => readonly LocalEndpoint[]
 }

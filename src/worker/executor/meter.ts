@@ -18,7 +18,7 @@ export interface Meter {
   availableMemory(tasks: readonly MeasuredTask[]): Promise<number>
   /**
    * Measures the file system that holds the engine's images and volumes.
-   * @throws {Error} if the engine is down, or its folder is not on this host.
+   * @throws {Error} if the engine is down, or its directory is not on this host.
    */
   diskSpace(): Promise<DiskSpace>
 }

@@ -52,7 +52,7 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
   }
   const plan = (
     kind: 'secret' | 'config',
-    folder: string,
+    directory: string,
     id: string,
     name: string,
     file: { readonly Name?: string; readonly UID?: string; readonly GID?: string; readonly Mode?: number },
@@ -64,7 +64,7 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
     return {
       kind,
       id,
-      target: fileName.startsWith('/') ? fileName : `${folder}${fileName}`,
+      target: fileName.startsWith('/') ? fileName : `${directory}${fileName}`,
       uid: Number(file.UID ?? 0),
       gid: Number(file.GID ?? 0),
       mode: file.Mode ?? 0o444,

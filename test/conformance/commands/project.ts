@@ -76,9 +76,9 @@ export class Project {
   #data(): readonly string[] {
     return ['anonymous', 'cache', 'data', 'external', 'files'].flatMap((volume) => {
       const full = volume === 'anonymous' ? this.#anonymous : `${this.name}_${volume}`
-      const folder = this.#lab.server(1).host.path(`/srv/docker/volumes/${full}/_data`)
-      const names = existsSync(folder) ? readdirSync(folder).sort() : []
-      return names.map((name) => `${volume}/${name} ${readFileSync(join(folder, name), 'utf8')}`.trim())
+      const directory = this.#lab.server(1).host.path(`/srv/docker/volumes/${full}/_data`)
+      const names = existsSync(directory) ? readdirSync(directory).sort() : []
+      return names.map((name) => `${volume}/${name} ${readFileSync(join(directory, name), 'utf8')}`.trim())
     })
   }
 }

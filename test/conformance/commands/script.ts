@@ -15,7 +15,7 @@ interface Checkout {
 export interface Step {
   /** For a shell, in which `compose` is `docker compose` or `skep`. */
   readonly line: string
-  /** Written into the project's folder first, if they have changed. */
+  /** Written into the project's directory first, if they have changed. */
   readonly files: Readonly<Record<string, string>>
 }
 

@@ -34,7 +34,7 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     steps: /^container of /,
     at: /^body\.Config\.Labels\.skep\.owner$/,
     docker: /^absent$/,
-    skep: /:<skepd folder>\/data"$/,
+    skep: /:<skepd directory>\/data"$/,
   },
   {
     name: 'log-limit',

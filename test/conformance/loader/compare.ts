@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { ComposeError } from '../../../src/compose/positions.js'
 import { loadProject } from '../../../src/cli/compose/project.js'
-import { environment, projectFolder } from '../../unit/cli/compose/cases.js'
+import { environment, caseProjectDirectory } from '../../unit/cli/compose/cases.js'
 import { differences } from '../../unit/cli/compose/differences.js'
 import type { ProjectFiles } from './projects.js'
 
@@ -18,7 +18,7 @@ const composeFiles = (files: ProjectFiles) =>
 /** Runs `docker compose config` on a project. */
 export function readWithCompose(program: string, files: ProjectFiles): Reading {
   const root = mkdtempSync(join(tmpdir(), 'skep-compose-'))
-  const cwd = join(root, projectFolder)
+  const cwd = join(root, caseProjectDirectory)
   for (const [name, text] of Object.entries(files)) {
     mkdirSync(dirname(join(cwd, name)), { recursive: true })
     writeFileSync(join(cwd, name), text)
@@ -38,12 +38,12 @@ export function readWithCompose(program: string, files: ProjectFiles): Reading {
 function readWithSkep(files: ProjectFiles): Reading {
   try {
     return loadProject({
-      files: composeFiles(files).map((name) => join(projectFolder, name)),
+      files: composeFiles(files).map((name) => join(caseProjectDirectory, name)),
       envFiles: [],
       profiles: [],
       environment,
       readFile(path) {
-        const text = files[relative(projectFolder, path)]
+        const text = files[relative(caseProjectDirectory, path)]
         return text === undefined ? undefined : Buffer.from(text)
       },
     })

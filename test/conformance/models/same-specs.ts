@@ -11,11 +11,11 @@ import { callAsRoot, ok, type ApiCall } from '../../lib/cluster/users.js'
 import { environment } from '../../unit/cli/compose/cases.js'
 import { ownValue } from '../../../src/env/own.js'
 
-/** Returns the main files of all projects below a folder. */
-export function projectsIn(folder: string): readonly string[] {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+/** Returns the main files of all projects below a directory. */
+export function projectsIn(directory: string): readonly string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
     .filter((path) => /(compose|stack|shop|honoured)\.ya?ml$/.test(path))
-    .map((path) => `${folder}/${path}`)
+    .map((path) => `${directory}/${path}`)
     .filter((path) => /^services:/m.test(readFileSync(path, 'utf8')))
     .sort()
 }
@@ -70,8 +70,8 @@ export async function compareSpecs(t: TestContext, files: readonly string[]): Pr
   return counts.compared
 }
 
-function needsMachine({ services = {}, volumes = {} }: Partial<ComposeModel>, folder: string) {
-  const isLocal = (path = '') => [dirname(folder), environment.HOME].some((own) => path.startsWith(own))
+function needsMachine({ services = {}, volumes = {} }: Partial<ComposeModel>, directory: string) {
+  const isLocal = (path = '') => [dirname(directory), environment.HOME].some((own) => path.startsWith(own))
   return (
     Object.values(services).some((one) => one.build || one.volumes?.some(({ source }) => isLocal(source))) ||
     Object.values(volumes).some(({ driver_opts: options }) => isLocal(options?.['device']))

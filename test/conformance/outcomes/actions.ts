@@ -4,7 +4,7 @@ import { ends, filesOf, hasData, imageOf, portsOf, scalars, type Project, type S
 
 export interface Command {
   readonly line: string
-  /** Written into the project's folder first. */
+  /** Written into the project's directory first. */
   readonly files?: Readonly<Record<string, string>>
 }
 

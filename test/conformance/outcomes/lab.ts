@@ -16,9 +16,9 @@ import type { Command } from './actions.js'
 import { Journal } from './journal.js'
 import type { Round } from './round.js'
 
-export const folder = resolve('test/conformance/outcomes')
-export const program = readFileSync(join(folder, 'program.sh'), 'utf8')
-export const shellPath = join(folder, 'shell.sh')
+export const directory = resolve('test/conformance/outcomes')
+export const program = readFileSync(join(directory, 'program.sh'), 'utf8')
+export const shellPath = join(directory, 'shell.sh')
 
 const images = { server: ['EXPOSE 80'], store: ['EXPOSE 80', 'VOLUME /data'], tool: [] }
 
@@ -119,7 +119,7 @@ export class Lab {
     return this.server(1).host.exec('env', ...this.#shell(line))
   }
 
-  /** Runs a user's command in the folder of a scene, until it ends or `signal` gives up on it. */
+  /** Runs a user's command in the directory of a scene, until it ends or `signal` gives up on it. */
   async run(scene: string, { line, files = {} }: Command, signal: AbortSignal): Promise<Exit> {
     if (signal.aborted) return 'hangs'
     const { host } = this.server(1)

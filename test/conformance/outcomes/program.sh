@@ -10,12 +10,12 @@ trap 'end 0' TERM
 trap 'end 1' USR1
 
 if [ -d /data ]; then
-  folder=/data
+  directory=/data
   # As RabbitMQ does.
-  [ "$kind" != broker ] || folder=/data/$HOSTNAME
-  mkdir -p "$folder"
-  [ -s "$folder/id" ] || cat /proc/sys/kernel/random/uuid >"$folder/id"
-  read -r data <"$folder/id"
+  [ "$kind" != broker ] || directory=/data/$HOSTNAME
+  mkdir -p "$directory"
+  [ -s "$directory/id" ] || cat /proc/sys/kernel/random/uuid >"$directory/id"
+  read -r data <"$directory/id"
 fi
 for file in /etc/app.conf /run/secrets/key; do
   [ ! -e $file ] || files="$files$(cat $file);"

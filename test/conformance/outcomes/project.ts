@@ -187,7 +187,7 @@ const flow = (keys: Keys) => `{ ${entries(keys).join(', ')} }`
 const block = (name: string, lines: readonly string[]) =>
   lines.length === 0 ? [] : [`${name}:`, ...lines.map((line) => `  ${line}`)]
 
-/** Returns the text of each file in the project's folder. */
+/** Returns the text of each file in the project's directory. */
 export function filesOf(project: Project): Readonly<Record<string, string>> {
   const { name, services } = project
   const volumes = services.flatMap((service) =>

@@ -1,10 +1,13 @@
 import { join } from 'node:path'
 import { describe } from 'node:test'
-import { folder } from './lab.js'
+import { directory } from './lab.js'
 import { generateRound } from './round.js'
 import { testRound } from './suite.js'
 
-const recordings = { folder: join(folder, 'recordings'), mayRecord: process.env['SKEP_TEST_RECORD'] === '1' }
+const recordings = {
+  directory: join(directory, 'recordings'),
+  mayRecord: process.env['SKEP_TEST_RECORD'] === '1',
+}
 
 // These seeds have many kinds of services and actions in few scenes, and no long wait.
 describe('scenes against recorded rivals', { concurrency: true }, () => {

@@ -17,7 +17,7 @@ interface Recording {
 }
 
 interface Recordings {
-  readonly folder: string
+  readonly directory: string
   /** Whether the rival plays a round that has no current recording. */
   readonly mayRecord: boolean
 }
@@ -38,8 +38,11 @@ async function playAndLog(round: Round, expected?: readonly Outcome[]): Promise<
   return outcomes
 }
 
-async function outcomesOfRival(round: Round, { folder, mayRecord }: Recordings): Promise<readonly Outcome[]> {
-  const path = join(folder, `${round.rival}-${round.seed}.json`)
+async function outcomesOfRival(
+  round: Round,
+  { directory, mayRecord }: Recordings,
+): Promise<readonly Outcome[]> {
+  const path = join(directory, `${round.rival}-${round.seed}.json`)
   const hash = createHash('sha256')
     .update(JSON.stringify([round, program, readFileSync(shellPath, 'utf8')]))
     .digest('hex')
@@ -56,7 +59,7 @@ async function outcomesOfRival(round: Round, { folder, mayRecord }: Recordings):
 /** Declares the test of a round, with a subtest for each scene. */
 export function testRound(
   round: Round,
-  recordings: Recordings = { folder: transcripts, mayRecord: true },
+  recordings: Recordings = { directory: transcripts, mayRecord: true },
 ): void {
   const skip = needs('cli', 'engine', 'current-docker', 'nftables', 'registry', 'conda')
   test(`Skep does no worse than ${round.rival}, seed ${round.seed}`, { skip }, async (t) => {

@@ -1,6 +1,6 @@
-// Each flush in `src`, with a way to weaken it, and the test in this folder that must then fail.
+// Each flush in `src`, with a way to weaken it, and the test in this directory that must then fail.
 
-/** `test` is a file in this folder, and the beginning of a test's name. By default, `weakened` does nothing. */
+/** `test` is a file in this directory, and the beginning of a test's name. By default, `weakened` does nothing. */
 type Flush = readonly [code: string, test: `${string}: ${string}`, weakened?: string]
 
 const [log, vote] = ['raft: the Raft log', "raft: a witness's vote"] as const
@@ -16,50 +16,50 @@ export const flushes: Readonly<Record<string, readonly Flush[]>> = {
   ],
   'env/system-files.ts': [
     ['file.sync()', vote],
-    ['folder.sync()', vote],
+    ['directory.sync()', vote],
   ],
-  'env/io.ts': [['files.syncFolder(dirname(path))', vote]],
-  'node/roles/witness-directory.ts': [['this.#files.syncFolder(this.path)', vote]],
+  'env/io.ts': [['files.syncDirectory(dirname(path))', vote]],
+  'node/roles/witness-directory.ts': [['this.#files.syncDirectory(this.path)', vote]],
   'node/membership/state-file.ts': [
-    ['Path)\n    await this.#files.syncFolder(this.path)', 'node: a restored swarm', 'Path)'],
-    ['0o600)\n    await this.#files.syncFolder(this.path)', 'node: a restored swarm', '0o600)'],
+    ['Path)\n    await this.#files.syncDirectory(this.path)', 'node: a restored swarm', 'Path)'],
+    ['0o600)\n    await this.#files.syncDirectory(this.path)', 'node: a restored swarm', '0o600)'],
   ],
-  'node/backup/restore.ts': [['files.syncFolder(dirname(path))', 'node: a restored swarm']],
+  'node/backup/restore.ts': [['files.syncDirectory(dirname(path))', 'node: a restored swarm']],
   'ca/key-read-writer.ts': [
-    ['files.syncFolder(folder)', 'node: a renewed certificate'],
-    ['this.#files.syncFolder(this.#folder)', 'node: a renewed certificate'],
+    ['files.syncDirectory(directory)', 'node: a renewed certificate'],
+    ['this.#files.syncDirectory(this.#directory)', 'node: a renewed certificate'],
   ],
   'cli/key-file.ts': [
     ['flush: true', 'node: a new key file', 'flush: false'],
-    ['systemFiles.syncFolder(dirname(path))', 'node: a new key file'],
+    ['systemFiles.syncDirectory(dirname(path))', 'node: a new key file'],
   ],
   'features/backups/cli/file.ts': [
     ['flush: true', 'node: a backup in a file', 'flush: false'],
-    ['systemFiles.syncFolder(dirname(output))', 'node: a backup in a file'],
+    ['systemFiles.syncDirectory(dirname(output))', 'node: a backup in a file'],
   ],
-  'migrate/json-file.ts': [['files.syncFolder(dirname(dirname(path)))', 'node: a migration']],
-  'migrate/host/folders.ts': [['this.#files.syncFolder(dirname(path))', 'node: a migration']],
-  'worker/data/marker-attribute.ts': [['systemFiles.syncFolder(folder)', 'volumes: a marker']],
+  'migrate/json-file.ts': [['files.syncDirectory(dirname(dirname(path)))', 'node: a migration']],
+  'migrate/host/directories.ts': [['this.#files.syncDirectory(dirname(path))', 'node: a migration']],
+  'worker/data/marker-attribute.ts': [['systemFiles.syncDirectory(directory)', 'volumes: a marker']],
   'worker/transfer/archive/unpack.ts': [['syncFileSystem(parent)', 'volumes: a moved copy']],
   'worker/transfer/archive/syscalls.ts': [["'syncfs'", 'volumes: a moved copy', "'fsync'"]],
   'worker/transfer/volumes/volume-files.ts': [
-    ['systemFiles.syncFolder(staging)', installation],
-    ['systemFiles.syncFolder(dirname(path))', installation],
-    ['systemFiles.syncFolder(dirname(dirname(to)))', installation],
-    ['systemFiles.syncFolder(dirname(to))', installation],
-    ['systemFiles.syncFolder(dirname(from))', installation],
+    ['systemFiles.syncDirectory(staging)', installation],
+    ['systemFiles.syncDirectory(dirname(path))', installation],
+    ['systemFiles.syncDirectory(dirname(dirname(to)))', installation],
+    ['systemFiles.syncDirectory(dirname(to))', installation],
+    ['systemFiles.syncDirectory(dirname(from))', installation],
   ],
   'features/backups/worker/restic.ts': [
     ["'--verify',", 'restic: a restore fails', ''],
-    ['this.flush([folder])', 'restic: restored files'],
+    ['this.flush([directory])', 'restic: restored files'],
     ["('sync', '-f',", 'restic: restored files', "('sync',"],
   ],
   'features/backups/worker/node-backups.ts': [['restic.flush(paths)', 'restic: the first copy']],
-  'features/images/worker/blob-store.ts': [['files.syncFolder(this.#blobs)', 'images: a held image']],
+  'features/images/worker/blob-store.ts': [['files.syncDirectory(this.#blobs)', 'images: a held image']],
   'features/images/worker/node-images.ts': [['this.#link.flush()', 'images: a built image']],
   'features/images/worker/engine-link.ts': [["('sync', args)", 'images: a pulled image', "('true', args)"]],
   'features/images/worker/engine-cache.ts': [
-    ['files.syncFolder(this.#markers)', 'images: a layer stays marked'],
+    ['files.syncDirectory(this.#markers)', 'images: a layer stays marked'],
     [')\n    await this.#link.flush()', 'images: a layer stays marked', ')'],
     ['{\n      await this.#link.flush()', 'images: a pulled image', '{'],
     ['  await flush()', 'images: a pulled image'],

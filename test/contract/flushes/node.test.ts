@@ -6,7 +6,7 @@ import { ensureKeyFile, readKeyFile } from '../../../src/cli/key-file.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { systemFiles as files } from '../../../src/env/system-files.js'
 import { backUpToFile } from '../../../src/features/backups/cli/file.js'
-import { SwarmFolders } from '../../../src/migrate/host/folders.js'
+import { SwarmDirectories } from '../../../src/migrate/host/directories.js'
 import { writeJsonFile } from '../../../src/migrate/json-file.js'
 import { epoch } from '../../../src/model/cluster/data-format.js'
 import { writeBackup } from '../../../src/node/backup/format.js'
@@ -42,7 +42,7 @@ const aBackup = () =>
 test('a restored swarm is incomplete until it has all its files', { skip }, async (t) => {
   const disk = await strictDisk(t)
   const directory = new SwarmDirectory(files, disk.root)
-  // The folders that `begin` creates after its marker need no flush.
+  // The directories that `begin` creates after its marker need no flush.
   const create = t.mock.method(directory, 'create', () => undefined)
   await directory.begin()
   await disk.losePower('swarm')
@@ -84,7 +84,7 @@ test('a backup in a file stays, with its key', { skip }, async (t) => {
   const client = new DaemonClient('unix:///nowhere')
   t.mock.method(client, 'open', () => Promise.resolve({ body: Readable.from(aBackup()) }))
   t.mock.method(console, 'log', () => undefined)
-  files.makeFolder(disk.path('backups'))
+  files.makeDirectory(disk.path('backups'))
   await backUpToFile(
     client,
     { output: disk.path('backups/swarm'), keyFile: disk.path('key'), stale: false },
@@ -101,12 +101,12 @@ test("a migration keeps its journal, and Docker's swarm stays set aside", { skip
   disk.write('docker/swarm/state', 'swarm')
   await disk.flush()
   await writeJsonFile(files, disk.path('migration/journal'), {})
-  const folders = new SwarmFolders(
+  const directories = new SwarmDirectories(
     files,
-    { dataRoot: disk.root, folder: disk.path('migration') },
+    { dataRoot: disk.root, directory: disk.path('migration') },
     disk.path('docker'),
   )
-  await folders.save()
+  await directories.save()
   await disk.losePower('.')
-  assert.deepEqual([disk.read('migration/journal'), folders.isSaved], ['{}', true])
+  assert.deepEqual([disk.read('migration/journal'), directories.isSaved], ['{}', true])
 })

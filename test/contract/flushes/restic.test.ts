@@ -37,7 +37,7 @@ async function backUp(t: TestContext) {
   await restic.open()
   for (const name of ['table', 'index']) disk.write(`data/${name}`, name)
   const engine = new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))
-  const host = { env, engine, swarmFolder: '', archiveState: () => assert.fail() }
+  const host = { env, engine, swarmDirectory: '', archiveState: () => assert.fail() }
   const backups = new NodeBackups(host, (_repository, _needs, _signal, work) => work(run))
   const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine)))
   const volumes = [{ type: 'volume', source: 'data', path: disk.path('data') }] as const

@@ -15,39 +15,39 @@ export async function strictDisk(t: TestContext) {
   const disk = new Disk(root, ['commit=600', 'noauto_da_alloc'])
   t.after(() => disk.remove().then(() => fs.rmdirSync(root)))
   await disk.create()
-  const flushed = await watchFolderFlushes(t)
+  const flushed = await watchDirectoryFlushes(t)
   const path = (name: string) => join(root, name)
   return {
     root,
     path,
     read: (name: string) => fs.readFileSync(path(name), 'utf8'),
-    /** Writes a file and its folders without a flush. */
+    /** Writes a file and its directories without a flush. */
     write(name: string, text: string): void {
       fs.mkdirSync(dirname(path(name)), { recursive: true })
       fs.writeFileSync(path(name), text)
     },
     flush: () => disk.flush(),
     /**
-     * @param folders must each have been flushed since their last change. On ext4, any flush saves the changes of all
-     *   folders, so the disk alone would not show that. Btrfs and XFS promise less.
+     * @param directories must each have been flushed since their last change. On ext4, any flush saves the changes of
+     *   all directories, so the disk alone would not show that. Btrfs and XFS promise less.
      */
-    async losePower(...folders: readonly string[]): Promise<void> {
-      for (const folder of folders.map(path))
-        assert.deepEqual(flushed.get(folder), entriesOf(folder), `${folder} is not flushed`)
+    async losePower(...directories: readonly string[]): Promise<void> {
+      for (const directory of directories.map(path))
+        assert.deepEqual(flushed.get(directory), entriesOf(directory), `${directory} is not flushed`)
       await disk.stop('everything')
       await disk.restart()
     },
   }
 }
 
-const entriesOf = (folder: string) =>
+const entriesOf = (directory: string) =>
   fs
-    .readdirSync(folder)
+    .readdirSync(directory)
     .filter((name) => !/-(wal|shm)$/.test(name))
-    .map((name) => `${name} ${fs.lstatSync(join(folder, name)).ino}`)
+    .map((name) => `${name} ${fs.lstatSync(join(directory, name)).ino}`)
 
-/** Records the entries that each folder had when this thread last flushed it. */
-async function watchFolderFlushes(t: TestContext): Promise<ReadonlyMap<string, readonly string[]>> {
+/** Records the entries that each directory had when this thread last flushed it. */
+async function watchDirectoryFlushes(t: TestContext): Promise<ReadonlyMap<string, readonly string[]>> {
   const flushed = new Map<string, readonly string[]>()
   const { fsyncSync } = fs
   const flush = (fd: number) => {

@@ -19,8 +19,8 @@ test('a moved copy is whole once it counts as verified', { skip }, async (t) => 
 test('each step of an installation and of its undoing stays done', { skip }, async (t) => {
   const disk = await strictDisk(t)
   const [staging, volume] = [disk.path('staging'), disk.path('volumes/db/_data')]
-  const stateAfterLoss = (...folders: string[]) =>
-    disk.losePower(...folders).then(() => hostFiles.getState(staging))
+  const stateAfterLoss = (...directories: string[]) =>
+    disk.losePower(...directories).then(() => hostFiles.getState(staging))
   disk.write('staging/restored/table', 'rows')
   await disk.flush()
   await hostFiles.adopt(staging, () => Promise.resolve('restored'), false)

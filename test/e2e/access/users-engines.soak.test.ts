@@ -178,14 +178,14 @@ test('a deployer on real engines', { skip }, async (t) => {
   })
 
   await t.test(
-    'a node refuses to let a deployer write to a granted volume that is a folder of the host',
+    'a node refuses to let a deployer write to a granted volume that is a directory of the host',
     async () => {
-      await lab.on(1, 'volume create -o type=none -o o=bind -o device=/etc folder')
-      await ok(admin, 'POST', '/skep/v1/stacks/shop/grants', { add: ['volume=folder'] })
-      const where = '--constraint node.hostname==node-1 --mount src=folder,dst=/host -l skep.scratch=all'
+      await lab.on(1, 'volume create -o type=none -o o=bind -o device=/etc directory')
+      await ok(admin, 'POST', '/skep/v1/stacks/shop/grants', { add: ['volume=directory'] })
+      const where = '--constraint node.hostname==node-1 --mount src=directory,dst=/host -l skep.scratch=all'
       const built = await lab.on(1, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_web')
       await succeeds(`docker -c ci1 ${create} --name shop_writer ${where} -l skep.image=local ${built}`)
-      assert.match(await toError('shop_writer'), /as a writable folder of the host/)
+      assert.match(await toError('shop_writer'), /as a writable directory of the host/)
       await lab.on(1, 'service rm shop_writer')
     },
   )

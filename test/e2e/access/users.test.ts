@@ -34,17 +34,27 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
   const ports = [atLeader, atFollower]
   const admin = callAsRoot(leader.skepd)
 
-  const folder = join(dir, 'ci')
-  const added = await skep(leader, ['user', 'add', 'ci', '--role', 'deploy', '--stack', 'shop', '-o', folder])
+  const directory = join(dir, 'ci')
+  const added = await skep(leader, [
+    'user',
+    'add',
+    'ci',
+    '--role',
+    'deploy',
+    '--stack',
+    'shop',
+    '-o',
+    directory,
+  ])
   assert.equal(added.code, 0)
   assert.equal(added.stderr, '')
   const [ca = '', cert = '', key = ''] = ['ca', 'cert', 'key'].map((name) =>
-    readFileSync(join(folder, `${name}.pem`), 'utf8'),
+    readFileSync(join(directory, `${name}.pem`), 'utf8'),
   )
   const ci = { ca, cert, key }
   const [deployer, viaFollower] = [callAs(ci, atLeader), callAs(ci, atFollower)]
   await eventually("the follower's port", () => ok(viaFollower, 'GET', '/skep/v1/whoami'))
-  const asCi = { DOCKER_HOST: `tcp://127.0.0.2:${port}`, DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder }
+  const asCi = { DOCKER_HOST: `tcp://127.0.0.2:${port}`, DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: directory }
   const audit = async (query: string) =>
     (await ok<{ records: AuditResponse[] }>(admin, 'GET', `/skep/v1/audit?limit=9999&${query}`)).records
 
@@ -75,7 +85,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
   })
 
   await t.test('only its owner can read a key, and the port needs a certificate', async () => {
-    assert.equal(statSync(join(folder, 'key.pem')).mode & 0o077, 0)
+    assert.equal(statSync(join(directory, 'key.pem')).mode & 0o077, 0)
     assert.equal((await callAs({ ca }, atLeader)('GET', '/_ping')).status, 401)
   })
 
@@ -178,7 +188,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
       '--stack',
       'shop_eu',
       '-o',
-      `${folder}2`,
+      `${directory}2`,
     ])
     assert.match(stderr, /shop_eu and shop could have/)
   })
@@ -212,7 +222,7 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     )
   })
 
-  await t.test("CI releases an application beside an administrator's database in a folder", async () => {
+  await t.test("CI releases an application beside an administrator's database in a directory", async () => {
     const deploy = (checkout: string, env: Record<string, string>, web: string, db = 'db:1') => {
       mkdirSync(join(dir, checkout, 'postgres'), { recursive: true })
       const services = {

@@ -10,10 +10,10 @@ import { request } from '../../lib/clients/http-client.js'
 import { skepdPath } from '../../lib/cluster/programs.js'
 import { Skepd } from '../../lib/cluster/skepd.js'
 
-function temporaryFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-daemon-'))
-  t.after(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+function temporaryDirectory(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-daemon-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
 }
 
 /** Starts a daemon that must fail, and returns its error output. */
@@ -47,9 +47,9 @@ describe('the daemon', () => {
   })
 
   test('writes its pid, opens its socket to the group only, reads a configuration file', async (t) => {
-    const folder = temporaryFolder(t)
-    const pidfile = join(folder, 'skepd.pid')
-    const config = join(folder, 'skepd.json')
+    const directory = temporaryDirectory(t)
+    const pidfile = join(directory, 'skepd.pid')
+    const config = join(directory, 'skepd.json')
     writeFileSync(
       config,
       JSON.stringify({ labels: ['rack=7'], 'log-format': 'json', hostname: 'configured' }),

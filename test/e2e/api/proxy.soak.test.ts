@@ -22,11 +22,13 @@ test('waits and watches outlast the idle limit of nginx', { skip: needs('apt') }
     body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
   })
 
-  const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path tmp;`)
+  const directories = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (name) => `${name}_temp_path tmp;`,
+  )
   writeFileSync(
     join(skepd.dir, 'nginx.conf'),
     `daemon off; master_process off; pid nginx.pid; events {}
-    http { access_log off; ${folders.join(' ')} server { listen ${front}; location / { proxy_pass http://${behind}; } } }`,
+    http { access_log off; ${directories.join(' ')} server { listen ${front}; location / { proxy_pass http://${behind}; } } }`,
   )
   const program = cachedFile('nginx-program', [], (scratch) =>
     join(unpackDebs(['nginx'], scratch), 'usr/sbin/nginx'),

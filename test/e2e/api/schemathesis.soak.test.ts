@@ -21,7 +21,7 @@ const skip =
 
 /** Returns the Python that has Schemathesis. */
 function install(): string {
-  const folder = cachedFile('schemathesis', [requirement], (scratch) => {
+  const directory = cachedFile('schemathesis', [requirement], (scratch) => {
     const venv = join(scratch, 'venv')
     execFileSync('python3', ['-m', 'venv', venv])
     execFileSync(...online(join(venv, 'bin/pip'), 'install', '--quiet', requirement), {
@@ -29,7 +29,7 @@ function install(): string {
     })
     return venv
   })
-  return join(folder, 'bin/python')
+  return join(directory, 'bin/python')
 }
 
 const program = 'from schemathesis import cli; cli.schemathesis()'

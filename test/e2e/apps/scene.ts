@@ -10,7 +10,7 @@ type Steps = Readonly<Record<string, (swarm: AppSwarm) => Promise<void>>>
 
 /** One application, and what its users expect from a swarm. */
 export interface Scene {
-  /** The name of the stack, and of its folder in `stacks`. */
+  /** The name of the stack, and of its directory in `stacks`. */
   readonly name: string
   readonly images: readonly AppImage[]
   /** Tests that run after the deployment. */

@@ -29,13 +29,13 @@ function jupyterArchive(): string {
   return cachedFile('jupyter.tar', pythonPackages, (scratch) => {
     const prefix = join(scratch, 'prefix')
     const flags = ['--quiet', '--yes', '--override-channels', '--channel', 'conda-forge']
-    const folders = ['--root-prefix', scratch, '--prefix', prefix]
+    const directories = ['--root-prefix', scratch, '--prefix', prefix]
     execFileSync(
       ...online(
         'micromamba',
         'create',
         ...flags,
-        ...folders,
+        ...directories,
         'python=3.12',
         'pip',
         'configurable-http-proxy',
@@ -147,7 +147,7 @@ ${networks}`,
       const { docker } = hosts.host(1)
       await docker.ok(`load --input ${jupyterArchive()}`)
       await docker.ok(`tag jupyter ${notebookImage}`)
-      cpSync('test/e2e/apps/stacks/jupyterhub', hosts.outside.path(join(laptop.folder, 'hub')), {
+      cpSync('test/e2e/apps/stacks/jupyterhub', hosts.outside.path(join(laptop.directory, 'hub')), {
         recursive: true,
       })
       await laptop.ok('cd hub && DOCKER_BUILDKIT=0 skep deploy')

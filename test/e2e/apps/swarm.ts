@@ -12,7 +12,7 @@ import { Hosts } from '../../lib/hosts/hosts.js'
 import type { Skepd } from '../../lib/cluster/skepd.js'
 import { Shell } from './shell.js'
 
-export const stacksFolder = join(process.cwd(), 'test/e2e/apps/stacks')
+export const stacksDirectory = join(process.cwd(), 'test/e2e/apps/stacks')
 
 /** A name that only the hosts' DNS server knows. */
 export const outsideRecord = { name: 'mail.example.org', address: '192.0.2.25' }
@@ -79,7 +79,7 @@ export class AppSwarm {
   }
 
   async deploy(stack: string): Promise<void> {
-    const file = join(stacksFolder, stack, 'stack.yml')
+    const file = join(stacksDirectory, stack, 'stack.yml')
     const files = ['-c', file]
     if (!this.hasLoadBalancer) {
       const override = join(this.manager.config, `${stack}.yml`)

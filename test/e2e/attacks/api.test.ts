@@ -31,9 +31,9 @@ const responds =
     assert.equal((await request(to, 'GET', path, { headers })).status, 200)
 
 test('the API and the sockets around it withstand any input', { skip: needs('schedstat') }, async (t) => {
-  const { folder, gaugeOf } = await installGauges(t)
+  const { directory, gaugeOf } = await installGauges(t)
   const { certPem, keyPem } = newImportedRoot()
-  const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
+  const [cert, key] = [join(directory, 'cert.pem'), join(directory, 'key.pem')]
   writeFileSync(cert, certPem)
   writeFileSync(key, keyPem)
   const flags = `--host tcp://127.0.0.1:0 --tls --tlscert ${cert} --tlskey ${key} --metrics-addr 127.0.0.1:0`
@@ -88,14 +88,14 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
     serves: responds(metrics, '/metrics'),
   })
 
-  const relayFolder = join(folder, 'relay')
-  mkdirSync(relayFolder)
-  symlinkSync(skepd.socketPath, join(folder, upstreamSocket))
+  const relayDirectory = join(directory, 'relay')
+  mkdirSync(relayDirectory)
+  symlinkSync(skepd.socketPath, join(directory, upstreamSocket))
   const relayProgram = join(dirname(skepdPath), 'relay-main.js')
-  const relay = new DaemonProcess('relay', 'env', ['-C', relayFolder, process.execPath, relayProgram])
+  const relay = new DaemonProcess('relay', 'env', ['-C', relayDirectory, process.execPath, relayProgram])
   t.after(() => relay.signal('SIGKILL'))
   await eventually('the relay to listen', () => relay.log().includes('ready'))
-  const relayed = { socketPath: join(relayFolder, relaySocket) }
+  const relayed = { socketPath: join(relayDirectory, relaySocket) }
   await fuzz(t, 'socket mount', {
     gauges: [await gaugeOf(relay.pid)],
     log: () => relay.log(),
@@ -107,7 +107,7 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
   })
 
   const registryProgram = fileURLToPath(new URL('../../lib/servers/registry-process.js', import.meta.url))
-  const registry = new DaemonProcess('registry', process.execPath, [registryProgram, folder])
+  const registry = new DaemonProcess('registry', process.execPath, [registryProgram, directory])
   t.after(() => registry.signal('SIGKILL'))
   const [, port, Authorization] = await eventually(
     'the registry',

@@ -93,15 +93,15 @@ test('cluster ports withstand any input', { skip: needs('cli', 'schedstat') }, a
 })
 
 test("the migration's sockets withstand any input", { skip: needs('schedstat') }, async (t) => {
-  const { gaugeOf, folder } = await installGauges(t)
+  const { gaugeOf, directory } = await installGauges(t)
   const root = newRoot(realEnv)
   const manager = newNode(realEnv, root, { nodeId: 'm1' })
   writeFileSync(
-    join(folder, 'credentials.json'),
+    join(directory, 'credentials.json'),
     JSON.stringify({ ...manager, key: privateKeyPem(manager.key) }),
   )
   const program = fileURLToPath(new URL('../../lib/cluster/migration-process.js', import.meta.url))
-  const service = new DaemonProcess('the migration service', process.execPath, [program, folder])
+  const service = new DaemonProcess('the migration service', process.execPath, [program, directory])
   t.after(() => service.signal('SIGKILL'))
   const port = {
     host: '127.0.0.1',
@@ -118,7 +118,7 @@ test("the migration's sockets withstand any input", { skip: needs('schedstat') }
     serves: () => remoteHost(realEnv, manager, 'm1', port).step(step),
   })
 
-  const socketPath = join(folder, 'migration.sock')
+  const socketPath = join(directory, 'migration.sock')
   const requests = httpProtocol([
     { line: 'POST /status', body: {} },
     { line: 'POST /unlock', body: { key: 'SWMKEY-1-a' } },

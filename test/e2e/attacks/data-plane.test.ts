@@ -91,8 +91,8 @@ function forwarding(host: string, tcpPort: number, udpPort: number) {
 }
 
 test('the sockets of the data path withstand any input', { skip }, async (t) => {
-  const { folder, gaugeOf } = await installGauges(t)
-  const network = new CallProcess<NodeNetworkCalls>(here, helper('network/node-network-process'), folder)
+  const { directory, gaugeOf } = await installGauges(t)
+  const network = new CallProcess<NodeNetworkCalls>(here, helper('network/node-network-process'), directory)
   t.after(() => endProcess(network.pid, 'SIGKILL'))
   await eventually('the plugin to listen', () => existsSync(pluginSocketPath))
   const gauges = [await gaugeOf(network.pid)]
@@ -132,7 +132,7 @@ test('the sockets of the data path withstand any input', { skip }, async (t) => 
 })
 
 test('the sockets of published ports withstand any input', { skip }, async (t) => {
-  const { folder, gaugeOf } = await installGauges(t)
+  const { directory, gaugeOf } = await installGauges(t)
   await serve(t, '127.0.0.1', 7, (input) => input)
 
   const binder = new CallProcess<PortBinderCalls>(here, helper('network/port-binder-process'))
@@ -154,14 +154,14 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
 
   const proxy = new DaemonProcess('proxy', 'env', [
     '-C',
-    folder,
+    directory,
     process.execPath,
     program('ipv6-proxy-main'),
     'control',
   ])
   t.after(() => proxy.signal('SIGKILL'))
   await eventually('the proxy to listen', () => proxy.log().includes('ready'))
-  const control = { path: join(folder, 'control') }
+  const control = { path: join(directory, 'control') }
   const targets = 'tcp/::/8080/127.0.0.1/7\nudp/::1/8080/127.0.0.1/7'
   const setTargets = (list: string) => text(connect(control).end(`${list}\nend\n`))
   await setTargets(targets)
@@ -195,17 +195,17 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
 })
 
 test('the socket of the watchdog withstands any input', { skip }, async (t) => {
-  const { folder, gaugeOf } = await installGauges(t)
+  const { directory, gaugeOf } = await installGauges(t)
   const watchdog = new DaemonProcess('watchdog', 'env', [
     '-C',
-    folder,
+    directory,
     process.execPath,
     program('watchdog-main'),
     'engine.sock',
   ])
   t.after(() => watchdog.signal('SIGKILL'))
   await eventually('the watchdog to listen', () => watchdog.log().includes('ready'))
-  const socket = { path: join(folder, 'watchdog.sock') }
+  const socket = { path: join(directory, 'watchdog.sock') }
   const request = JSON.stringify({ db: { action: 'unpause', containerIds: ['0'.repeat(64)], atMs: 0 } })
   await fuzz(t, 'watchdog', {
     gauges: [await gaugeOf(watchdog.pid)],
@@ -219,14 +219,14 @@ test('the socket of the watchdog withstands any input', { skip }, async (t) => {
 })
 
 test('the sockets of the DNS server withstand any input', { skip }, async (t) => {
-  const { folder, gaugeOf } = await installGauges(t)
+  const { directory, gaugeOf } = await installGauges(t)
   // The test process plays the container.
   ip(`netns attach container ${process.pid}`)
   const sandbox = '/run/netns/container'
   const endpoints = Array.from({ length: 200 }, (_, n) =>
     endpoint(`web.${n}`, [`10.0.1.${n + 10}`], { serviceId: 'web' }),
   )
-  const configPath = join(folder, 'dns.json')
+  const configPath = join(directory, 'dns.json')
   const change = diffDns(emptyDnsConfig, {
     zones: [{ networkId: 'shop', name: 'shop', endpoints, services: [service('web', ['10.0.1.2'])] }],
     sandboxes: [
@@ -294,10 +294,10 @@ test('the sockets of the DNS server withstand any input', { skip }, async (t) =>
     keptFiles: maxForwardedQueries,
   })
 
-  const path = join(folder, 'false-server')
+  const path = join(directory, 'false-server')
   const script = `#!/bin/sh\nexec '${process.execPath}' '${helper('fuzz/false-dns-server')}' '${path}'\n`
-  writeFileSync(join(folder, 'unshare'), script, { mode: 0o755 })
-  const deceived = await startMonitor(`${folder}:${process.env['PATH']}`)
+  writeFileSync(join(directory, 'unshare'), script, { mode: 0o755 })
+  const deceived = await startMonitor(`${directory}:${process.env['PATH']}`)
   const grammar: Grammar = (random) => {
     const request = { sandbox, transport: pick(random, ['udp', 'tcp']), index: 0, isSingleLabel: true }
     const envelope = () =>

@@ -50,7 +50,7 @@ test(
   `no request of a deployer stalls a manager: seed ${firstSeed}`,
   { skip: needs('cli', 'schedstat') },
   async (t) => {
-    const { gaugeOf, folder } = await installGauges(t)
+    const { gaugeOf, directory } = await installGauges(t)
     const cluster = await TestCluster.start(sites, ['--ui', 'full'])
     t.after(() => cluster.stop())
     delete process.env['NODE_OPTIONS']
@@ -155,11 +155,15 @@ test(
       Promise.all(gauges.map(read))
 
     await t.test('a deployer deploys 30 services with either CLI', async () => {
-      for (const [name, pem] of Object.entries(colleague)) writeFileSync(join(folder, `${name}.pem`), pem)
-      const file = join(folder, 'compose.yaml')
+      for (const [name, pem] of Object.entries(colleague)) writeFileSync(join(directory, `${name}.pem`), pem)
+      const file = join(directory, 'compose.yaml')
       const services = Array.from({ length: 30 }, (_, at) => `  s${at}: { image: busybox }`)
       writeFileSync(file, ['version: "3.8"', 'services:', ...services].join('\n'))
-      const env = { DOCKER_HOST: `tcp://127.0.0.2:${port}`, DOCKER_TLS_VERIFY: '1', DOCKER_CERT_PATH: folder }
+      const env = {
+        DOCKER_HOST: `tcp://127.0.0.2:${port}`,
+        DOCKER_TLS_VERIFY: '1',
+        DOCKER_CERT_PATH: directory,
+      }
       const follower = cluster.node(2)
       const clis = [
         () => skep(follower, ['deploy', '-d', '-c', file, 'blog'], env),

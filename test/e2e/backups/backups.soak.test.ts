@@ -13,7 +13,7 @@ import { commandsOf } from '../../lib/clients/page-commands.js'
 
 suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftables', 'conda') }, () => {
   const lab = new BackupLab()
-  const site = join(lab.folder, 'site')
+  const site = join(lab.directory, 'site')
   let tree: string
   const dataPath = async () =>
     (await lab.hosts.host(1).docker.ok('volume inspect -f {{.Mountpoint}} shop_data')).trim()
@@ -40,18 +40,18 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
       await lab.run(`${target} --key-file other.key`, 1),
       /the key does not open s3:\S+: use the key file that created it. .*'skep keys rotate' needs the URL/,
     )
-    assert.equal(existsSync(join(lab.folder, 'other.key')), false)
+    assert.equal(existsSync(join(lab.directory, 'other.key')), false)
 
     const { id } = await lab.task('shop_db')
     await eventually('the record', () => lab.state('shop_db.1'))
     assert.match(await lab.follow('skep backup now'), /^shop_db.1 .*\d s +ok\n\(swarm\) .* ok$/m)
     assert.notEqual((await lab.task('shop_db')).id, id)
     await lab.follow('restic restore', 'docs/reference/backups.md')
-    assert.equal(await describeData(join(lab.folder, 'restored/volumes/shop_data')), tree)
-    assert.equal(readFileSync(join(lab.folder, 'restored/paths', site, 'dump'), 'utf8'), 'dumped\n')
+    assert.equal(await describeData(join(lab.directory, 'restored/volumes/shop_data')), tree)
+    assert.equal(readFileSync(join(lab.directory, 'restored/paths', site, 'dump'), 'utf8'), 'dumped\n')
   })
 
-  test('bucket and key bring back the swarm, a lost volume and a replaced folder', async () => {
+  test('bucket and key bring back the swarm, a lost volume and a replaced directory', async () => {
     await lab.run('docker swarm leave --force && docker volume rm shop_data')
     rmSync(site, { recursive: true })
     mkdirSync(site)
@@ -100,14 +100,14 @@ suite('backups with real restic and S3', { skip: needs('cli', 'engine', 'nftable
     assert.match(await lab.run(target(url, 'backup.key'), 1), /would reveal the swarm's new keys/)
     const output = await lab.run('skep keys rotate -y --backup-key-file new.key')
     t.diagnostic(output)
-    const [, folder = ''] = /new URL \S+\/(key-\w+)\./.exec(output) ?? assert.fail(output)
+    const [, directory = ''] = /new URL \S+\/(key-\w+)\./.exec(output) ?? assert.fail(output)
     assert.match(await lab.run(target(url, 'backup.key'), 1), /has replaced this key/)
-    assert.match(await lab.run(target(`${url}/${folder}`, 'backup.key'), 1), /the key does not open/)
-    await lab.run(target(`${url}/${folder}`, 'new.key'))
+    assert.match(await lab.run(target(`${url}/${directory}`, 'backup.key'), 1), /the key does not open/)
+    await lab.run(target(`${url}/${directory}`, 'new.key'))
 
     await lab.run('docker swarm leave --force && docker volume rm shop_data')
     await lab.run(
-      `skep swarm restore --from ${url}/${folder} --credentials aws.ini --key-file new.key --advertise-addr 10.201.0.1`,
+      `skep swarm restore --from ${url}/${directory} --credentials aws.ini --key-file new.key --advertise-addr 10.201.0.1`,
     )
     await lab.run('skep volume restore --lost && skep backup take-over')
     assert.equal(await describeData(await dataPath()), tree)

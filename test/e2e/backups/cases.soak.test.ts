@@ -155,13 +155,13 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     ])
   })
 
-  test('a folder and a single file come back, and a task that only reads them sees the change', async () => {
-    const [folder, file] = [join(lab.folder, 'uploads'), join(lab.folder, 'settings.db')]
-    mkdirSync(join(folder, 'inner'), { recursive: true })
+  test('a directory and a single file come back, and a task that only reads them sees the change', async () => {
+    const [directory, file] = [join(lab.directory, 'uploads'), join(lab.directory, 'settings.db')]
+    mkdirSync(join(directory, 'inner'), { recursive: true })
     const write = (text: string) =>
-      [file, join(folder, 'inner/photo')].forEach((path) => writeFileSync(path, text))
+      [file, join(directory, 'inner/photo')].forEach((path) => writeFileSync(path, text))
     write('saved')
-    const binds = [folder, `${folder}/inner`, file].map(
+    const binds = [directory, `${directory}/inner`, file].map(
       (path, at) => `--mount type=bind,src=${path},dst=/m${at}`,
     )
     // All hosts of the lab show these files, so Skep could not tell which are the right ones.
@@ -171,7 +171,7 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     )
     await lab.run('skep backup now site')
     write('spoiled')
-    await lab.run(`skep volume restore ${folder} ${file}`)
+    await lab.run(`skep volume restore ${directory} ${file}`)
     assert.equal(await lab.inTask('site', 'cat /m1/photo /m2'), 'savedsaved')
     await eventually(
       'the reader',
@@ -179,36 +179,36 @@ suite('backups on workers with Docker and Podman', { skip }, () => {
     )
   })
 
-  async function sharedFolder(): Promise<string> {
+  async function sharedDirectory(): Promise<string> {
     await lab.run('mkdir shared')
-    return join(lab.folder, 'shared')
+    return join(lab.directory, 'shared')
   }
 
   async function sftpServer(): Promise<string> {
     await lab.run(
       'mkdir sftp && ssh-keygen -q -t ed25519 -N "" -f id && ssh-keygen -q -t ed25519 -N "" -f host',
     )
-    const keys = ['--authorized-keys', join(lab.folder, 'id.pub'), '--key', join(lab.folder, 'host')]
+    const keys = ['--authorized-keys', join(lab.directory, 'id.pub'), '--key', join(lab.directory, 'host')]
     lab.hosts.outside.spawn('sftp', rclonePath(), [
       'serve',
       'sftp',
       '--addr',
       ':22',
       ...keys,
-      join(lab.folder, 'sftp'),
+      join(lab.directory, 'sftp'),
     ])
     await eventually('the server', () => lab.laptop.ok('(cat id; ssh-keyscan 10.201.0.254) >ssh.txt'))
-    assert.match(readFileSync(join(lab.folder, 'ssh.txt'), 'utf8'), /ssh-ed25519/)
+    assert.match(readFileSync(join(lab.directory, 'ssh.txt'), 'utf8'), /ssh-ed25519/)
     return 'sftp:skep@10.201.0.254:/backups --credentials ssh.txt'
   }
 
   // A new target is the costliest case, so the seed chooses one.
   const isSftp = firstSeed % 2 === 1
   test(
-    `${isSftp ? 'an SFTP server' : 'a shared folder'} works as a target`,
+    `${isSftp ? 'an SFTP server' : 'a shared directory'} works as a target`,
     { skip: isSftp && !findProgram('ssh') && 'skipped: needs ssh' },
     async () => {
-      const target = await (isSftp ? sftpServer() : sharedFolder())
+      const target = await (isSftp ? sftpServer() : sharedDirectory())
       await lab.run(
         `skep backup target ${target} --key-file backup.key && skep backup now db && skep volume restore data`,
       )

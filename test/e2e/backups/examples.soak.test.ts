@@ -27,7 +27,7 @@ test('the examples of backups work', { skip }, async (t) => {
     if (id === 'BackupRestoreSwarm') await lab.run('docker swarm leave --force')
     if (id === 'BackupTakeOver')
       await eventually('the data', async () => (await lab.state('db.1')).lost.length === 0)
-    return run(skepd, id, ['/mnt/backups', lab.bucket.folder])
+    return run(skepd, id, ['/mnt/backups', lab.bucket.directory])
   })
   assert.deepEqual(promisedTooMuch, {})
 })

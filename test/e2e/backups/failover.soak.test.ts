@@ -9,18 +9,18 @@ import { needs } from '../../lib/needs.js'
 /** `sql` reads statements, and `check` prints `ok` if the database is whole. */
 const databases = {
   postgres: {
-    folder: '/var/lib/postgresql/data',
+    directory: '/var/lib/postgresql/data',
     sql: 'psql -h 127.0.0.1 -U postgres -qAt -v ON_ERROR_STOP=1',
     check: `pg_amcheck -U postgres --install-missing --heapallindexed postgres && psql -U postgres -Atc "select 'ok' where
       (select sum(abalance) from pgbench_accounts) = (select sum(delta) from pgbench_history)"`,
   },
   mariadb: {
-    folder: '/var/lib/mysql',
+    directory: '/var/lib/mysql',
     sql: 'mariadb -N test',
     check: `mariadb -N test -e 'check table ledger extended' | cut -f 4 | tr A-Z a-z`,
   },
   sqlite: {
-    folder: '/data',
+    directory: '/data',
     sql: `sqlite3 -bail -cmd '.timeout 20000' /data/db`,
     check: `sqlite3 /data/db 'pragma integrity_check'`,
   },
@@ -38,7 +38,7 @@ const stack = {
         {
           image: name,
           environment: { POSTGRES_PASSWORD: 'secret' },
-          volumes: [`${name}:${databases[name].folder}`],
+          volumes: [`${name}:${databases[name].directory}`],
           healthcheck: {
             test: `echo 'select 1;' | ${databases[name].sql}`,
             interval: '3s',

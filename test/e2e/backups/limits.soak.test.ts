@@ -33,7 +33,7 @@ function encrypt({ encrypt: key, mac }: MasterKey, plain: string): Buffer {
 
 suite('a hostile repository', { skip: needs('cli', 'engine', 'nftables', 'conda') }, () => {
   const lab = new BackupLab()
-  const target = join(lab.folder, 'target')
+  const target = join(lab.directory, 'target')
   const repository = join(target, 'services/hog')
 
   before(async () => {

@@ -54,7 +54,7 @@ suite('restores of PostgreSQL that must not lose or mix rows', { skip }, () => {
   })
 
   test('a rehearsal with the usual credentials writes nothing to the bucket', async () => {
-    const files = () => lab.run(`find ${lab.bucket.folder} -printf '%p %T@\\n' | sort`)
+    const files = () => lab.run(`find ${lab.bucket.directory} -printf '%p %T@\\n' | sort`)
     const untouched = await files()
     assert.match(
       await onThird(`skep swarm restore --from ${access} --advertise-addr 10.201.0.3`),

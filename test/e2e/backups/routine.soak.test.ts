@@ -66,7 +66,7 @@ suite('backups of odd data, and through routine work', { skip }, () => {
   }
 
   test('a path with an odd name comes back, also twice, but replaces no other files', async () => {
-    const path = join(lab.folder, '!a b:[ü]*$HOME')
+    const path = join(lab.directory, '!a b:[ü]*$HOME')
     mkdirSync(path)
     await create('odd', 1, `${killed} --mount 'type=bind,src=${path},dst=/d'`)
     await lab.inTask('odd', 'echo saved >/d/file; ln -s /etc /d/link')
@@ -74,7 +74,7 @@ suite('backups of odd data, and through routine work', { skip }, () => {
     assert.equal(await lab.inTask('odd', 'cat /d/file; readlink /d/link'), 'saved\n/etc')
     await lab.run('mkdir srv && echo kept >srv/file')
     assert.match(await lab.run(`skep volume restore '${path}' --as $PWD/srv`, 1), /choose a new name/)
-    assert.equal(readFileSync(join(lab.folder, 'srv/file'), 'utf8'), 'kept\n')
+    assert.equal(readFileSync(join(lab.directory, 'srv/file'), 'utf8'), 'kept\n')
     await lab.run('docker service rm odd')
   })
 
@@ -110,7 +110,7 @@ suite('backups of odd data, and through routine work', { skip }, () => {
 
   test('backups to a wiped bucket fail until the target was off', async () => {
     await lab.bucket.kill()
-    await lab.run(`rm -r ${lab.bucket.folder}/backups`)
+    await lab.run(`rm -r ${lab.bucket.directory}/backups`)
     await lab.bucket.start(lab.hosts.outside)
     assert.match(await lab.run('skep backup now db', 1), /there is no repository/)
     assert.match(await lab.run(target, 1), /there is no repository/)
@@ -118,7 +118,7 @@ suite('backups of odd data, and through routine work', { skip }, () => {
   })
 
   test('no log has a secret', () => {
-    const key = readFileSync(join(lab.folder, 'backup.key'), 'utf8').trim()
+    const key = readFileSync(join(lab.directory, 'backup.key'), 'utf8').trim()
     for (const { skepd } of lab.cluster.nodes)
       for (const secret of [key, 'change-me']) assert.ok(!skepd.log().includes(secret))
   })

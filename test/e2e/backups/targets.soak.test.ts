@@ -10,7 +10,7 @@ import { commandsOf } from '../../lib/clients/page-commands.js'
 
 const restUrl = 'rest:http://10.201.0.254:8000/skep'
 /** A small disk of the machine outside. */
-const restFolder = '/run/rest'
+const restDirectory = '/run/rest'
 const chatScript = `http.createServer((request, response) =>
   request.on('data', (data) => fs.appendFileSync('/run/chat', data)).on('end', () => response.end())).listen(8001)`
 const churnScript = `cd /a; while [ ! -e /tmp/calm ]; do
@@ -37,7 +37,7 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
       alone: ['restic-rest-server'],
     })
     const { outside } = lab.hosts
-    const flags = ['--path', restFolder, '--append-only', '--private-repos']
+    const flags = ['--path', restDirectory, '--append-only', '--private-repos']
     restServer = outside.spawn('rest-server', join(root, 'usr/bin/restic-rest-server'), flags)
     await eventually(
       'the REST server',
@@ -69,7 +69,7 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
   after(() => lab.stop())
 
   test('a restore of one of two volumes needs room for that one', async () => {
-    const disk = join(lab.folder, 'disk')
+    const disk = join(lab.directory, 'disk')
     // Skep keeps 256 MiB free.
     await lab.hosts.host(1).exec('sh', '-ec', `mkdir ${disk}; mount -t tmpfs -o size=260m tmpfs ${disk}`)
     assert.match(
@@ -83,7 +83,7 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
     // No later backup brings back the old beginning of this file, so the first one stays damaged.
     await lab.inTask('db', 'echo changed | dd of=/a/file conv=notrunc 2>&1')
     await lab.bucket.kill()
-    await lab.run(`find ${lab.bucket.folder}/backups/services/db/data -size +1M -delete`)
+    await lab.run(`find ${lab.bucket.directory}/backups/services/db/data -size +1M -delete`)
     await lab.bucket.start(lab.hosts.outside)
     const { lastSuccessAt = assert.fail() } = await lab.state('db.1')
     const failure = await lab.run('skep backup now db', 1)
@@ -113,9 +113,9 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
   })
 
   test('an append-only REST server takes backups, and its owner deletes the old ones', async () => {
-    await lab.run(`mkdir ${restFolder} && mount -t tmpfs -o size=40m tmpfs ${restFolder}`)
+    await lab.run(`mkdir ${restDirectory} && mount -t tmpfs -o size=40m tmpfs ${restDirectory}`)
     await lab.run(
-      `echo "skep:{SHA}$(printf 'a secret' | openssl sha1 -binary | base64)" >${restFolder}/.htpasswd`,
+      `echo "skep:{SHA}$(printf 'a secret' | openssl sha1 -binary | base64)" >${restDirectory}/.htpasswd`,
     )
     await startRestServer()
     lab.laptop.write('rest.ini', 'RESTIC_REST_USERNAME=skep\nRESTIC_REST_PASSWORD="a secret"\n')
@@ -124,9 +124,9 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
     await lab.run(`${target} --credentials rest.ini && skep backup now db && skep backup check db`)
     const { stdout } = await lab.laptop.run('skep status')
     assert.match(stdout, /does not let Skep delete old backups in services\/db/)
-    const folder = `${restFolder}/skep/services.db`
-    await followInRepository('restic forget --host', `RESTIC_REPOSITORY=${folder}`)
-    assert.equal(await lab.run(`ls ${folder}/snapshots | wc -l`), '1\n')
+    const directory = `${restDirectory}/skep/services.db`
+    await followInRepository('restic forget --host', `RESTIC_REPOSITORY=${directory}`)
+    assert.equal(await lab.run(`ls ${directory}/snapshots | wc -l`), '1\n')
     await lab.run('skep keys rotate -y --backup-key-file new.key')
     await assertRestores()
     await lab.run('skep backup now db')
@@ -145,16 +145,16 @@ suite('targets that lose files, refuse deletions, fill up or vanish', { skip }, 
       assert.match(problem, reason)
       assert.equal((await lab.task('db')).id, id)
     }
-    await lab.run(`cat /dev/zero >${restFolder}/filler`, 1)
+    await lab.run(`cat /dev/zero >${restDirectory}/filler`, 1)
     await failsWith(/507/)
-    await lab.run(`rm ${restFolder}/filler && mount -o remount,ro ${restFolder}`)
+    await lab.run(`rm ${restDirectory}/filler && mount -o remount,ro ${restDirectory}`)
     await failsWith(/500/)
     restServer.signal('SIGKILL')
     await failsWith(/connection refused/)
     await eventually('the message', () =>
       lab.laptop.ok("grep 'no success since .*backup of db.1 failed' /run/chat"),
     )
-    await lab.run(`mount -o remount,rw ${restFolder}`)
+    await lab.run(`mount -o remount,rw ${restDirectory}`)
     await startRestServer()
     await lab.run('skep backup now db')
   })

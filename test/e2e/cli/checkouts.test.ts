@@ -36,20 +36,20 @@ test("`run` and `restart` use a checkout's files, unless it is behind the releas
     body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
   })
   function checkout(name: string) {
-    const folder = join(skepd.dir, name)
-    const write = (file: string, text: string) => writeFileSync(join(folder, file), text)
-    mkdirSync(folder)
+    const directory = join(skepd.dir, name)
+    const write = (file: string, text: string) => writeFileSync(join(directory, file), text)
+    mkdirSync(directory)
     write('compose.yaml', composeFile(1))
     for (const file of ['a.conf', 'b.conf']) write(file, 'first')
     async function run(line: string, expected = 0) {
-      const variables = { COMPOSE_FILE: join(folder, 'compose.yaml') }
+      const variables = { COMPOSE_FILE: join(directory, 'compose.yaml') }
       const { code, stdout, stderr } = await skep({ skepd }, line.split(' '), variables)
       assert.equal(code, expected, `${line}: ${stdout}${stderr}`)
       return stdout + stderr
     }
     const git = (line: string) =>
       execFileSync('git', `-c user.name=a -c user.email=a@example.org ${line}`.split(' '), {
-        cwd: folder,
+        cwd: directory,
         stdio: 'pipe',
       })
     return { write, run, git }

@@ -203,7 +203,7 @@ test("Compose's verbs", async (t) => {
   await t.test(
     "the project's names never reach another stack or volume, even if its files have faults",
     async () => {
-      assert.match(await run('volume rm data -y', 1), /means volume shop_data in this folder, and no node/)
+      assert.match(await run('volume rm data -y', 1), /means volume shop_data in this directory, and no node/)
       assert.match(await run('cp dump.sql db:/tmp', 1), /service db of project shop is not deployed/)
       const other = { COMPOSE_FILE: join(node.skepd.dir, 'other.yaml') }
       for (const [text, code, refusal] of [

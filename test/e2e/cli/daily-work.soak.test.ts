@@ -76,7 +76,7 @@ suite(
     const lab = new BackupLab()
     let registry: Registry
     const admin = (line: string, code = 0) => lab.run(`cd home/gitea && ${line}`, code)
-    // Both folders are on one machine here, so CI must name the stack to get its data.
+    // Both directories are on one machine here, so CI must name the stack to get its data.
     const ci = (line: string, code = 0) =>
       lab.run(
         `cd ci/gitea && unset DOCKER_HOST && export DOCKER_CONTEXT=prod && ${line.replace('skep ', 'skep -p gitea ')}`,
@@ -108,15 +108,15 @@ suite(
         await docker.ok(`tag ${name} ${registryHost}/${name}`)
         await docker.ok(`push ${registryHost}/${name}`)
       }
-      for (const folder of ['home', 'ci']) {
-        lab.laptop.write(`${folder}/gitea/compose.yaml`, composeFile)
-        lab.laptop.write(`${folder}/gitea/compose.override.yaml`, overrideFile)
-        lab.laptop.write(`${folder}/gitea/password.txt`, `${password}\n`)
+      for (const directory of ['home', 'ci']) {
+        lab.laptop.write(`${directory}/gitea/compose.yaml`, composeFile)
+        lab.laptop.write(`${directory}/gitea/compose.override.yaml`, overrideFile)
+        lab.laptop.write(`${directory}/gitea/password.txt`, `${password}\n`)
       }
       // The machines share one file system, but each host must have its own files at the project's path.
       for (const one of lab.hosts.all) {
         mkdirSync(join(one.dir, 'home'))
-        await one.exec('mount', '--bind', join(one.dir, 'home'), join(lab.folder, 'home'))
+        await one.exec('mount', '--bind', join(one.dir, 'home'), join(lab.directory, 'home'))
       }
       await lab.cluster.init()
       await lab.cluster.join(2, 'worker')
@@ -152,16 +152,16 @@ suite(
 
       await admin('skep user rm ci && docker context rm prod && rm ci.dockercontext')
       assertShows(command, await admin(command.text), (text) =>
-        text.replaceAll(join(lab.folder, 'home'), '/home/ann'),
+        text.replaceAll(join(lab.directory, 'home'), '/home/ann'),
       )
       await admin('docker context import prod ci.dockercontext && skep exec server touch /data/first')
       const follow = (part: string) => commandsOf('docs/reference/users.md', part)[0].text
       await admin(follow('skep stop server'))
       await lab.hosts
         .host(2)
-        .docker.ok(follow('cp -a').replace('docker ', '').replace('/home/ann', join(lab.folder, 'home')))
+        .docker.ok(follow('cp -a').replace('docker ', '').replace('/home/ann', join(lab.directory, 'home')))
       const withVolume = `${composeFile.replace('./gitea:/data', 'data:/data')}volumes: { data: }\n`
-      for (const folder of ['home', 'ci']) lab.laptop.write(`${folder}/gitea/compose.yaml`, withVolume)
+      for (const directory of ['home', 'ci']) lab.laptop.write(`${directory}/gitea/compose.yaml`, withVolume)
       await admin(follow('--leave-data'))
       assert.doesNotMatch(await ci('echo RELEASE=2 >.env && skep deploy'), /may lose data/)
       assert.equal(await ci(`skep exec server sh -c 'echo $RELEASE; ls /data/first'`), '2\n/data/first\n')
@@ -250,7 +250,7 @@ suite(
         await eventually(name, async () => (await admin(`skep __complete ${words}`)).startsWith(name))
     })
 
-    test('the folders move, and their host retires', async (t) => {
+    test('the directories move, and their host retires', async (t) => {
       await addUser('eve')
       assert.match(
         await admin('skep volume move ./postgres node-1'),

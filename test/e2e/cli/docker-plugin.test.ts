@@ -11,26 +11,26 @@ import { Skepd } from '../../lib/cluster/skepd.js'
 
 describe('skep beside docker', { skip: needs('cli') }, () => {
   let skepd: Skepd
-  let folder: string
+  let directory: string
   before(async () => {
     skepd = await Skepd.start()
-    folder = mkdtempSync(join(tmpdir(), 'skep-plugin-'))
-    mkdirSync(join(folder, 'cli-plugins'))
-    symlinkSync(skepPath, join(folder, 'cli-plugins/docker-skep'))
+    directory = mkdtempSync(join(tmpdir(), 'skep-plugin-'))
+    mkdirSync(join(directory, 'cli-plugins'))
+    symlinkSync(skepPath, join(directory, 'cli-plugins/docker-skep'))
     const init = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
     assert.equal((await skepd.request('POST', '/swarm/init', { body: init })).status, 200)
     const spec = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } }
     assert.equal((await skepd.request('POST', '/services/create', { body: spec })).status, 201)
   })
   after(async () => {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
     await skepd?.stop()
   })
 
   const docker = (args: readonly string[], DOCKER_HOST = '') =>
     spawnSync('docker', args, {
       encoding: 'utf8',
-      env: { ...process.env, DOCKER_CONFIG: folder, DOCKER_HOST },
+      env: { ...process.env, DOCKER_CONFIG: directory, DOCKER_HOST },
     }).stdout
 
   test("`docker skep` uses the daemon that docker's flags select", () => {
@@ -46,7 +46,7 @@ describe('skep beside docker', { skip: needs('cli') }, () => {
   })
 
   test('bash completes names of services', async () => {
-    const bin = join(folder, 'bin')
+    const bin = join(directory, 'bin')
     mkdirSync(bin)
     symlinkSync(skepPath, join(bin, 'skep'))
     const script = [
@@ -64,7 +64,7 @@ describe('skep beside docker', { skip: needs('cli') }, () => {
 
   test('a daemon can be reached by ssh', () => {
     // A fake `ssh`, which runs the command locally instead of on another machine.
-    const bin = join(folder, 'ssh-bin')
+    const bin = join(directory, 'ssh-bin')
     mkdirSync(bin)
     writeFileSync(join(bin, 'ssh'), '#!/bin/sh\nwhile [ "$1" != -- ]; do shift; done\nshift 2\nexec "$@"\n')
     chmodSync(join(bin, 'ssh'), 0o755)

@@ -31,7 +31,7 @@ test('neither skep nor skepd runs code that a container can plant', async (t) =>
   const run = (line: string) =>
     skep({ skepd }, line.split(' '), { HOME, COMPOSE_FILE: join(project, 'compose.yaml') })
 
-  await t.test('as an optional package in the home folder', async () => {
+  await t.test('as an optional package in the home directory', async () => {
     assert.match((await run('sim --nodes 1 --manager 127.0.0.1:1 --join-token wrong')).stderr, /token/)
     assert.deepEqual(readdirSync(traces), [])
   })

@@ -14,9 +14,9 @@ const registryHost = '10.201.0.1:5000'
 
 // `conformance/commands` does the same on Docker.
 test('under Podman, `up` deploys the images that `pull` has fetched', { skip }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-pull-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const [settings, COMPOSE_FILE] = [join(folder, 'registries.conf'), join(folder, 'compose.yaml')]
+  const directory = mkdtempSync(join(tmpdir(), 'skep-pull-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const [settings, COMPOSE_FILE] = [join(directory, 'registries.conf'), join(directory, 'compose.yaml')]
   writeFileSync(settings, `[[registry]]\nlocation = "${registryHost}"\ninsecure = true\n`)
   const cluster = await TestCluster.swarm([{ engine: 'podman', args: ['--registries-conf', settings] }])
   const registry = await Registry.start({ inNetwork: cluster.hosts.host(1).wrap }, undefined, registryHost)

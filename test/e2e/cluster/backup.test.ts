@@ -48,9 +48,9 @@ test(
   async (t) => {
     const cluster = await start(t, 3)
     const [one, two, worker] = [cluster.node(1), cluster.node(2), cluster.node(3)]
-    const folder = mkdtempSync(join(tmpdir(), 'skep-backup-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    const [backup, keyFile] = [join(folder, 'backup'), join(folder, 'key')]
+    const directory = mkdtempSync(join(tmpdir(), 'skep-backup-'))
+    t.after(() => rmSync(directory, { recursive: true }))
+    const [backup, keyFile] = [join(directory, 'backup'), join(directory, 'key')]
     await cluster.init(1, quickHeartbeats)
     await cluster.join(3, 'worker')
     await fill(one)
@@ -85,7 +85,7 @@ test(
     const elsewhere = ['--advertise-addr', two.address, '--listen-addr', two.clusterAddr]
     const restore = (...more: string[]) => skep(two, ['swarm', 'restore', backup, ...elsewhere, ...more])
     assert.match((await restore()).stderr, /this backup is encrypted with its own key/)
-    const otherKey = join(folder, 'other')
+    const otherKey = join(directory, 'other')
     writeFileSync(otherKey, `SWMKEY-1-${'A'.repeat(43)}`)
     assert.match(
       (await restore('--key-file', otherKey)).stderr,
@@ -115,7 +115,7 @@ test(
 
     const secrets = await unsealed(two)
     await two.docker.ok('swarm update --autolock=true')
-    const locked = join(folder, 'locked')
+    const locked = join(directory, 'locked')
     await eventually('the key file to be locked', () =>
       /ENCRYPTED/.test(readFileSync(join(two.skepd.dataRoot, 'swarm/certificates/swarm-node.key'), 'utf8')),
     )

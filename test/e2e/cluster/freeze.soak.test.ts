@@ -68,8 +68,8 @@ test('records the data of a manager and a worker that were killed', { skip }, as
   await cluster.join(2, 'worker')
   await useFeatures(lab)
 
-  const folder = join(lab.folder, 'recording')
-  mkdirSync(folder)
+  const directory = join(lab.directory, 'recording')
+  mkdirSync(directory)
   await lab.run('skep backup file --output recording/swarm.backup')
   await compactLog(cluster.node(1))
   await deploy(lab, 2)
@@ -91,11 +91,11 @@ test('records the data of a manager and a worker that were killed', { skip }, as
   await cluster.node(1).docker.ok('config create last-write -', 'kept')
   for (const { skepd } of cluster.nodes) await skepd.kill()
   const swarm: RecordedSwarm = { atMs: Date.now(), unlockKey, workerToken, nodes }
-  writeFileSync(join(folder, 'swarm.json'), JSON.stringify(swarm))
-  copyFileSync(target.replace('.tar.gz', '.txt'), join(folder, 'schema.txt'))
-  for (const node of cluster.nodes) copyDataRoot(node, join(folder, node.name))
-  const archive = keeps ? target : join(lab.folder, 'recording.tar.gz')
-  execFileSync('tar', ['--sort=name', '-czf', archive, '-C', folder, '.'])
+  writeFileSync(join(directory, 'swarm.json'), JSON.stringify(swarm))
+  copyFileSync(target.replace('.tar.gz', '.txt'), join(directory, 'schema.txt'))
+  for (const node of cluster.nodes) copyDataRoot(node, join(directory, node.name))
+  const archive = keeps ? target : join(lab.directory, 'recording.tar.gz')
+  execFileSync('tar', ['--sort=name', '-czf', archive, '-C', directory, '.'])
 })
 
 function assertUnreleased(path: string): void {
@@ -145,9 +145,12 @@ async function containersOf(host: Host) {
 }
 
 /** Copies the files that outlive a boot, except the reserve. Each database becomes one compact file. */
-function copyDataRoot({ skepd }: ClusterNode, folder: string): void {
+function copyDataRoot({ skepd }: ClusterNode, directory: string): void {
   const select = "find . -xdev -type f -not -path '*/reserve/*' -not -name '*.pid' -not -name '*.lock'"
   const script = `mkdir "$1"; ${select} -exec cp --parents -t "$1" {} +; find "$1" -name '*.db'`
-  const found = execFileSync('sh', ['-ec', script, 'sh', folder], { cwd: skepd.dataRoot, encoding: 'utf8' })
+  const found = execFileSync('sh', ['-ec', script, 'sh', directory], {
+    cwd: skepd.dataRoot,
+    encoding: 'utf8',
+  })
   for (const path of found.trim().split('\n')) new Database(path).exec('VACUUM').close()
 }

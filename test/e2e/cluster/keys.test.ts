@@ -29,12 +29,12 @@ test(
     const port = { host: one.address, port: await reservePort() }
     await skep(one, ['label', `skep.access.listen=:${port.port}`])
     const ci = await addUser(one.skepd, 'ci', 'deploy', ['shop'])
-    const folder = join(one.skepd.dir, 'boss')
-    await skep(one, ['user', 'add', 'boss', '--role', 'admin', '-o', folder])
+    const directory = join(one.skepd.dir, 'boss')
+    await skep(one, ['user', 'add', 'boss', '--role', 'admin', '-o', directory])
     const asBoss = {
       DOCKER_HOST: `tcp://${port.host}:${port.port}`,
       DOCKER_TLS_VERIFY: '1',
-      DOCKER_CERT_PATH: folder,
+      DOCKER_CERT_PATH: directory,
     }
     assert.match((await skep(one, ['keys', 'rotate', '-y'], asBoss)).stderr, /ends your own credential/)
     assert.match((await skep(one, ['keys', 'rotate'])).stderr, /add --yes/)

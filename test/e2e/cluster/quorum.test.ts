@@ -97,9 +97,9 @@ test(
 
     await one.skepd.kill()
     await saysThatThereIsNoLeader(two)
-    const folder = mkdtempSync(join(tmpdir(), 'skep-backup-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    const file = join(folder, 'backup')
+    const directory = mkdtempSync(join(tmpdir(), 'skep-backup-'))
+    t.after(() => rmSync(directory, { recursive: true }))
+    const file = join(directory, 'backup')
     assert.match(
       (await skep(two, ['backup', 'file', '-o', file])).stderr,
       /does not have a leader.*To back up what this manager has, use --stale/,

@@ -31,11 +31,11 @@ volumes:
 async function installPlugin(host: Host, storage: string): Promise<void> {
   const root = new ImageRoot()
   root.add(driver, '/driver')
-  const folder = join(host.dir, 'plugin')
-  mkdirSync(join(folder, 'rootfs'), { recursive: true })
-  writeFileSync(join(folder, 'rootfs.tar'), root.pack())
-  await host.exec('tar', '-C', join(folder, 'rootfs'), '-xf', join(folder, 'rootfs.tar'))
-  rmSync(join(folder, 'rootfs.tar'))
+  const directory = join(host.dir, 'plugin')
+  mkdirSync(join(directory, 'rootfs'), { recursive: true })
+  writeFileSync(join(directory, 'rootfs.tar'), root.pack())
+  await host.exec('tar', '-C', join(directory, 'rootfs'), '-xf', join(directory, 'rootfs.tar'))
+  rmSync(join(directory, 'rootfs.tar'))
   // All hosts share one node ID, because the driver attaches volumes only to its own.
   const flags = '--endpoint=unix:///run/docker/plugins/csi.sock --nodeid=any --statedir=/storage'
   const config = {
@@ -48,8 +48,8 @@ async function installPlugin(host: Host, storage: string): Promise<void> {
     network: { type: 'host' },
     propagatedMount: '/data/published',
   }
-  writeFileSync(join(folder, 'config.json'), JSON.stringify(config))
-  await host.docker.ok(`plugin create hostpath ${folder}`)
+  writeFileSync(join(directory, 'config.json'), JSON.stringify(config))
+  await host.docker.ok(`plugin create hostpath ${directory}`)
   await host.docker.ok('plugin enable hostpath')
 }
 

@@ -190,9 +190,9 @@ test(
     })
 
     await t.test('the restore of a damaged backup names the damage, and replaces nothing', async () => {
-      for (const name of readdirSync(bucket.folder, { recursive: true, encoding: 'utf8' })) {
-        const path = join(bucket.folder, name)
-        // The small packs hold the folders, which the preview may read.
+      for (const name of readdirSync(bucket.directory, { recursive: true, encoding: 'utf8' })) {
+        const path = join(bucket.directory, name)
+        // The small packs hold the directories, which the preview may read.
         if (name.includes('shop') && statSync(path).size > 1e6)
           writeFileSync(path, readFileSync(path).fill(0, 1e5, 9e5))
       }

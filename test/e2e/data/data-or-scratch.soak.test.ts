@@ -101,7 +101,7 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
     await lab.run('docker service update -q --replicas 1 db && docker service rm db')
   })
 
-  await t.test('a shared log folder, a new release folder and a dropped scratch mount', async () => {
+  await t.test('a shared log directory, a new release directory and a dropped scratch mount', async () => {
     for (const { docker } of lab.hosts.all)
       await docker.ok('run -d --name shipper -v /srv/logs:/l busybox sleep 1000000')
     const mounts = '--mount type=bind,src=/srv/logs,dst=/logs --mount type=bind,src=/srv/1,dst=/app'
@@ -154,7 +154,7 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
   })
 
   await t.test(
-    'a rebuild restores a folder that the first deployment created, and data that was pinned',
+    'a rebuild restores a directory that the first deployment created, and data that was pinned',
     async () => {
       await lab.follow('skep backup target')
       const saved = `deploy: { ${quick}, labels: { skep.backup: "@daily", skep.backup.mode: live } }`

@@ -10,7 +10,7 @@ import { Hosts } from '../../lib/hosts/hosts.js'
 import { request } from '../../lib/clients/http-client.js'
 import { needs } from '../../lib/needs.js'
 
-/** Exports the folder $1 with the kernel's server. Its short lease frees the files of a lost client soon. */
+/** Exports the directory $1 with the kernel's server. Its short lease frees the files of a lost client soon. */
 const serve = `
 mount -t tmpfs tmpfs /var/lib/nfs
 mkdir /var/lib/nfs/v4recovery
@@ -23,7 +23,7 @@ rpc.nfsd --no-nfs-version 3 --lease-time 10 --grace-time 10 2
 
 /** Adds its node to a file in each mount, and then serves the files. */
 const program = `
-for folder in /volume /bind; do echo "$NODE" >>$folder/writers-\${folder#/}; done
+for directory in /volume /bind; do echo "$NODE" >>$directory/writers-\${directory#/}; done
 exec httpd -f -h /volume
 `
 

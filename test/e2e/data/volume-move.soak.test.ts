@@ -81,10 +81,15 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
   /** Times a plain `tar` copy. Like a move, it ends when the files are on disk. */
   async function timeTar(path: string): Promise<number> {
     const [source, target] = [hosts.host(docker), hosts.host(podman)]
-    const folder = join(target.dir, 'tar')
-    mkdirSync(folder)
+    const directory = join(target.dir, 'tar')
+    mkdirSync(directory)
     const tar = "tar --sparse --numeric-owner --xattrs --xattrs-include='*' --warning=none"
-    const served = target.exec(process.execPath, tlsPipe, 'listen', `${tar} -xC ${folder}; sync -f ${folder}`)
+    const served = target.exec(
+      process.execPath,
+      tlsPipe,
+      'listen',
+      `${tar} -xC ${directory}; sync -f ${directory}`,
+    )
     await eventually('the TLS server', () => target.run('ss -ltn').includes(':4433 '))
     const startMs = performance.now()
     assert.equal(
@@ -93,7 +98,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     )
     const tookMs = performance.now() - startMs
     await served
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
     return tookMs
   }
 

@@ -11,22 +11,22 @@ import { condaProgram } from '../../lib/images/packages.js'
 import { unpackDebian } from '../../lib/images/debian-packages.js'
 import { importNodeImages } from '../../lib/images/node-image.js'
 
-const project = projectFolder(dirname(fileURLToPath(import.meta.url)))
+const project = projectDirectory(dirname(fileURLToPath(import.meta.url)))
 
-function projectFolder(from: string): string {
-  let folder = from
-  while (!existsSync(join(folder, 'docker-compose.yml'))) folder = dirname(folder)
-  return folder
+function projectDirectory(from: string): string {
+  let directory = from
+  while (!existsSync(join(directory, 'docker-compose.yml'))) directory = dirname(directory)
+  return directory
 }
 
-/** Gives the docker CLI the plugins of a usual installation. @returns `folder`, for `DOCKER_CONFIG`. */
-function installPlugins(folder: string): string {
-  const plugins = join(folder, 'cli-plugins')
+/** Gives the docker CLI the plugins of a usual installation. @returns `directory`, for `DOCKER_CONFIG`. */
+function installPlugins(directory: string): string {
+  const plugins = join(directory, 'cli-plugins')
   const buildx = unpackDebian('buildx', { suite: 'sid', packages: ['iptables'], alone: ['docker-buildx'] })
   mkdirSync(plugins, { recursive: true })
   symlinkSync(join(buildx, 'usr/libexec/docker/cli-plugins/docker-buildx'), join(plugins, 'docker-buildx'))
   symlinkSync(condaProgram('docker-compose', '2.40'), join(plugins, 'docker-compose'))
-  return folder
+  return directory
 }
 
 /** Runs a command that must succeed, and returns its stdout. */

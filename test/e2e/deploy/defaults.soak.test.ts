@@ -151,7 +151,7 @@ for (const engine of ['docker-current', 'podman'] as const) {
         await skepd.kill()
         await host.killEngine('SIGTERM')
         await host.reboot()
-        await host.exec('mkdir', laptop.folder)
+        await host.exec('mkdir', laptop.directory)
         await host.startEngine()
         await skepd.restart()
       },

@@ -12,15 +12,15 @@ import { Skepd } from '../../lib/cluster/skepd.js'
 
 test('skep deploy on the simulated engine', async (t) => {
   const skepd = await Skepd.start({ engine: 'simulated' })
-  const folder = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
   t.after(async () => {
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
     await skepd.stop()
   })
   const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
   assert.equal((await skepd.request('POST', '/swarm/init', { body })).status, 200)
 
-  const file = join(folder, 'compose.yaml')
+  const file = join(directory, 'compose.yaml')
   const deploy = (...args: readonly string[]) => skep({ skepd }, ['deploy', 'shop', '-c', file, ...args])
   const write = (tag: string, more = '') =>
     writeFileSync(file, `services:\n  web:\n    image: busybox:${tag}\n    cpu_shares: 5\n${more}`)
@@ -48,10 +48,10 @@ test('skep deploy on the simulated engine', async (t) => {
     "the proxies of the CLI's config.json reach the containers, and no plan shows them",
     async () => {
       const proxies = { default: { httpProxy: 'http://ann:secret@proxy:3128', noProxy: 'db' } }
-      writeFileSync(join(folder, 'config.json'), JSON.stringify({ proxies }))
+      writeFileSync(join(directory, 'config.json'), JSON.stringify({ proxies }))
       write('1', '    environment: { no_proxy: own }\n    deploy: { replicas: 0 }\n')
       const run = (...args: readonly string[]) =>
-        skep({ skepd }, ['deploy', 'shop', '-c', file, ...args], { DOCKER_CONFIG: folder })
+        skep({ skepd }, ['deploy', 'shop', '-c', file, ...args], { DOCKER_CONFIG: directory })
       for (const { stdout, stderr } of [await run('--dry-run', '--format', 'json'), await run()]) {
         assert.match(stdout, /environment\[HTTP_PROXY\]/, stderr)
         assert.doesNotMatch(stdout + stderr, /secret/)
@@ -66,7 +66,7 @@ test('skep deploy on the simulated engine', async (t) => {
   )
 
   await t.test('stacks with the same port range get different ports, and keep them', async () => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     writeFileSync(other, 'services: { web: { image: busybox, ports: ["8700-8701:80"], scale: 0 } }')
     const portOf = async (stack: string) => {
       const { code, stderr } = await skep({ skepd }, ['deploy', stack, '-c', other])
@@ -82,7 +82,7 @@ test('skep deploy on the simulated engine', async (t) => {
   })
 
   await t.test('a new service that fails soon after its start gives exit code 2', async () => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     writeFileSync(
       other,
       'services: { job: { image: busybox, restart: "no", labels: { skep.sim.exit: 1@700ms } } }',
@@ -92,7 +92,7 @@ test('skep deploy on the simulated engine', async (t) => {
   })
 
   await t.test('a service that exits with 0 is done, unless it has a port or restarts', async () => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     const deployWith = (more: string) => {
       writeFileSync(other, `services: { init: { image: busybox, command: 'true', ${more} } }`)
       return skep({ skepd }, ['deploy', 'once', '-c', other])
@@ -113,7 +113,7 @@ test('skep deploy on the simulated engine', async (t) => {
   })
 
   await t.test('a worker that exits with 0 under restart: always is healthy, also in an update', async () => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     for (const tag of [1, 2]) {
       const work = {
         image: `busybox:${tag}`,
@@ -138,7 +138,7 @@ test('skep deploy on the simulated engine', async (t) => {
   await t.test(
     'the swarm fails a detached deployment, prunes nothing, and advises a rollback that works',
     async () => {
-      const other = join(folder, 'other.yaml')
+      const other = join(directory, 'other.yaml')
       const deployOnly = (key: string, keys: object, ...args: readonly string[]) => {
         const service = { image: 'busybox', deploy: { update_config: { monitor: '1s' } }, ...keys }
         writeFileSync(other, JSON.stringify({ services: { [key]: service } }))
@@ -160,7 +160,7 @@ test('skep deploy on the simulated engine', async (t) => {
   )
 
   await t.test('a deployment survives a crash of skepd', async () => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     writeFileSync(other, 'services: { app: { image: busybox, deploy: { update_config: { monitor: 2s } } } }')
     const deployed = skep({ skepd }, ['deploy', 'crash', '-c', other])
     await eventually(
@@ -203,8 +203,8 @@ test('skep deploy on the simulated engine', async (t) => {
     'the plan says what happens to each mount',
     { skip: process.platform !== 'linux' },
     async () => {
-      mkdirSync(join(folder, 'src'))
-      writeFileSync(join(folder, 'src/main'), 'code')
+      mkdirSync(join(directory, 'src'))
+      writeFileSync(join(directory, 'src/main'), 'code')
       write('1', '    volumes: [./compose.yaml:/a:ro, ./src:/b, ./data:/c, /d]\n')
       const { stdout, stderr } = await deploy('--dry-run')
       for (const note of [
@@ -221,7 +221,7 @@ test('skep deploy on the simulated engine', async (t) => {
     // Fake the build, because the simulated engine cannot build. The fake also occupies the stack's network name.
     const docker = findProgram('docker')
     const build = `${docker} pull busybox && ${docker} tag busybox late-app && ${docker} network create late_default`
-    const project = join(folder, 'late')
+    const project = join(directory, 'late')
     mkdirSync(project)
     writeFileSync(join(project, 'docker'), `#!/bin/sh\n[ "$1" != build ] || { ${build}; }\n`, { mode: 0o755 })
     writeFileSync(join(project, 'Dockerfile'), 'FROM busybox\n')
@@ -233,12 +233,15 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal((await skepd.request('GET', '/images/late-app/json')).status, 404)
   })
 
-  await t.test('a folder is refused as a secret, and skipped as .env', async () => {
-    mkdirSync(join(folder, '.env'))
+  await t.test('a directory is refused as a secret, and skipped as .env', async () => {
+    mkdirSync(join(directory, '.env'))
     write('1', '    secrets: [keys]\nsecrets:\n  keys: { file: .env }\n')
     const { code, stderr } = await deploy('--dry-run')
     assert.equal(code, 1)
-    assert.match(stderr, /compose\.yaml:7: secrets\.keys: \S+ is a folder, not a file; list the folder under/)
+    assert.match(
+      stderr,
+      /compose\.yaml:7: secrets\.keys: \S+ is a directory, not a file; list the directory under/,
+    )
   })
 
   await t.test('the plan names a volume that is older than the stack', async () => {
@@ -287,9 +290,9 @@ test('skep deploy on the simulated engine', async (t) => {
 
 test('skep deploy keeps a service with its data and its image', async (t) => {
   const skepd = await Skepd.start({ engine: 'simulated' })
-  const folder = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
   t.after(async () => {
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
     await skepd.stop()
   })
   await skepd.request('POST', '/swarm/init', {
@@ -299,8 +302,11 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
   const deploy = (image: string, db: object, ...args: readonly string[]) => {
     const web = { image, deploy: { update_config: { monitor: '1ms' } } }
     const services = { web, db: { ...web, volumes: ['data:/data'], ...db } }
-    writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services, volumes: { data: {}, new: {} } }))
-    return run('deploy', 'shop', '-c', join(folder, 'compose.yaml'), ...args)
+    writeFileSync(
+      join(directory, 'compose.yaml'),
+      JSON.stringify({ services, volumes: { data: {}, new: {} } }),
+    )
+    return run('deploy', 'shop', '-c', join(directory, 'compose.yaml'), ...args)
   }
   // The simulated registry has another digest for the tag, so the tag has moved since this deployment.
   const old = `sha256:${'0'.repeat(64)}`
@@ -340,7 +346,7 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
   })
 
   await t.test('a withheld image is a warning, until the file asks for the newest', async () => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     const deployApp = (keys: object) => {
       const app = { image: 'app', volumes: ['up:/up'], deploy: { replicas: 0 }, ...keys }
       writeFileSync(other, JSON.stringify({ services: { app }, volumes: { up: {} } }))
@@ -354,7 +360,7 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
   })
 
   const deployDatabase = (stack: string, more: string) => {
-    const other = join(folder, 'other.yaml')
+    const other = join(directory, 'other.yaml')
     const settings = 'deploy: { update_config: { monitor: 100ms }, restart_policy: { delay: 100ms } }'
     const db = `{ image: busybox, volumes: ['data:/data'], healthcheck: { test: 'true' }, ${settings}, ${more} }`
     writeFileSync(other, `services: { db: ${db} }\nvolumes: { data: }`)
@@ -385,15 +391,15 @@ test('skep deploy keeps a service with its data and its image', async (t) => {
 test('a stack of docker stack deploy is taken over without new tasks', { skip: needs('cli') }, async (t) => {
   const skepd = await Skepd.start({ engine: 'simulated' })
   const docker = new DockerCli(skepd.host)
-  const folder = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-deploy-'))
   t.after(async () => {
     docker.dispose()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
     await skepd.stop()
   })
   await docker.ok('swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:0')
-  const file = join(folder, 'compose.yaml')
-  writeFileSync(join(folder, 'conf'), 'listen 80\n')
+  const file = join(directory, 'compose.yaml')
+  writeFileSync(join(directory, 'conf'), 'listen 80\n')
   writeFileSync(
     file,
     `version: '3.8'

@@ -15,7 +15,7 @@ test(
   'skep deploy with a real engine and registry',
   { skip: needs('cli', 'engine', 'registry') },
   async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-digests-'))
+    const directory = mkdtempSync(join(tmpdir(), 'skep-digests-'))
     const dockerd = await Dockerd.start()
     await dockerd.importBusybox()
     const registry = await Registry.start(dockerd, { ann: 'password' })
@@ -29,7 +29,7 @@ test(
       await node.stop()
       await registry.stop()
       await dockerd.stop()
-      rmSync(folder, { recursive: true })
+      rmSync(directory, { recursive: true })
     })
     await docker.ok(`login --username ann --password-stdin ${registry.host}`, 'password')
 
@@ -53,8 +53,8 @@ test(
         command,
         deploy: { update_config: { monitor: '1s' } },
       }
-      writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services: { app } }))
-      return succeeds('deploy', 'shop', '-c', join(folder, 'compose.yaml'), ...flags)
+      writeFileSync(join(directory, 'compose.yaml'), JSON.stringify({ services: { app } }))
+      return succeeds('deploy', 'shop', '-c', join(directory, 'compose.yaml'), ...flags)
     }
     const container = async () => (await docker.ok('ps --quiet --filter name=shop_app')).trim()
     const release = async () => /RELEASE=(\w+)/.exec(await docker.ok(`inspect ${await container()}`))?.[1]
@@ -168,8 +168,8 @@ test(
       const services = {
         db: { image: db, pull_policy: 'missing', volumes: ['data:/data'], deploy: { replicas: 0 } },
       }
-      writeFileSync(join(folder, 'moved.yaml'), JSON.stringify({ services, volumes: { data: {} } }))
-      const { stdout } = await succeeds('deploy', 'moved', '-c', join(folder, 'moved.yaml'))
+      writeFileSync(join(directory, 'moved.yaml'), JSON.stringify({ services, volumes: { data: {} } }))
+      const { stdout } = await succeeds('deploy', 'moved', '-c', join(directory, 'moved.yaml'))
       assert.match(stdout, /was not deployed/)
       const image = await docker.ok('service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} moved_db')
       assert.match(await docker.ok(`image inspect ${image.trim()}`), /RELEASE=v17/)

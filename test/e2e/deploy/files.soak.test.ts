@@ -91,7 +91,7 @@ describe(
       await laptop.ok('docker stack rm ship')
     })
 
-    test("the image's volumes and a file of the node work inside a shipped folder, whether they are kept or not", async () => {
+    test("the image's volumes and a file of the node work inside a shipped directory, whether they are kept or not", async () => {
       laptop.write('site/index', 'index\n')
       laptop.write(
         'cached/Dockerfile',
@@ -133,7 +133,7 @@ describe(
       await server.ok('docker stack rm fill')
     })
 
-    test('a missing folder is created, and it and the volumes keep their data across an update', async () => {
+    test('a missing directory is created, and it and the volumes keep their data across an update', async () => {
       laptop.write('image/Dockerfile', 'FROM busybox\nVOLUME /declared')
       const deploy = `deploy: { replicas: 3, placement: { max_replicas_per_node: 1 }, ${quick} }`
       laptop.write(
@@ -155,7 +155,7 @@ describe(
       await laptop.ok('docker stack rm keep')
     })
 
-    test('a writable folder with files is refused from a laptop, and used on a manager', async () => {
+    test('a writable directory with files is refused from a laptop, and used on a manager', async () => {
       const server = new Laptop(hosts.host(2), '/mnt/dev')
       server.manager = hosts.host(2).address
       laptop.manager = server.manager
@@ -180,7 +180,7 @@ describe(
       await server.ok('rm -r src; mkdir src; touch src/.gitkeep')
       await server.ok('docker service update --detach --force dev_a')
       const status = async () => (await server.run('skep status dev')).stdout
-      await eventually('the wait', async () => (await status()).includes('is not the folder'))
+      await eventually('the wait', async () => (await status()).includes('is not the directory'))
       await server.ok('rm -r src; mkdir src; echo cloned >src/main; skep deploy dev')
       assert.deepEqual(await inside('dev_a', 'cat /app/main'), ['cloned'])
       assert.match(await server.ok('skep status dev'), /dev_a.1 has started on files that somebody has put/)
@@ -231,7 +231,7 @@ describe(
       assert.deepEqual(await inside('backup_a', 'tail -n 1 /src/log'), ['live'])
     })
 
-    test('on a manager, a backup reads the live files of a folder outside its project', async () => {
+    test('on a manager, a backup reads the live files of a directory outside its project', async () => {
       const server = new Laptop(hosts.host(1), '/mnt/srv/backup')
       server.write('../app/data/log', 'first day')
       server.write('compose.yaml', appends('../app/data:/src:ro'))

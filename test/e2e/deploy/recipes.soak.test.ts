@@ -25,7 +25,7 @@ suite(
   () => {
     const lab = new BackupLab()
     let pebble: Pebble
-    const run = (line: string, folder = 'shop') => lab.run(`set -e; cd ${folder}; ${line}`)
+    const run = (line: string, directory = 'shop') => lab.run(`set -e; cd ${directory}; ${line}`)
     const block = (part: string) => commandsOf(page, part)[0].text
     const copyFile = (name: string) => lab.laptop.write(`shop/${name}`, fileOf(page, name))
     const visit = (stack: string, flags = '-f') =>

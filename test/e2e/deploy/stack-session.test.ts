@@ -66,8 +66,8 @@ const budgets: Readonly<Record<string, Cost>> = {
 const costMeter = fileURLToPath(new URL('../../lib/clients/cost-meter.js', import.meta.url))
 
 describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-shop-'))
-  const file = join(folder, 'compose.yaml')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-shop-'))
+  const file = join(directory, 'compose.yaml')
   let dockerd: Dockerd
   let skepd: Skepd
   let docker: DockerCli
@@ -83,7 +83,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     docker?.dispose()
     await skepd?.stop()
     await dockerd?.stop()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
 
   const first: Release = { tag: '1', site: 'hello', worker: 'httpd -f' }
@@ -136,9 +136,9 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     assert.equal(images, 'busybox:1\nbusybox:1\n')
   })
 
-  /** Runs a script in a new folder with these files, in which `skep` finds a project with the folder's name. */
+  /** Runs a script in a new directory with these files, in which `skep` finds a project with the directory's name. */
   const runIn = (name: string, files: Readonly<Record<string, string>>, script: string) => {
-    const cwd = join(folder, name)
+    const cwd = join(directory, name)
     mkdirSync(cwd, { recursive: true })
     for (const [path, text] of Object.entries(files)) writeFileSync(join(cwd, path), text)
     const env = { ...process.env, DOCKER_HOST: skepd.host, DOCKER_BUILDKIT: '0' }
@@ -172,7 +172,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
       cron: 'FROM blog-web\nLABEL role=cron',
       'prod.env': 'WORD=sesame',
     }
-    const script = `${downloadScript(folder)}
+    const script = `${downloadScript(directory)}
       skep --env-file prod.env deploy >&2; skep logs web; skep exec web sh -c 'echo $WORD'; skep ps --format json >&2`
     const { stdout, stderr } = await runIn('blog', files, script)
     assert.match(stdout, /^blog_web\.1 \| built\nsesame\n$/m)

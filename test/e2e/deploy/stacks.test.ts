@@ -17,8 +17,8 @@ type Stack = (typeof stacks)[number]
 const examples = findExamples(dirname(fileURLToPath(import.meta.url)))
 
 function findExamples(from: string): string {
-  const folder = join(from, 'examples')
-  return existsSync(folder) ? folder : findExamples(dirname(from))
+  const directory = join(from, 'examples')
+  return existsSync(directory) ? directory : findExamples(dirname(from))
 }
 
 interface Task {
@@ -36,10 +36,10 @@ test('the stacks in examples/ work as their comments say', { skip: needs('cli', 
   await dockerd.importBusybox()
   const skepd = await Skepd.start({ engine: dockerd.host, args: ['--hostname', 'here'] })
   const docker = new DockerCli(skepd.host)
-  const folder = mkdtempSync(join(tmpdir(), 'skep-stacks-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-stacks-'))
   t.after(async () => {
     docker.dispose()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
     await skepd.stop()
   })
   await docker.ok('swarm init --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1:0')
@@ -155,14 +155,14 @@ test('the stacks in examples/ work as their comments say', { skip: needs('cli', 
 
   await t.test('the second release, after a restart of the daemon', async () => {
     await skepd.restart()
-    writeFileSync(join(folder, 'password'), 'changed')
+    writeFileSync(join(directory, 'password'), 'changed')
     // `three-hosts` stays at release 1: two of its tasks wait for other hosts, so an update would never finish.
     const releases: Partial<Record<Stack, string>> = { rollback: 'broken', 'three-hosts': '1' }
     await Promise.all(
       stacks.map((stack) =>
         deploy(stack, {
           RELEASE: releases[stack] ?? '2',
-          PASSWORD_FILE: join(folder, 'password'),
+          PASSWORD_FILE: join(directory, 'password'),
         }),
       ),
     )

@@ -12,16 +12,16 @@ import { findProgram } from '../../lib/needs.js'
 
 test("Compose's flags and verbs on the simulated engine", async (t) => {
   const skepd = await Skepd.start({ engine: 'simulated' })
-  const folder = mkdtempSync(join(tmpdir(), 'skep-up-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-up-'))
   t.after(async () => {
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
     await skepd.stop()
   })
   await skepd.request('POST', '/swarm/init', {
     body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
   })
 
-  const file = join(folder, 'shop.yaml')
+  const file = join(directory, 'shop.yaml')
   const quick = { deploy: { update_config: { monitor: '1ms' } } }
   function write(image: string, more: object = {}): void {
     const services = {
@@ -165,8 +165,8 @@ test("Compose's flags and verbs on the simulated engine", async (t) => {
   await t.test('config prints a file that means the same', async () => {
     const environment = { A: '$$HOME ${B}', C: 'no' }
     write('app:1', { mail: { build: '.', environment, volumes: ['./x:/x'] } })
-    writeFileSync(join(folder, 'b.env'), 'B=b')
-    const text = await ok(`--env-file ${folder}/b.env config`)
+    writeFileSync(join(directory, 'b.env'), 'B=b')
+    const text = await ok(`--env-file ${directory}/b.env config`)
     assert.match(text, /A: \$\$HOME b\n +C: "no"/)
     assert.doesNotMatch(text, /x-origin|x-directory|tool/)
     assert.equal(await ok('--profile tools config --services'), 'web\ndb\nmail\ntool\n')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { after, before, suite, test } from 'node:test'
-import { discoveryFolder, relaySource } from '../../../src/worker/executor/socket-mounts/sources.js'
+import { discoveryDirectory, relaySource } from '../../../src/worker/executor/socket-mounts/sources.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
 import { needs } from '../../lib/needs.js'
@@ -74,7 +74,7 @@ suite('tasks with skep.api=discover, on every engine', { skip }, () => {
   test('a task whose relay is lost is replaced', async () => {
     const host = bed.hosts.host(2)
     const old = await bed.taskOf('proxy', host)
-    rmSync(relaySource(bed.skepd(host).dataRoot, socket, discoveryFolder))
+    rmSync(relaySource(bed.skepd(host).dataRoot, socket, discoveryDirectory))
     await eventually('a new task', async () => (await bed.taskOf('proxy', host)) !== old)
     await becomes(host, '/info', /403 Forbidden/)
   })

@@ -210,11 +210,11 @@ const isForeground = /\bskep (sim|witness) /
 
 const socketPath = '/var/lib/skep/skepd.sock'
 
-/** A sandbox for the pages' commands, with its own `/var/lib`, home folder and simulated engine. */
+/** A sandbox for the pages' commands, with its own `/var/lib`, home directory and simulated engine. */
 class Reader {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'skep-documents-'))
-  readonly #home = join(this.#folder, 'home')
-  readonly #state = join(this.#folder, 'state')
+  readonly #directory = mkdtempSync(join(tmpdir(), 'skep-documents-'))
+  readonly #home = join(this.#directory, 'home')
+  readonly #state = join(this.#directory, 'state')
   /** The process groups of the commands, which may leave processes in the background. */
   readonly #groups: number[] = []
   #skepd: DaemonProcess | undefined
@@ -224,12 +224,12 @@ class Reader {
       spawnSync('sh', ['-c', 'mount -t tmpfs tmpfs /var/lib && ip addr replace 10.201.0.1/24 dev lo']).status,
       0,
     )
-    const bin = join(this.#folder, 'bin')
-    for (const folder of [bin, this.#home]) mkdirSync(folder)
+    const bin = join(this.#directory, 'bin')
+    for (const directory of [bin, this.#home]) mkdirSync(directory)
     symlinkSync(skepdPath, join(bin, 'skepd'))
     symlinkSync(skepPath, join(bin, 'skep'))
     for (const name of ['examples', 'dist', 'packaging', 'scripts', 'test'])
-      symlinkSync(resolve(name), join(this.#folder, name))
+      symlinkSync(resolve(name), join(this.#directory, name))
   }
 
   /** Runs a shell script with the variables that earlier ones exported. Sends Ctrl-C when it prints `readyLine`. */
@@ -237,12 +237,12 @@ class Reader {
     script: string,
     readyLine?: string,
   ): Promise<{ readonly code: number | null; readonly output: string }> {
-    const path = join(this.#folder, 'output')
+    const path = join(this.#directory, 'output')
     // Write the output to a file, because background processes would keep a pipe open.
     const output = openSync(path, 'w')
     const wrapped = `[ -e ${this.#state} ] && . ${this.#state}\n${script}\ncode=$?\nexport -p >${this.#state}\nexit $code`
     const child = spawn('bash', ['-c', wrapped], {
-      cwd: this.#folder,
+      cwd: this.#directory,
       stdio: ['ignore', output, output],
       detached: true,
       env: {
@@ -251,7 +251,7 @@ class Reader {
         // With this variable, Node.js refuses to run test files.
         NODE_TEST_CONTEXT: undefined,
         HOME: this.#home,
-        PATH: `${join(this.#folder, 'bin')}:${process.env['PATH'] ?? ''}`,
+        PATH: `${join(this.#directory, 'bin')}:${process.env['PATH'] ?? ''}`,
       },
     })
     if (child.pid !== undefined) this.#groups.push(child.pid)
@@ -284,8 +284,8 @@ class Reader {
     await this.stop()
     rmSync('/var/lib/skep', { recursive: true, force: true })
     const args = [...flags.split(/\s+/).filter(Boolean), ...machine.split(' '), '--hostname', 'node-1']
-    const inFolder = ['-C', this.#folder, process.execPath, ...nodeArgs]
-    this.#skepd = new DaemonProcess('skepd', 'env', [...inFolder, ...args], process.env)
+    const inDirectory = ['-C', this.#directory, process.execPath, ...nodeArgs]
+    this.#skepd = new DaemonProcess('skepd', 'env', [...inDirectory, ...args], process.env)
     await eventually('skepd to listen', () => this.#skepd?.running !== true || existsSync(socketPath))
     this.#skepd?.assertRunning()
   }
@@ -297,7 +297,7 @@ class Reader {
   }
 
   dispose(): void {
-    rmSync(this.#folder, { recursive: true, force: true })
+    rmSync(this.#directory, { recursive: true, force: true })
   }
 }
 

@@ -14,9 +14,9 @@ const id = /^[0-9a-z]{25}\n$/
  * @param realContainers whether tasks are real processes, whose output and files can be checked.
  */
 export async function session(t: TestContext, docker: DockerCli, realContainers: boolean): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-session-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-session-'))
   const file = (name: string, text: string) => {
-    const path = join(folder, name)
+    const path = join(directory, name)
     writeFileSync(path, text)
     return path
   }
@@ -336,7 +336,7 @@ export async function session(t: TestContext, docker: DockerCli, realContainers:
     assert.match(await docker.fails('swarm leave'), /This node is not part of a swarm/)
   })
 
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 }
 
 async function selfId(docker: DockerCli): Promise<string> {

@@ -64,7 +64,7 @@ describe("skepd in dockerd's place", { skip }, () => {
     await runningTask()
   })
 
-  test('a job that saves the folder of Docker’s swarm finds none, instead of an empty one', () => {
+  test('a job that saves the directory of Docker’s swarm finds none, instead of an empty one', () => {
     assert.equal(existsSync(join(daemon.dataRoot, 'swarm')), false)
   })
 

@@ -12,19 +12,19 @@ const facts = `user=root isInGroup=true sudo=needless hostname=one init=systemd 
   state=active nodeId=n1 isManager=true sshAddress= routeAddress= hasManagerIp= firewall= hasWireGuard=`
 
 /** Stands in for the host. `e2e/docs/tutorial` upgrades real ones. */
-const ssh = (folder: string) => `#!/bin/sh
+const ssh = (directory: string) => `#!/bin/sh
 case "$*" in
   *user=* | *hostname=*) printf '%s\\n' ${facts.replace('\n', '')} ;;
-  *apt-get*) cat >${folder}/installed ;;
+  *apt-get*) cat >${directory}/installed ;;
   *busy*) ;;
-  *) test -e ${folder}/installed && echo "$*" >${folder}/command && echo 'the output of the new skep' ;;
+  *) test -e ${directory}/installed && echo "$*" >${directory}/command && echo 'the output of the new skep' ;;
 esac`
 
 test("after an upgrade, a manager's new skep updates the images", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-upgrade-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  writeFileSync(join(folder, 'ssh'), ssh(folder), { mode: 0o755 })
-  writeFileSync(join(folder, 'skep_2.0.0_amd64.deb'), '')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-upgrade-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  writeFileSync(join(directory, 'ssh'), ssh(directory), { mode: 0o755 })
+  writeFileSync(join(directory, 'skep_2.0.0_amd64.deb'), '')
   const node = {
     ID: 'n1',
     Spec: { Role: 'manager' },
@@ -33,7 +33,7 @@ test("after an upgrade, a manager's new skep updates the images", async (t) => {
     ManagerStatus: { Leader: true, Reachability: 'reachable' },
   }
   const manager = createServer(({ url = '' }, response) => {
-    const release = existsSync(join(folder, 'installed')) ? '2.0.0' : '1.0.0'
+    const release = existsSync(join(directory, 'installed')) ? '2.0.0' : '1.0.0'
     const replies: Readonly<Record<string, unknown>> = {
       '/nodes': replyTo('GET /nodes', [node]),
       '/skep/v1/status': replyTo('GET /skep/v1/status', {
@@ -43,14 +43,14 @@ test("after an upgrade, a manager's new skep updates the images", async (t) => {
     }
     response.end(JSON.stringify(replies[url]))
   })
-  await once(manager.listen(join(folder, 'api.sock')), 'listening')
+  await once(manager.listen(join(directory, 'api.sock')), 'listening')
   t.after(() => manager.close())
   const { code, stdout, stderr } = await skep(
-    { skepd: { host: `unix://${folder}/api.sock` } },
-    ['host', 'upgrade', '--yes', '--package', folder],
-    { PATH: `${folder}:${process.env['PATH']}` },
+    { skepd: { host: `unix://${directory}/api.sock` } },
+    ['host', 'upgrade', '--yes', '--package', directory],
+    { PATH: `${directory}:${process.env['PATH']}` },
   )
   assert.equal(code, 0, stderr)
-  assert.match(readFileSync(join(folder, 'command'), 'utf8'), /skep host upgrade --images --yes/)
+  assert.match(readFileSync(join(directory, 'command'), 'utf8'), /skep host upgrade --images --yes/)
   assert.match(stdout, /the output of the new skep\n$/)
 })

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { proxySpec } from '../../../src/features/https/cli/proxy-service.js'
-import { proxyFolder, proxyNetwork } from '../../../src/model/services/sites.js'
+import { proxyDirectory, proxyNetwork } from '../../../src/model/services/sites.js'
 import type { TaskResponse } from '../../../src/routes/schema/types.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Host } from '../../lib/hosts/host.js'
@@ -118,12 +118,13 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
 
   test('only the nodes with a proxy have the keys', async () => {
     const hasKeys = (one: Host) => {
-      const folder = one.path(join(bed.swarm.skepd(one).dataRoot, 'task-files'))
-      const files = readdirSync(join(folder, '..')).includes('task-files')
-        ? readdirSync(folder, { recursive: true, encoding: 'utf8' })
+      const directory = one.path(join(bed.swarm.skepd(one).dataRoot, 'task-files'))
+      const files = readdirSync(join(directory, '..')).includes('task-files')
+        ? readdirSync(directory, { recursive: true, encoding: 'utf8' })
         : []
       return files.some(
-        (file) => file.endsWith('.yml') && readFileSync(join(folder, file), 'utf8').includes('PRIVATE KEY'),
+        (file) =>
+          file.endsWith('.yml') && readFileSync(join(directory, file), 'utf8').includes('PRIVATE KEY'),
       )
     }
     const names = (hosts: readonly Host[]) => hosts.map(({ name }) => name)
@@ -215,7 +216,7 @@ describe('HTTPS with one label, on three hosts', { skip: needs(...siteNeeds) }, 
       await bed.serves('http://plain.test')
       const { Args = [] } = proxySpec({ image: 'site' }).TaskTemplate?.ContainerSpec ?? {}
       const flags = Args.filter((arg) => !/max|directory/.test(arg)).join(' ')
-      const unfix = `sed 's/ && !Method(.CONNECT.)//' ${proxyFolder}/routes.yml >/dev/shm/new && mv /dev/shm/new /dev/shm/routes.yml`
+      const unfix = `sed 's/ && !Method(.CONNECT.)//' ${proxyDirectory}/routes.yml >/dev/shm/new && mv /dev/shm/new /dev/shm/routes.yml`
       await bed.createProxy(
         {
           Name: 'control',

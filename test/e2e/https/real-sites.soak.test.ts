@@ -21,17 +21,17 @@ const users = [
 ]
 const login = ['-u', 'ann:sesame']
 
-/** Returns a folder with `site-programs.cjs` as `main.cjs`, and with its packages. */
-function programFolder(): string {
+/** Returns a directory with `site-programs.cjs` as `main.cjs`, and with its packages. */
+function programDirectory(): string {
   const packages = ['socket.io@4.8', 'socket.io-client@4.8', '@grpc/grpc-js@1.14']
   const source = readFileSync('test/e2e/https/site-programs.cjs', 'utf8')
   return cachedFile('site-programs', [source, ...packages], (scratch) => {
-    const folder = join(scratch, 'app')
-    execFileSync(...online('npm', 'install', '--ignore-scripts', '--prefix', folder, ...packages), {
+    const directory = join(scratch, 'app')
+    execFileSync(...online('npm', 'install', '--ignore-scripts', '--prefix', directory, ...packages), {
       env: { ...process.env, ...toolCaches() },
     })
-    writeFileSync(join(folder, 'main.cjs'), source)
-    return folder
+    writeFileSync(join(directory, 'main.cjs'), source)
+    return directory
   })
 }
 
@@ -46,7 +46,7 @@ describe('real sites', { skip: needs(...siteNeeds, 'apt', 'packages') }, () => {
   let programs: string
 
   before(async () => {
-    programs = programFolder()
+    programs = programDirectory()
     bed = await SiteBed.create('worker')
     const names = ['shop', 'www.shop', 'office', 'grpc', 'tls', 'chat', 'slow'].map(
       (name) => [`${name}.test`, bed.addresses] as const,

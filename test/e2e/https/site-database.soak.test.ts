@@ -106,7 +106,11 @@ describe('a site and its database', { skip: needs(...siteNeeds, 'apt') }, () => 
     assert.match((await bed.swarm.at(bed.via).run(logs)).stderr, /syntax error at or near "creat"/)
 
     await startEmpty()
-    assert.equal((await deployWith('half', good, '')).code, 2, 'without a password, it only creates a folder')
+    assert.equal(
+      (await deployWith('half', good, '')).code,
+      2,
+      'without a password, it only creates a directory',
+    )
     succeeded(await deployWith('half', good, 'secret'))
 
     await startEmpty()

@@ -22,7 +22,7 @@ export async function startFront(bed: SiteBed): Promise<void> {
   )
   const path = (name: string) => join(bed.via.dir, `nginx.${name}`)
   const upstream = `upstream swarm { ${bed.addresses.map((address) => `server ${address}:443;`).join(' ')} }`
-  const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+  const directories = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (name) => `${name}_temp_path ${path(name)};`,
   )
   writeFileSync(path('pem'), newServerPem(newImportedRoot(), ['edge.test']))
@@ -31,7 +31,7 @@ export async function startFront(bed: SiteBed): Promise<void> {
     `load_module ${tree}/usr/lib/nginx/modules/ngx_stream_module.so;
     daemon off; master_process off; pid ${path('pid')}; events {}
     http {
-      access_log off; ${folders.join(' ')} ${upstream}
+      access_log off; ${directories.join(' ')} ${upstream}
       split_clients $request_id $edge { 50% ${front.cdn}; * ${front.otherEdge}; }
       server { listen ${front.cdn}:80; return 301 https://$host$request_uri; }
       server {

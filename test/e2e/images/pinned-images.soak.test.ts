@@ -17,13 +17,13 @@ const workers = [classic, containerd, podman]
 const login = { ci: 'Password-4711' }
 
 suite('after a failed pull, a worker gets a pinned image from another worker', { skip }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-pinned-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-pinned-'))
   let lab: ImageLab
   let registry: Registry
   let images = 0
 
   before(async () => {
-    const settings = join(folder, 'registries.conf')
+    const settings = join(directory, 'registries.conf')
     writeFileSync(settings, `[[registry]]\nlocation = "${registryHost}"\ninsecure = true\n`)
     const insecure = ['--insecure-registry', registryHost]
     const docker = { ...imageStores.classic, args: insecure }
@@ -48,7 +48,7 @@ suite('after a failed pull, a worker gets a pinned image from another worker', {
   after(async () => {
     await registry?.stop()
     await lab?.stop()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
 
   async function setAvailability(availability: string, ...nodes: number[]): Promise<void> {
@@ -102,7 +102,7 @@ suite('after a failed pull, a worker gets a pinned image from another worker', {
         volumes: [`${volume}:/data`],
         deploy: { replicas: 0 },
       })
-      const file = join(folder, 'moved.yaml')
+      const file = join(directory, 'moved.yaml')
       writeFileSync(
         file,
         JSON.stringify({ services: { old: on('old'), new: on('new') }, volumes: { old: {}, new: {} } }),

@@ -232,7 +232,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     )
     await refuses(`--mount-add ${newMount}`, /container rival writes to path \S+new/)
     await rollBack()
-    // The service has used its own folder before, so there the other writer is only reported.
+    // The service has used its own directory before, so there the other writer is only reported.
     await member.ok('service update --detach --no-resolve-image --env-add A=1 db')
     await eventually('the update', async () => (await node.runsOnce('db')).ID !== ID)
     await eventually('the report', async () =>

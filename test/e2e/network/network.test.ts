@@ -332,11 +332,11 @@ suite(
 
     /** Runs `skep deploy` on a Compose file. */
     const deploy = async (stack: string, text: string, ...flags: readonly string[]) => {
-      const folder = mkdtempSync(join(tmpdir(), 'skep-network-'))
-      const file = join(folder, 'compose.yaml')
+      const directory = mkdtempSync(join(tmpdir(), 'skep-network-'))
+      const file = join(directory, 'compose.yaml')
       writeFileSync(file, text)
       const result = await bed.skep(bed.hosts.host(1), 'deploy', '-c', file, ...flags, stack)
-      rmSync(folder, { recursive: true })
+      rmSync(directory, { recursive: true })
       return result
     }
     const onFirst = 'image: whoami, deploy: { placement: { constraints: [node.hostname==node-1] } }'

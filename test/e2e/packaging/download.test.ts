@@ -17,34 +17,35 @@ import { needs } from '../../lib/needs.js'
 
 // `e2e/deploy/stack-session` deploys with the download.
 test('the download of skep needs only Node.js', { skip: needs('cli') }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-download-'))
-  t.after(() => rmSync(folder, { recursive: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-download-'))
+  t.after(() => rmSync(directory, { recursive: true }))
   // It lies in somebody's project, which `skep host` must not take for Skep's source.
-  writeFileSync(join(folder, 'package.json'), '{ "version": "9.9.9", "type": "module" }')
-  mkdirSync(join(folder, '.git'))
-  publishDownload(folder)
+  writeFileSync(join(directory, 'package.json'), '{ "version": "9.9.9", "type": "module" }')
+  mkdirSync(join(directory, '.git'))
+  publishDownload(directory)
   const cluster = await TestCluster.start(2)
   t.after(() => cluster.stop())
   await cluster.init()
   await cluster.join(2, 'manager')
   const { skepd, clusterAddr } = cluster.node(1)
-  const PATH = `${folder}:${dirname(process.execPath)}:${process.env['PATH']}`
-  const env = { PATH, DOCKER_HOST: skepd.host, DOCKER_CONFIG: folder, TMPDIR: folder }
-  const run = (script: string) => spawnSync('bash', ['-ec', script], { cwd: folder, env, encoding: 'utf8' })
+  const PATH = `${directory}:${dirname(process.execPath)}:${process.env['PATH']}`
+  const env = { PATH, DOCKER_HOST: skepd.host, DOCKER_CONFIG: directory, TMPDIR: directory }
+  const run = (script: string) =>
+    spawnSync('bash', ['-ec', script], { cwd: directory, env, encoding: 'utf8' })
 
   await t.test('and is readable, and knows its version', () => {
-    const program = readFileSync(join(folder, 'skep'), 'utf8')
+    const program = readFileSync(join(directory, 'skep'), 'utf8')
     assert.ok(program.length < 4.5e6)
     assert.match(program, /^ +function locateProject\(invocation\) \{$/m)
     assert.equal(run('skep --version').stdout, 'skep version 1.2.3\n')
-    mkdirSync(join(folder, 'old'))
-    writeFileSync(join(folder, 'old/package.json'), '{ "type": "commonjs" }')
+    mkdirSync(join(directory, 'old'))
+    writeFileSync(join(directory, 'old/package.json'), '{ "type": "commonjs" }')
     assert.equal(run('cp skep old; old/skep --version').stdout, 'skep version 1.2.3\n')
   })
 
   await t.test('as a plugin of docker', () => {
-    mkdirSync(join(folder, 'cli-plugins'))
-    symlinkSync(join(folder, 'skep'), join(folder, 'cli-plugins/docker-skep'))
+    mkdirSync(join(directory, 'cli-plugins'))
+    symlinkSync(join(directory, 'skep'), join(directory, 'cli-plugins/docker-skep'))
     assert.match(run('docker skep status').stdout, /managers 2 of 2/)
   })
 
@@ -57,19 +58,19 @@ test('the download of skep needs only Node.js', { skip: needs('cli') }, async (t
   const lines = {
     'ui --no-browser': /http:\/\/127\.0\.0\.1:\d+/,
     [`sim --nodes 1 --format json ${await joining('worker')}`]: /"event":"joined"/,
-    [`witness --data-root ${folder}/witness --listen-addr 127.0.0.3:${cluster.port} --advertise-addr 127.0.0.3:${cluster.port} ${await joining('manager')}`]:
+    [`witness --data-root ${directory}/witness --listen-addr 127.0.0.3:${cluster.port} --advertise-addr 127.0.0.3:${cluster.port} ${await joining('manager')}`]:
       /the managers see the witness/,
   }
   for (const [line, sign] of Object.entries(lines))
     await t.test(`for skep ${line.split(' ')[0]}`, async (own) => {
-      const program = new DaemonProcess('skep', join(folder, 'skep'), line.split(' '), env)
+      const program = new DaemonProcess('skep', join(directory, 'skep'), line.split(' '), env)
       own.after(() => program.signal('SIGKILL'))
       await eventually(String(sign), () => sign.test(program.log()) || !program.running)
       program.assertRunning()
     })
 
   await t.test("and the guide's lines install it, unless its sum is wrong", async (own) => {
-    const release = createServer(({ url = '' }, response) => response.end(readFileSync(join(folder, url))))
+    const release = createServer(({ url = '' }, response) => response.end(readFileSync(join(directory, url))))
     await once(release.listen(0, '127.0.0.1'), 'listening')
     own.after(() => release.close())
     const RELEASE = `http://127.0.0.1:${(release.address() as AddressInfo).port}`
@@ -81,12 +82,12 @@ test('the download of skep needs only Node.js', { skip: needs('cli') }, async (t
     const install = () => promisify(execFile)('sh', ['-c', script], { env: { ...env, RELEASE } })
     run('sha256sum package.json skep >SHA256SUMS')
     assert.equal((await install()).stdout, 'skep: OK\nskep version 1.2.3\n')
-    writeFileSync(join(folder, 'SHA256SUMS'), `${'0'.repeat(64)}  skep\n`)
+    writeFileSync(join(directory, 'SHA256SUMS'), `${'0'.repeat(64)}  skep\n`)
     await assert.rejects(install(), { stdout: 'skep: FAILED\n' })
   })
 
   await t.test('and the workflow refuses another file', () => {
-    const { status, stdout } = run(`${downloadScript(folder, { SKEP_SHA256: '0'.repeat(64) })}\necho ran`)
+    const { status, stdout } = run(`${downloadScript(directory, { SKEP_SHA256: '0'.repeat(64) })}\necho ran`)
     assert.deepEqual([status, stdout], [1, 'skep: FAILED\n'])
   })
 })

@@ -44,7 +44,7 @@ test('the packaged Node.js must equal a signed release', { skip: needs('gpg') },
   const sign = (key: string) => `gpg --batch --yes -u ${key} --detach-sign v1.2.3/SHASUMS256.txt`
   const forge = `echo evil | tee npm/bin/node >${name}/bin/node; ${pack}`
 
-  /** Publishes a release, runs `change`, and checks the copy in the folder `npm`. */
+  /** Publishes a release, runs `change`, and checks the copy in the directory `npm`. */
   async function check(change: string): Promise<string> {
     sh(`rm -rf npm; mkdir -p v1.2.3 ${name}/bin ${name}/include/node
       echo program >${name}/bin/node; echo header >${name}/include/node/node.h; cp -r ${name} npm

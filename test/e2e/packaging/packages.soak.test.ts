@@ -11,11 +11,11 @@ import { needs } from '../../lib/needs.js'
 import { socketClient } from '../../lib/clients/socket-client.js'
 import { whoamiArchive } from '../../lib/images/whoami.js'
 
-/** Paths that may remain after removal: Skep's data, home folders, and the records of apt, dpkg and systemd. */
+/** Paths that may remain after removal: Skep's data, home directories, and the records of apt, dpkg and systemd. */
 const mayStay = /^\/(var\/lib\/skep|home|var\/(cache|log|lib\/(apt|dpkg|systemd)))\//
 
 suite('the Debian package', { skip: needs('debian') }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-packages-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-packages-'))
   let debian: Debian
   let filesBefore: readonly string[]
 
@@ -30,11 +30,11 @@ suite('the Debian package', { skip: needs('debian') }, () => {
   })
   after(async () => {
     await debian?.stop()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
 
   const build = (version: string) => {
-    const args = ['packaging/build.mjs', '--running-node', '--out', folder, '--version', version, 'deb']
+    const args = ['packaging/build.mjs', '--running-node', '--out', directory, '--version', version, 'deb']
     const path = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim()
     copyFileSync(path, debian.path('home/skep.deb'))
   }

@@ -9,17 +9,17 @@ const longTest = 'e2e/backups/long.soak.test.ts'
 
 /** A temporary repository for a release of version 1.2.3. It has one long test, for backups. */
 export class ReleaseClone {
-  readonly folder = mkdtempSync(join(tmpdir(), 'skep-release-'))
+  readonly directory = mkdtempSync(join(tmpdir(), 'skep-release-'))
   readonly #env = {
     ...process.env,
     GIT_CONFIG_GLOBAL: '/dev/null',
-    PATH: `${this.folder}/build/bin:${process.env['PATH']}`,
+    PATH: `${this.directory}/build/bin:${process.env['PATH']}`,
   }
 
   /** @param paths the parts of the project that it gets. */
   constructor(paths: readonly string[]) {
-    copySource(this.folder, [...paths, ':!*.test.ts'])
-    symlinkSync(resolve('node_modules'), join(this.folder, 'node_modules'))
+    copySource(this.directory, [...paths, ':!*.test.ts'])
+    symlinkSync(resolve('node_modules'), join(this.directory, 'node_modules'))
     this.sh(`git init --quiet; git config user.name Tester; git config user.email tester@example.org
       echo node_modules >>.gitignore; mkdir -p build/bin test/e2e/backups; : >test/${longTest}
       sed -i 's/^  "version": .*/  "version": "1.2.3",/' package.json
@@ -28,13 +28,13 @@ export class ReleaseClone {
   }
 
   sh(script: string): string {
-    const options = { cwd: this.folder, env: this.#env, encoding: 'utf8', stdio: 'pipe' } as const
+    const options = { cwd: this.directory, env: this.#env, encoding: 'utf8', stdio: 'pipe' } as const
     return execFileSync('sh', ['-ec', script], options)
   }
 
   /** Replaces a program with a shell script. */
   standIn(program: string, script: string): void {
-    writeFileSync(join(this.folder, 'build/bin', program), `#!/bin/sh -e\n${script}\n`, { mode: 0o755 })
+    writeFileSync(join(this.directory, 'build/bin', program), `#!/bin/sh -e\n${script}\n`, { mode: 0o755 })
   }
 
   /** Commits all changes, and moves the tag there. */
@@ -45,11 +45,11 @@ export class ReleaseClone {
   /** Records that the long test has just run on HEAD. */
   record(result: Row['result']): void {
     const commit = this.sh('git rev-parse --short=8 HEAD').trim()
-    appendRow({ file: longTest, commit, seed: 7, seconds: 60, result }, join(this.folder, ledgerPath))
+    appendRow({ file: longTest, commit, seed: 7, seconds: 60, result }, join(this.directory, ledgerPath))
   }
 
   release(...args: string[]): { readonly code: number | null; readonly output: string } {
-    const options = { cwd: this.folder, env: this.#env, encoding: 'utf8' } as const
+    const options = { cwd: this.directory, env: this.#env, encoding: 'utf8' } as const
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       ['packaging/release.mjs', ...args],
@@ -59,6 +59,6 @@ export class ReleaseClone {
   }
 
   remove(): void {
-    rmSync(this.folder, { recursive: true })
+    rmSync(this.directory, { recursive: true })
   }
 }

@@ -4,7 +4,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { importBusybox } from '../../lib/images/busybox.js'
-import { cacheFolder } from '../../lib/runner/cache.js'
+import { cacheDirectory } from '../../lib/runner/cache.js'
 import { copyPrograms } from '../../lib/hosts/copy-source.js'
 import { unpackDebian } from '../../lib/images/debian-packages.js'
 import { Debian } from '../../lib/hosts/debian.js'
@@ -17,10 +17,10 @@ const ofOtherRunner = ['skep_1.2.3_arm64.deb', 'skep-1.2.3-1.aarch64.rpm', 'skep
 
 /** Gives the clone the tests' Node.js, and a stand-in for nodejs.org with a release that a new key has signed. */
 function provideNode(clone: ReleaseClone): void {
-  const path = join(clone.folder, 'packaging/node.json')
+  const path = join(clone.directory, 'packaging/node.json')
   const pin = JSON.parse(readFileSync(path, 'utf8')) as { version: string }
   const [cached, name] = [`node-${pin.version}-x64`, `node-v${pin.version}-linux-x64`]
-  const key = clone.sh(`ln -s ${join(cacheFolder(), cached)} build/
+  const key = clone.sh(`ln -s ${join(cacheDirectory(), cached)} build/
     mkdir -m 700 build/site; cd build/site; export GNUPGHOME=$PWD
     ln -s ../${cached} ${name}
     tar -I 'gzip -1' -cf ${name}.tar.gz ${name}/bin/node ${name}/include
@@ -33,7 +33,7 @@ function provideNode(clone: ReleaseClone): void {
   writeFileSync(path, JSON.stringify({ ...pin, releaseKeys: [key] }))
   clone.standIn(
     'curl',
-    `for url; do :; done; [ $1 = --version ] || cp ${clone.folder}/build/site/"\${url##*/}" .`,
+    `for url; do :; done; [ $1 = --version ] || cp ${clone.directory}/build/site/"\${url##*/}" .`,
   )
 }
 
@@ -43,7 +43,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
     clone = new ReleaseClone(['.'])
     provideNode(clone)
     clone.commit()
-    copyPrograms(clone.folder)
+    copyPrograms(clone.directory)
   })
   after(() => clone?.remove())
 
@@ -99,7 +99,7 @@ suite('a release', { skip: needs('debian', 'rpm', 'gpg') }, () => {
         ),
       )
     const filesBefore = await files()
-    upload(join(clone.folder, `build/release/${built[1]}`))
+    upload(join(clone.directory, `build/release/${built[1]}`))
 
     await t.test('which requires only basic programs and C libraries', async () => {
       const required = (await debian.run(`rpm --query --requires --package /root/${built[1]}`))
@@ -128,7 +128,7 @@ docker service create --detach --name web --publish 8080:80 --stop-signal KILL b
         '--version',
         '1.3.0',
         '--out',
-        clone.folder,
+        clone.directory,
         'rpm',
       ]
       upload(execFileSync(process.execPath, args, { encoding: 'utf8' }).trim())

@@ -58,7 +58,7 @@ suite('the release script', () => {
     assert.equal(code, output.startsWith('All ') ? 0 : 1, output)
     return output
   }
-  const change = (folder: string) => `mkdir -p ${folder}; echo "export {}" >${folder}/new.ts`
+  const change = (directory: string) => `mkdir -p ${directory}; echo "export {}" >${directory}/new.ts`
 
   test('refuses a long test that has not run, has failed, or has run on another branch', () => {
     assert.match(checkAfter(':'), /long\.soak\.test\.ts has not run yet$/m)

@@ -13,7 +13,7 @@ const skip = needs('cli', 'engine', 'nftables')
 test('a system service waits for its engine, and its swarm refuses simulated nodes', { skip }, async (t) => {
   const hosts = await Hosts.create([{ engine: 'docker' }])
   const host = hosts.host(1)
-  // For skepd, a system service is a child of process 1 on a host with this folder.
+  // For skepd, a system service is a child of process 1 on a host with this directory.
   host.run('mkdir -p /run/systemd/system')
   const asService = [
     'unshare',

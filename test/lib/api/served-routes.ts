@@ -14,7 +14,7 @@ async function collect(): Promise<ReadonlyMap<string, RouteDefinition | Operatio
     if (config?.definition === undefined) throw new Error(`${url} has no definition: register it with serve`)
     routes.set(`${String(method)} ${url}`, config.definition)
   })
-  uiRoutes(app, { mode: 'full', folder: '' })
+  uiRoutes(app, { mode: 'full', directory: '' })
   await app.ready()
   await app.close()
   return routes

@@ -14,13 +14,13 @@ import { callBytes, callPreface } from '../fakes/calls.js'
 
 /** Joins a node to the swarm, and returns its credentials for an attacker to use. */
 export async function stolenCredentials(target: JoinTarget): Promise<NodeCredentials> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-stolen-'))
+  const root = mkdtempSync(join(tmpdir(), 'skep-stolen-'))
   try {
-    const directory = new SwarmDirectory(realEnv.files, folder)
+    const directory = new SwarmDirectory(realEnv.files, root)
     directory.create()
     return (await joinCluster(realEnv, directory, target, new AbortController().signal)).keys.credentials
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(root, { recursive: true, force: true })
   }
 }
 

@@ -11,7 +11,7 @@ const fcntl = cFunction('int', 'fcntl', 'int, int, int')
 const [F_SETLEASE, F_WRLCK] = [1024, 1]
 
 /**
- * A task swaps a folder for a link to `/proc/self`, after restic has listed it. Plain restic then saves its own
+ * A task swaps a directory for a link to `/proc/self`, after restic has listed it. Plain restic then saves its own
  * environment. Skep's backup must fail instead, and must save the link as a link once it rests. The lab needs a target.
  */
 export async function attackWithLink(lab: BackupLab, node: number): Promise<void> {

@@ -11,7 +11,7 @@ import { dataSealer } from '../../../src/node/replica/data-key-rotation.js'
 import { loadObjects } from '../../../src/store/persistence.js'
 import { eventually } from '../eventually.js'
 import { realEnv } from '../cluster/real-env.js'
-import { removeFolder } from '../hosts/remove-folder.js'
+import { removeDirectory } from '../hosts/remove-directory.js'
 
 /** Copies a manager's files, and reads the key of the ACME account from the copy. */
 export function stealAccountKey(dataRoot: string): Promise<string> {
@@ -31,7 +31,7 @@ export function stealAccountKey(dataRoot: string): Promise<string> {
         'acmeKeyPem' in object ? (object.acmeKeyPem ?? []) : [],
       )[0]
     } finally {
-      removeFolder(copy)
+      removeDirectory(copy)
     }
   })
 }

@@ -11,10 +11,10 @@ export interface CliResult {
   readonly stderr: string
 }
 
-/** The stock `docker` CLI for one daemon, with its own configuration folder. */
+/** The stock `docker` CLI for one daemon, with its own configuration directory. */
 export class DockerCli {
   readonly #host: string
-  /** The CLI's DOCKER_CONFIG folder. */
+  /** The CLI's DOCKER_CONFIG directory. */
   readonly config = mkdtempSync(join(tmpdir(), 'skep-cli-'))
 
   constructor(host: string) {

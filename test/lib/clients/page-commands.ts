@@ -5,7 +5,7 @@ import { withoutSwarmName } from './skep-cli.js'
 /** The paths of the guides and of the reference. */
 export const userPages = (): readonly string[] =>
   ['docs', 'docs/reference']
-    .flatMap((folder) => readdirSync(folder).map((name) => `${folder}/${name}`))
+    .flatMap((directory) => readdirSync(directory).map((name) => `${directory}/${name}`))
     .filter((path) => path.endsWith('.md'))
 
 /** One command of a page, or a whole block of them. */

@@ -35,7 +35,7 @@ export function workflowScript(workflow: string, values: Readonly<Record<string,
   return ['export GITHUB_PATH=$(mktemp)', ...lines].join('\n')
 }
 
-/** Builds the download of `skep` into a folder, as version 1.2.3, and returns the workflow's variables for it. */
+/** Builds the download of `skep` into a directory, as version 1.2.3, and returns the workflow's variables for it. */
 export function publishDownload(out: string) {
   const build = `import { buildCli } from './packaging/formats.mjs'; buildCli(${JSON.stringify({ out, version: '1.2.3' })})`
   execFileSync(process.execPath, ['--input-type=module', '--eval', build])
@@ -44,10 +44,10 @@ export function publishDownload(out: string) {
 }
 
 /** Returns the workflow's steps that download `skep`, as a script that leaves it and this Node.js on the PATH. */
-export function downloadScript(folder: string, changed: { readonly SKEP_SHA256?: string } = {}): string {
+export function downloadScript(directory: string, changed: { readonly SKEP_SHA256?: string } = {}): string {
   const [steps = ''] = fileOf('docs/github-actions.md', '.github/workflows/deploy.yml').split(
     '- name: Import',
   )
-  const script = workflowScript(steps, { ...publishDownload(folder), ...changed })
+  const script = workflowScript(steps, { ...publishDownload(directory), ...changed })
   return `${script}\nPATH=$(cat "$GITHUB_PATH"):${dirname(process.execPath)}:$PATH`
 }

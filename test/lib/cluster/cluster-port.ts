@@ -39,10 +39,10 @@ type PortFeatures = Pick<ManagerContext, 'parts' | 'workerParts'>
 export class PortCluster {
   readonly #env: IoEnv
   readonly #features: PortFeatures
-  readonly #folder = mkdtempSync(join(tmpdir(), 'skep-port-'))
+  readonly #root = mkdtempSync(join(tmpdir(), 'skep-port-'))
   readonly #closing: (() => Promise<void>)[] = []
   #leader: ManagerServer | undefined
-  #folders = 0
+  #directories = 0
 
   private constructor(env: IoEnv, features: PortFeatures) {
     this.#env = env
@@ -131,7 +131,7 @@ export class PortCluster {
 
   async close(): Promise<void> {
     for (const close of this.#closing.reverse()) await close()
-    rmSync(this.#folder, { recursive: true, force: true })
+    rmSync(this.#root, { recursive: true, force: true })
   }
 
   #target(role: 'worker' | 'manager'): JoinTarget {
@@ -145,7 +145,7 @@ export class PortCluster {
   }
 
   #directory(): SwarmDirectory {
-    const directory = new SwarmDirectory(this.#env.files, join(this.#folder, String(++this.#folders)))
+    const directory = new SwarmDirectory(this.#env.files, join(this.#root, String(++this.#directories)))
     directory.create()
     return directory
   }

@@ -20,7 +20,7 @@ export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
   readonly port?: number
   /** `--engine` of each node. Default: the engine of its site, or a simulated one. */
   readonly engines?: readonly (string | undefined)[]
-  /** `--data-root` of each node. Default: that of its site, or a temporary folder. */
+  /** `--data-root` of each node. Default: that of its site, or a temporary directory. */
   readonly dataRoots?: readonly (string | undefined)[]
   /** Whether the daemons auto-detect their addresses, as they do for most users. */
   readonly detectAddresses?: boolean

@@ -42,7 +42,7 @@ export class FaultyNode {
   static async start(dockerd: Dockerd, options: SkepdOptions = {}): Promise<FaultyNode> {
     const proxy = await EngineProxy.start(dockerd.socketPath)
     // Run skepd in its own network namespace, because the engine behind the proxy is not in this one. Give it its own
-    // plugin folder, because several nodes would race for one socket.
+    // plugin directory, because several nodes would race for one socket.
     const plugins = '/run/docker/plugins'
     const script = `ip link set lo up; mkdir -p ${plugins}; mount -t tmpfs tmpfs ${plugins}; exec "$@"`
     const enter = ['--net', '--mount', '--propagation', 'slave', 'sh', '-ec', script, 'sh']

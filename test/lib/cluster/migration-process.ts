@@ -1,5 +1,5 @@
-// Serves the two sockets of the migration service, without a host behind them: `node migration-process.js FOLDER`.
-// Reads FOLDER/credentials.json, listens on FOLDER/migration.sock, and prints its TCP port.
+// Serves the two sockets of the migration service, without a host behind them: `node migration-process.js DIRECTORY`.
+// Reads DIRECTORY/credentials.json, listens on DIRECTORY/migration.sock, and prints its TCP port.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parsePrivateKey } from '../../../src/ca/index.js'
@@ -7,14 +7,14 @@ import { serveControlSocket } from '../../../src/migrate/control-socket.js'
 import { migrationServer } from '../../../src/migrate/port.js'
 import { realEnv } from './real-env.js'
 
-const folder = process.argv[2] ?? ''
-const texts = JSON.parse(readFileSync(join(folder, 'credentials.json'), 'utf8')) as Record<
+const directory = process.argv[2] ?? ''
+const texts = JSON.parse(readFileSync(join(directory, 'credentials.json'), 'utf8')) as Record<
   'key' | 'certificatePem' | 'rootPem',
   string
 >
 const refuse = () => Promise.reject(new Error('there is no host'))
 
-await serveControlSocket(join(folder, 'migration.sock'), {
+await serveControlSocket(join(directory, 'migration.sock'), {
   status: () => Promise.resolve({ isLocked: false }),
   unlock: refuse,
   coordinator: { check: refuse, start: refuse },

@@ -1,17 +1,17 @@
 // The data that the first release of each cluster version wrote. `e2e/cluster/freeze` records it.
 import { readdirSync } from 'node:fs'
 
-const folder = 'test/unit/schema'
+const directory = 'test/unit/schema'
 
 /**
- * The path of an archive with `swarm.json`, `schema.txt`, `swarm.backup`, and the data root of each node in a folder
+ * The path of an archive with `swarm.json`, `schema.txt`, `swarm.backup`, and the data root of each node in a directory
  * with its name. Its keys and secrets belong to a swarm that existed only in a test.
  */
-export const recordingOf = (clusterVersion: number): string => `${folder}/version-${clusterVersion}.tar.gz`
+export const recordingOf = (clusterVersion: number): string => `${directory}/version-${clusterVersion}.tar.gz`
 
 /** The cluster versions that have a recording, and therefore must not change. */
 export const frozenVersions = (): readonly number[] =>
-  readdirSync(folder).flatMap((name) => /^version-(\d+)\.tar\.gz$/.exec(name)?.slice(1).map(Number) ?? [])
+  readdirSync(directory).flatMap((name) => /^version-(\d+)\.tar\.gz$/.exec(name)?.slice(1).map(Number) ?? [])
 
 /** The content of `swarm.json`. */
 export interface RecordedSwarm {

@@ -8,7 +8,7 @@ import { documented } from '../api/documented-responses.js'
 import { eventually } from '../eventually.js'
 import { request, type Reply, type RequestOptions } from '../clients/http-client.js'
 import { skepdPath, skepPath } from './programs.js'
-import { removeFolder } from '../hosts/remove-folder.js'
+import { removeDirectory } from '../hosts/remove-directory.js'
 
 export interface SkepdOptions {
   /** Path of another build of skepd. */
@@ -17,14 +17,14 @@ export interface SkepdOptions {
   readonly engine?: string
   /** More flags, such as `--host tcp://127.0.0.1:0`. */
   readonly args?: readonly string[]
-  /** Uses this data root, and keeps it on stop. Default: a fresh one below a temporary folder. */
+  /** Uses this data root, and keeps it on stop. Default: a fresh one below a temporary directory. */
   readonly dataRoot?: string
   readonly env?: NodeJS.ProcessEnv
   /** Wraps the command line, e.g. `(...c) => dockerd.inNetwork(...c)` to run in dockerd's network. */
   readonly wrap?: (command: string, ...args: string[]) => [command: string, args: string[]]
 }
 
-/** A real skepd process on a unix socket below a temporary folder. */
+/** A real skepd process on a unix socket below a temporary directory. */
 export class Skepd {
   readonly dir: string
   readonly dataRoot: string
@@ -51,7 +51,7 @@ export class Skepd {
       return skepd
     } catch (error) {
       await skepd.#end('SIGKILL')
-      removeFolder(skepd.dir)
+      removeDirectory(skepd.dir)
       throw error
     }
   }
@@ -129,7 +129,7 @@ export class Skepd {
     } finally {
       this.#process.signal('SIGKILL')
       await this.#process.exit()
-      removeFolder(this.dir)
+      removeDirectory(this.dir)
     }
   }
 

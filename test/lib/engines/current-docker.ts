@@ -11,12 +11,12 @@ import { online } from '../runner/sandbox.js'
  * @throws if the packages cannot be fetched.
  */
 export function currentDockerUsr(): string {
-  const folder = unpackDebian('docker', {
+  const directory = unpackDebian('docker', {
     suite: 'sid',
     packages: ['docker.io', 'iptables', 'procps'],
     alone: ['golang-github-docker-docker-dev'],
   })
-  return join(folder, 'usr')
+  return join(directory, 'usr')
 }
 
 /** Returns the path of the current Docker's API description. */
@@ -29,17 +29,17 @@ let backend: 'iptables' | 'nftables' | undefined
 
 export const dockerUsesNftables = (): boolean => backend === 'nftables'
 
-/** Returns a folder with `sbin/dockerd` and `sbin/docker-proxy` of Docker 29.6. The first call compiles them. */
+/** Returns a directory with `sbin/dockerd` and `sbin/docker-proxy` of Docker 29.6. The first call compiles them. */
 function docker29(): string {
   const programs = ['dockerd', 'docker-proxy'].map(
     (name) => `github.com/moby/moby/v2/cmd/${name}@v2.0.0-beta.18`,
   )
   return cachedFile('docker-29', programs, (scratch) => {
-    const folder = join(scratch, 'usr')
-    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOBIN: join(folder, 'sbin') }
+    const directory = join(scratch, 'usr')
+    const env = { ...process.env, ...toolCaches(), CGO_ENABLED: '0', GOBIN: join(directory, 'sbin') }
     const tags = 'no_libnftables,exclude_graphdriver_btrfs'
     execFileSync(...online('go', 'install', '-tags', tags, ...programs), { env, stdio: 'pipe' })
-    return folder
+    return directory
   })
 }
 

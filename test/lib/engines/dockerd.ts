@@ -11,7 +11,7 @@ import { eventually } from '../eventually.js'
 import { request, type Reply, type RequestOptions } from '../clients/http-client.js'
 import { findProgram } from '../needs.js'
 import { localNetwork } from '../runner/own-network.js'
-import { unmountBelow } from '../hosts/remove-folder.js'
+import { unmountBelow } from '../hosts/remove-directory.js'
 import { fillDisk } from '../hosts/small-disk.js'
 
 export interface DockerdOptions {
@@ -184,8 +184,8 @@ export class Dockerd {
 }
 
 /**
- * Kills an engine and its descendants, and unmounts everything below its folder. An engine that shares this process's
- * namespaces would otherwise leave both behind.
+ * Kills an engine and its descendants, and unmounts everything below its directory. An engine that shares this
+ * process's namespaces would otherwise leave both behind.
  */
 export async function endTree(engine: DaemonProcess, dir: string): Promise<void> {
   if (engine.running) for (const pid of descendantsOf(engine.pid)) endProcess(pid, 'SIGKILL')

@@ -32,7 +32,8 @@ export function engineCommand(kind: EngineKind, dir: string, args: readonly stri
       'events-backend': 'file',
       runtime: 'runc',
     }
-    for (const folder of ['root', 'networks', 'volumes']) mkdirSync(join(dir, folder), { recursive: true })
+    for (const directory of ['root', 'networks', 'volumes'])
+      mkdirSync(join(dir, directory), { recursive: true })
     const program = findProgram('podman') ?? 'podman'
     return {
       // After a kill for memory, conmon creates the file `oom` in its working directory.

@@ -93,13 +93,13 @@ export class Podman {
   }
 }
 
-/** Removes the cgroups of all containers in a Podman storage folder. Podman chooses their names. */
+/** Removes the cgroups of all containers in a Podman storage directory. Podman chooses their names. */
 export async function removePodmanCgroups(storage: string): Promise<void> {
   const containers = join(storage, 'overlay-containers')
-  const folders = existsSync(containers) ? readdirSync(containers, { withFileTypes: true }) : []
-  for (const folder of folders.filter((entry) => entry.isDirectory())) {
+  const directories = existsSync(containers) ? readdirSync(containers, { withFileTypes: true }) : []
+  for (const directory of directories.filter((entry) => entry.isDirectory())) {
     for (const name of ['libpod', 'libpod-conmon']) {
-      await removeCgroups(`/libpod_parent/${name}-${folder.name}`)
+      await removeCgroups(`/libpod_parent/${name}-${directory.name}`)
     }
   }
 }

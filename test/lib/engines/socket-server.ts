@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** An HTTP server on a unix socket in a temporary folder. It can listen again after `close`. */
+/** An HTTP server on a unix socket in a temporary directory. It can listen again after `close`. */
 export class SocketServer {
   readonly server = createServer()
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-engine-'))
@@ -20,7 +20,7 @@ export class SocketServer {
     await new Promise((resolve) => this.server.close(resolve))
   }
 
-  /** Closes the server, and removes its folder. */
+  /** Closes the server, and removes its directory. */
   async stop(): Promise<void> {
     await this.close()
     rmSync(this.#dir, { recursive: true, force: true })

@@ -30,13 +30,13 @@ export function buildOfVersion(clusterVersion: number): string {
  */
 export function patchedBuild(pattern: RegExp, patch: (text: string) => string): string {
   // Put the copy beside the original, so that it finds the same packages.
-  const folder = mkdtempSync(`${dirname(skepdPath)}-`)
-  process.once('exit', () => rmSync(folder, { recursive: true }))
-  cpSync(dirname(skepdPath), folder, { recursive: true, filter: (path) => !path.endsWith('.map') })
-  const files = readdirSync(folder)
-    .map((name) => join(folder, name))
+  const directory = mkdtempSync(`${dirname(skepdPath)}-`)
+  process.once('exit', () => rmSync(directory, { recursive: true }))
+  cpSync(dirname(skepdPath), directory, { recursive: true, filter: (path) => !path.endsWith('.map') })
+  const files = readdirSync(directory)
+    .map((name) => join(directory, name))
     .filter((path) => path.endsWith('.js') && pattern.test(readFileSync(path, 'utf8')))
   assert.notDeepEqual(files, [], `nothing in the bundle matches ${pattern}`)
   for (const path of files) writeFileSync(path, patch(readFileSync(path, 'utf8')))
-  return join(folder, 'skepd.js')
+  return join(directory, 'skepd.js')
 }

@@ -55,10 +55,10 @@ export class Gauge {
 
 /**
  * Installs a gauge in every Node.js program that this process starts from now on.
- * @returns a function that finds the gauge of a process, and a folder for the test's files.
+ * @returns a function that finds the gauge of a process, and a directory for the test's files.
  */
 export async function installGauges(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-fuzz-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-fuzz-'))
   const gauges = new Map<number, Gauge>()
   const greet = async (socket: Socket) => {
     const reader = createInterface(socket.unref()).on('error', () => reader.close())
@@ -66,17 +66,17 @@ export async function installGauges(t: TestContext) {
     const pid = Number((await lines.next()).value)
     gauges.set(pid, new Gauge(pid, socket, lines))
   }
-  const path = join(folder, 'gauge.sock')
+  const path = join(directory, 'gauge.sock')
   const server = createServer((socket) => void greet(socket)).listen(path)
   t.after(() => {
     server.close()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   await once(server, 'listening')
   process.env['SKEP_TEST_GAUGE'] = path
   process.env['NODE_OPTIONS'] = `--expose-gc --import=${new URL('./gauge-preload.js', import.meta.url).href}`
   return {
-    folder,
+    directory,
     gaugeOf: (pid: number) => eventually(`the gauge of process ${pid}`, () => gauges.get(pid)),
   }
 }

@@ -16,8 +16,8 @@ findutils tar gzip perl-base procps kmod busybox-static iproute2 nftables iptabl
 libstdc++6 libatomic1 docker.io docker-cli nfs-kernel-server`
 
 /**
- * Writes the Node.js of the packages and the native modules, all for arm64, into the folder $1. It downloads into $2.
- * Optimizing SQLite would take longer than the tests.
+ * Writes the Node.js of the packages and the native modules, all for arm64, into the directory $1. It downloads into
+ * $2. Optimizing SQLite would take longer than the tests.
  */
 const addNode = `
 mkdir -p "$1/node_modules/@koromix/koffi-linux-arm64" "$1/node_modules/better-sqlite3/build/Release"
@@ -35,7 +35,7 @@ tar -xzf "$(npm pack --silent "@koromix/koffi-linux-arm64@$koffi")" -C koffi-lin
 `
 
 /**
- * Makes `kernel`, `initrd` and `disk` from the unpacked packages in $1, and deletes that folder.
+ * Makes `kernel`, `initrd` and `disk` from the unpacked packages in $1, and deletes that directory.
  * Their install scripts would need the emulator, so this does the little of them that tests need.
  */
 const makeDisk = `
@@ -70,7 +70,7 @@ chmod +x boot/init
 rm -r root boot
 `
 
-/** Prepares the guest. The native modules for arm64 cover those in the project's folder. */
+/** Prepares the guest. The native modules for arm64 cover those in the project's directory. */
 const setUp = `
 mount -t proc proc /proc; mount -t sysfs sysfs /sys; mount -t cgroup2 cgroup /sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs /run; mount -t devtmpfs dev /dev; mkdir /dev/shm /dev/pts /shared /project
@@ -80,41 +80,41 @@ mount -t 9p -o ro,trans=virtio,msize=512000,cache=loose project /shared
 mount -t overlay -o lowerdir=/arm64:/shared overlay /project
 ip link set lo up`
 
-/** Returns the folder with the machine's files. The first call downloads Debian and compiles SQLite. */
+/** Returns the directory with the machine's files. The first call downloads Debian and compiles SQLite. */
 function machineFiles(): string {
   const lock = readFileSync('package-lock.json', 'utf8')
   const inputs = [packages, addNode, makeDisk, readFileSync('packaging/node.json', 'utf8')]
   const natives = lock.match(/node_modules\/(koffi|better-sqlite3)": \{\s+"version": "[^"]+/g) ?? []
   return cachedFile('arm64-machine', [...inputs, ...natives], (scratch) => {
-    const folder = join(scratch, 'machine')
+    const directory = join(scratch, 'machine')
     // All downloads go into `scratch`, because two tests may build the machine at once.
     const root = unpackDebian(join(basename(scratch), 'debian'), {
       suite: 'trixie',
       architecture: 'arm64',
       packages: packages.trim().split(/\s+/),
     })
-    execFileSync(...online('sh', '-euc', addNode, 'sh', join(folder, 'arm64'), scratch), { stdio: 'pipe' })
-    execFileSync('sh', ['-euc', makeDisk, 'sh', root], { cwd: folder, stdio: 'pipe' })
-    return folder
+    execFileSync(...online('sh', '-euc', addNode, 'sh', join(directory, 'arm64'), scratch), { stdio: 'pipe' })
+    execFileSync('sh', ['-euc', makeDisk, 'sh', root], { cwd: directory, stdio: 'pipe' })
+    return directory
   })
 }
 
 /**
- * Debian 13 for arm64 with its own kernel, in QEMU, without a network. It reads the current folder, and its changes
+ * Debian 13 for arm64 with its own kernel, in QEMU, without a network. It reads the current directory, and its changes
  * vanish when it stops. Needs `arm64`.
  */
 class Arm64Machine {
   readonly #qemu: DaemonProcess
 
-  private constructor(folder: string) {
+  private constructor(directory: string) {
     // With `-icount`, the guest's clock follows its instructions, so that it seems slow but never overloaded.
     const machine = '-M virt -cpu cortex-a72 -smp 1 -m 4G -accel tcg,tb-size=1024 -icount shift=0'
     const devices = '-nic none -display none -monitor none -serial stdio -no-reboot'
     const options = {
-      kernel: join(folder, 'kernel'),
-      initrd: join(folder, 'initrd'),
+      kernel: join(directory, 'kernel'),
+      initrd: join(directory, 'initrd'),
       append: 'console=ttyAMA0 quiet panic=-1 mitigations=off norandmaps',
-      drive: `file=${join(folder, 'disk')},format=raw,if=virtio,snapshot=on`,
+      drive: `file=${join(directory, 'disk')},format=raw,if=virtio,snapshot=on`,
       virtfs: 'local,mount_tag=project,path=.,security_model=none,readonly=on,multidevs=remap',
     }
     const line = [
@@ -139,7 +139,7 @@ class Arm64Machine {
   }
 
   /**
-   * Runs one line of shell as root, and returns its output. The current folder of this process is `/project`.
+   * Runs one line of shell as root, and returns its output. The current directory of this process is `/project`.
    * @throws with the output if the line fails.
    */
   async run(line: string): Promise<string> {

@@ -28,10 +28,10 @@ export async function removeCgroups(parent: string): Promise<void> {
   for (const tree of [join(root, parent), ...trees].filter((path) => existsSync(path))) {
     // A cgroup is busy until the kernel has cleaned up the namespace's last process.
     await eventually(`the cgroup ${tree} to be free`, () => {
-      const folders = readdirSync(tree, { recursive: true, withFileTypes: true })
+      const directories = readdirSync(tree, { recursive: true, withFileTypes: true })
         .filter((entry) => entry.isDirectory())
         .map((entry) => join(entry.parentPath, entry.name))
-      for (const folder of folders.sort().reverse()) rmdirSync(folder)
+      for (const directory of directories.sort().reverse()) rmdirSync(directory)
       rmdirSync(tree)
       return true
     })
@@ -55,12 +55,12 @@ export function limitCgroup(cgroup: string, bytes: number): void {
 /** Moves a machine's processes below `cgroup`, for `limitCpu` and `cpuMsOfCgroup`. Their children follow them. */
 export async function gatherInCgroup(machine: Pick<Machine, 'exec'>, cgroup: string): Promise<void> {
   for (const controller of ['cpu', 'cpuacct']) {
-    const folder = join('/sys/fs/cgroup', isVersion2() ? '' : controller, cgroup, 'daemons')
-    mkdirSync(folder, { recursive: true })
+    const directory = join('/sys/fs/cgroup', isVersion2() ? '' : controller, cgroup, 'daemons')
+    mkdirSync(directory, { recursive: true })
     // A process may have ended since the listing.
     const script =
       'cd /proc; for pid in [0-9]*; do echo $pid >"$0/cgroup.procs" || test ! -e $pid || exit; done'
-    await machine.exec('sh', '-c', script, folder)
+    await machine.exec('sh', '-c', script, directory)
   }
 }
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { skepPath } from '../cluster/programs.js'
 
 /**
- * Copies the project's files, with their uncommitted changes, into the folder `target`.
+ * Copies the project's files, with their uncommitted changes, into the directory `target`.
  * @param paths by default, all.
  */
 export function copySource(target: string, paths: readonly string[] = []): void {

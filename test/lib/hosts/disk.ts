@@ -3,15 +3,15 @@ import { promisify } from 'node:util'
 
 /**
  * The extent of a loss. With `content`, the journal survives, so files that were not flushed keep their names and
- * lose their bytes. With `everything`, all changes of folders since the last flush are lost too.
+ * lose their bytes. With `everything`, all changes of directories since the last flush are lost too.
  */
 export type Loss = 'content' | 'everything'
 
-/** Returns a shell command that stops the ext4 file system at `folder`, as a power loss would. */
-export function stopDiskCommand(folder: string, loss: Loss = 'content'): string {
+/** Returns a shell command that stops the ext4 file system at `directory`, as a power loss would. */
+export function stopDiskCommand(directory: string, loss: Loss = 'content'): string {
   const [shutdown, flags] = ['0x8004587D', { content: 1, everything: 2 }[loss]]
   const script = `open F, "<", shift or die; ioctl F, ${shutdown}, $flags = pack "L", ${flags} or die $!`
-  return `perl -e '${script}' ${folder}`
+  return `perl -e '${script}' ${directory}`
 }
 
 /**
@@ -21,18 +21,18 @@ export function stopDiskCommand(folder: string, loss: Loss = 'content'): string 
 export const detachImageCommand = (image: string): string =>
   `cp ${image} ${image}.new && rm ${image} && mv ${image}.new ${image}`
 
-/** A file system of its own on an empty folder, which can lose its power. Needs root. */
+/** A file system of its own on an empty directory, which can lose its power. Needs root. */
 export class Disk {
-  readonly folder: string
+  readonly directory: string
   readonly #image: string
   readonly #mount: string
 
   /** @param mountOptions more options of ext4. */
-  constructor(folder: string, mountOptions: readonly string[] = []) {
-    this.folder = folder
-    this.#image = `${folder}.disk`
+  constructor(directory: string, mountOptions: readonly string[] = []) {
+    this.directory = directory
+    this.#image = `${directory}.disk`
     // The machine keeps its power, so a flush need not reach its own disk.
-    this.#mount = `mount -o ${['loop', 'nobarrier', 'noinit_itable', ...mountOptions].join()} ${this.#image} ${folder}`
+    this.#mount = `mount -o ${['loop', 'nobarrier', 'noinit_itable', ...mountOptions].join()} ${this.#image} ${directory}`
   }
 
   /** The image is sparse, so its size costs nothing. */
@@ -42,22 +42,22 @@ export class Disk {
   }
 
   flush(): Promise<void> {
-    return shell(`sync -f ${this.folder}`)
+    return shell(`sync -f ${this.directory}`)
   }
 
   /** From now on, no write reaches the disk. */
   stop(loss?: Loss): Promise<void> {
-    return shell(stopDiskCommand(this.folder, loss))
+    return shell(stopDiskCommand(this.directory, loss))
   }
 
   /** Mounts what has reached the disk before `stop`. */
   restart(): Promise<void> {
-    return shell(`umount --lazy ${this.folder} && ${detachImageCommand(this.#image)} && ${this.#mount}`)
+    return shell(`umount --lazy ${this.directory} && ${detachImageCommand(this.#image)} && ${this.#mount}`)
   }
 
-  /** Leaves the empty folder. Safe to call twice. */
+  /** Leaves the empty directory. Safe to call twice. */
   remove(): Promise<void> {
-    return shell(`[ ! -e ${this.#image} ] || { rm ${this.#image} && umount --lazy ${this.folder}; }`)
+    return shell(`[ ! -e ${this.#image} ] || { rm ${this.#image} && umount --lazy ${this.directory}; }`)
   }
 }
 

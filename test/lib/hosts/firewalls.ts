@@ -7,7 +7,7 @@ const install = `
 root=/dev/shm/firewalls/root
 mkdir -p $root $root.upper $root.work
 mount -t overlay -o lowerdir=$1,upperdir=$root.upper,workdir=$root.work overlay $root
-for folder in proc sys dev run; do mkdir -p $root/$folder; mount --bind /$folder $root/$folder; done
+for directory in proc sys dev run; do mkdir -p $root/$directory; mount --bind /$directory $root/$directory; done
 mkdir -p $root/tmp $root/var/log /run/dbus
 ln -s /run $root/var/run
 cp /etc/passwd /etc/group $root/etc

@@ -43,7 +43,7 @@ export class Host implements Site {
   readonly name: string
   readonly address: string
   readonly address6: string
-  /** A folder that survives a reboot of the host. */
+  /** A directory that survives a reboot of the host. */
   readonly dir = mkdtempSync(join(tmpdir(), 'skep-host-'))
   readonly socketPath = join(this.dir, 'engine.sock')
   /** A docker CLI that is connected directly to the host's engine. */

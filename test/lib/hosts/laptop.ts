@@ -19,29 +19,29 @@ export async function managersOn(hosts: readonly Site[]): Promise<TestCluster> {
   return cluster
 }
 
-/** A project folder that only one machine has, and a shell there with `skep` and `docker`. */
+/** A project directory that only one machine has, and a shell there with `skep` and `docker`. */
 export class Laptop {
-  readonly folder: string
+  readonly directory: string
   /** The address of the manager in DOCKER_HOST. */
   manager = '10.201.0.1'
   readonly #machine: Pick<Machine, 'path' | 'wrap'>
 
-  /** @param folder the project folder. The default is below `/run`, which is private to each machine. */
-  constructor(machine: Pick<Machine, 'path' | 'wrap'>, folder = '/run/project') {
-    this.folder = folder
+  /** @param directory the project directory. The default is below `/run`, which is private to each machine. */
+  constructor(machine: Pick<Machine, 'path' | 'wrap'>, directory = '/run/project') {
+    this.directory = directory
     this.#machine = machine
-    mkdirSync(machine.path(this.folder), { recursive: true })
+    mkdirSync(machine.path(this.directory), { recursive: true })
   }
 
   write(name: string, content: string, mode = 0o644): void {
-    const path = this.#machine.path(join(this.folder, name))
+    const path = this.#machine.path(join(this.directory, name))
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(path, content, { mode })
   }
 
-  /** Runs a shell command in the project folder, and returns its result even if it fails. */
+  /** Runs a shell command in the project directory, and returns its result even if it fails. */
   async run(line: string): Promise<CliResult> {
-    const script = `skep() { '${process.execPath}' '${skepPath}' "$@"; }; cd ${this.folder} && ${line}`
+    const script = `skep() { '${process.execPath}' '${skepPath}' "$@"; }; cd ${this.directory} && ${line}`
     const env = {
       PATH: process.env['PATH'],
       DOCKER_HOST: `tcp://${this.manager}:2375`,

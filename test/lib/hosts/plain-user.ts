@@ -8,7 +8,7 @@ import { eventually } from '../eventually.js'
 import { findProgram } from '../needs.js'
 import { skepdPath } from '../cluster/programs.js'
 
-/** The project, Node.js and npm may be in folders that only root can enter, so the user gets mounts of them. */
+/** The project, Node.js and npm may be in directories that only root can enter, so the user gets mounts of them. */
 const setUp = `
 mkdir project bin npm home cache
 touch bin/node
@@ -23,14 +23,14 @@ chown "$5" . home cache`
 /** A user without privileges in a built clone. Use it only after `enterOwnNetwork`, whose end removes the mounts. */
 export class PlainUser {
   readonly id = 4711
-  readonly #folder = mkdtempSync('/run/user-')
-  /** Also the user's temporary folder. */
-  readonly home = `${this.#folder}/home`
+  readonly #directory = mkdtempSync('/run/user-')
+  /** Also the user's temporary directory. */
+  readonly home = `${this.#directory}/home`
 
   constructor(t: TestContext) {
     const npm = dirname(dirname(realpathSync(findProgram('npm') ?? 'npm')))
     const args = [process.cwd(), dirname(skepdPath), process.execPath, npm, String(this.id)]
-    execFileSync('sh', ['-ec', setUp, 'sh', ...args], { cwd: this.#folder })
+    execFileSync('sh', ['-ec', setUp, 'sh', ...args], { cwd: this.#directory })
     t.after(async () => {
       for (const pid of this.processes()) endProcess(pid, 'SIGKILL')
       await eventually("the user's processes to end", () => this.processes().length === 0)
@@ -39,16 +39,16 @@ export class PlainUser {
 
   /** Starts a shell script in a process group of its own, as a terminal does. */
   start(script: string): DaemonProcess {
-    const folder = this.#folder
+    const directory = this.#directory
     const user = [`--reuid=${this.id}`, `--regid=${this.id}`, '--clear-groups']
-    const shell = ['setsid', 'env', '-C', `${folder}/project`, 'bash', '--norc', '-c', script]
+    const shell = ['setsid', 'env', '-C', `${directory}/project`, 'bash', '--norc', '-c', script]
     const variables = {
-      PATH: `${folder}/bin:/usr/local/bin:/usr/bin:/bin`,
+      PATH: `${directory}/bin:/usr/local/bin:/usr/bin:/bin`,
       HOME: this.home,
       TMPDIR: this.home,
-      XDG_CACHE_HOME: `${folder}/cache`,
-      NODE_COMPILE_CACHE: `${folder}/cache/node`,
-      npm_config_cache: `${folder}/cache/npm`,
+      XDG_CACHE_HOME: `${directory}/cache`,
+      NODE_COMPILE_CACHE: `${directory}/cache/node`,
+      npm_config_cache: `${directory}/cache/npm`,
       npm_config_update_notifier: 'false',
     }
     return new DaemonProcess(script, 'setpriv', [...user, ...shell], variables, 'pipe')
@@ -56,7 +56,7 @@ export class PlainUser {
 
   /** Runs a command with the variables that earlier ones have exported. Checks its exit code, and returns its output. */
   async run(command: string, code = 0): Promise<string> {
-    const exports = `${this.#folder}/exports`
+    const exports = `${this.#directory}/exports`
     const shell = this.start(
       `touch ${exports}; . ${exports}; trap 'export -p >${exports}' EXIT; exec 2>&1; ${command}`,
     )

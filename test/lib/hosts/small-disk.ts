@@ -3,9 +3,11 @@ import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync, wri
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** Takes all that is left of the bytes or inodes of the disk that holds `folder`. Returns a function that frees them. */
-export function fillDisk(folder: string, resource: 'bytes' | 'inodes' = 'bytes'): () => void {
-  const filler = join(folder, 'filler')
+/**
+ * Takes all that is left of the bytes or inodes of the disk that holds `directory`. Returns a function that frees them.
+ */
+export function fillDisk(directory: string, resource: 'bytes' | 'inodes' = 'bytes'): () => void {
+  const filler = join(directory, 'filler')
   const untilFull = (step: () => unknown) => {
     try {
       for (;;) step()

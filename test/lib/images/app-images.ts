@@ -15,7 +15,7 @@ const sources = join(process.cwd(), 'test/lib/images/app-images')
 interface Recipe {
   /** Follows the application's official image, so that usual stack files work, and usual mistakes fail. */
   readonly config: ImageConfig
-  /** Adds the files. `scratch` is an empty folder. */
+  /** Adds the files. `scratch` is an empty directory. */
   readonly fill: (root: ImageRoot, scratch: string) => void
 }
 
@@ -200,12 +200,12 @@ function addPrograms(root: ImageRoot, tree: string, paths: readonly string[]): v
   }
 }
 
-/** Adds a user, and empty folders that it owns. */
-function addUser(root: ImageRoot, name: string, folders: readonly string[]): void {
+/** Adds a user, and empty directories that it owns. */
+function addUser(root: ImageRoot, name: string, directories: readonly string[]): void {
   appendFileSync(join(root.path, 'etc/passwd'), `${name}:x:999:999::/tmp:/bin/sh\n`)
   appendFileSync(join(root.path, 'etc/group'), `${name}:x:999:\n`)
-  for (const folder of folders) {
-    mkdirSync(join(root.path, folder), { recursive: true })
-    chownSync(join(root.path, folder), 999, 999)
+  for (const directory of directories) {
+    mkdirSync(join(root.path, directory), { recursive: true })
+    chownSync(join(root.path, directory), 999, 999)
   }
 }

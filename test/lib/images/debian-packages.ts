@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { cacheFolder } from '../runner/cache.js'
+import { cacheDirectory } from '../runner/cache.js'
 import { online } from '../runner/sandbox.js'
 
 /**
- * Unpacks the packages into $1, which appears only when it is complete. apt uses private folders, so it ignores the
+ * Unpacks the packages into $1, which appears only when it is complete. apt uses private directories, so it ignores the
  * machine's installed packages, but it still uses the machine's proxies and mirror.
  */
 const script = `
@@ -49,21 +49,21 @@ export interface DebianPackages {
 }
 
 /**
- * Unpacks packages into `<name>-<suite>` in `cacheFolder`, unless a test has done so before.
- * @returns that folder, which all test processes share and keep.
+ * Unpacks packages into `<name>-<suite>` in `cacheDirectory`, unless a test has done so before.
+ * @returns that directory, which all test processes share and keep.
  * @throws when the packages cannot be fetched.
  */
 export function unpackDebian(
   name: string,
   { suite, packages, alone = [], architecture = '' }: DebianPackages,
 ): string {
-  const folder = join(cacheFolder(), `${name}-${suite}`)
-  if (existsSync(folder)) return folder
-  const args = [folder, suite, packages.join(' '), alone.join(' '), architecture]
-  const done = spawnSync(...online('flock', `${folder}.lock`, 'sh', '-euc', script, 'sh', ...args), {
+  const directory = join(cacheDirectory(), `${name}-${suite}`)
+  if (existsSync(directory)) return directory
+  const args = [directory, suite, packages.join(' '), alone.join(' '), architecture]
+  const done = spawnSync(...online('flock', `${directory}.lock`, 'sh', '-euc', script, 'sh', ...args), {
     encoding: 'utf8',
     env: { ...process.env, LC_ALL: 'C' },
   })
   if (done.status !== 0) throw new Error(`cannot fetch ${name} of Debian ${suite}: ${done.stderr.trim()}`)
-  return folder
+  return directory
 }

@@ -37,8 +37,8 @@ export class ImageRoot {
   /** Begins with the static busybox, and a link in `/bin` for each of its applets. */
   constructor() {
     this.path = mkdtempSync(join(tmpdir(), 'skep-image-'))
-    for (const folder of ['bin', 'etc', 'root', 'proc', 'sys', 'dev', 'var', 'run', 'tmp']) {
-      mkdirSync(join(this.path, folder))
+    for (const directory of ['bin', 'etc', 'root', 'proc', 'sys', 'dev', 'var', 'run', 'tmp']) {
+      mkdirSync(join(this.path, directory))
     }
     chmodSync(this.path, 0o755)
     chmodSync(join(this.path, 'tmp'), 0o1777)
@@ -64,8 +64,8 @@ export class ImageRoot {
    */
   addFrom(tree: string, path: string): void {
     this.#copy(join(tree, path), path)
-    const folders = ['lib', 'usr/lib'].map((folder) => join(tree, folder, `${machine()}-linux-gnu`))
-    for (const library of librariesOf(join(tree, path), folders))
+    const directories = ['lib', 'usr/lib'].map((directory) => join(tree, directory, `${machine()}-linux-gnu`))
+    for (const library of librariesOf(join(tree, path), directories))
       this.#copy(library, library.replace(tree, ''))
   }
 
@@ -74,7 +74,7 @@ export class ImageRoot {
     copyFileSync(realpathSync(path), join(this.path, target))
   }
 
-  /** Returns the file system as a tar archive, and deletes its folder. */
+  /** Returns the file system as a tar archive, and deletes its directory. */
   pack(): Buffer {
     try {
       const args = ['-C', this.path, '--numeric-owner', '-cf', '-', '.']
@@ -87,10 +87,10 @@ export class ImageRoot {
   }
 
   /**
-   * Like `pack`, but writes an archive for `docker load` into `folder`, and returns its path. Unlike `docker import`,
-   * that can set a stop signal on Docker 20.10, and gives the image the same ID on all engines.
+   * Like `pack`, but writes an archive for `docker load` into `directory`, and returns its path. Unlike `docker
+   * import`, that can set a stop signal on Docker 20.10, and gives the image the same ID on all engines.
    */
-  save(tag: string, config: ImageConfig, folder: string): string {
+  save(tag: string, config: ImageConfig, directory: string): string {
     const layer = this.pack()
     const files = {
       'layer.tar': layer,
@@ -104,9 +104,9 @@ export class ImageRoot {
       }),
       'manifest.json': JSON.stringify([{ Config: 'config.json', RepoTags: [tag], Layers: ['layer.tar'] }]),
     }
-    for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content)
-    const path = join(folder, 'image.tar')
-    output('tar', '-C', folder, '-cf', path, ...Object.keys(files))
+    for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), content)
+    const path = join(directory, 'image.tar')
+    output('tar', '-C', directory, '-cf', path, ...Object.keys(files))
     return path
   }
 }
@@ -130,9 +130,9 @@ export function cachedRoot(
   return readFileSync(path)
 }
 
-/** The paths of the libraries that a file loads; none if it is not a program. `folders` are searched first. */
-function librariesOf(path: string, folders: readonly string[] = []): string[] {
-  const env = { ...process.env, LD_LIBRARY_PATH: folders.join(':') }
+/** The paths of the libraries that a file loads; none if it is not a program. `directories` are searched first. */
+function librariesOf(path: string, directories: readonly string[] = []): string[] {
+  const env = { ...process.env, LD_LIBRARY_PATH: directories.join(':') }
   const { stdout } = spawnSync('ldd', [path], { encoding: 'utf8', env })
   return [...stdout.matchAll(/(\/\S+)\s+\(0x/g)].map(([, library = '']) => library)
 }

@@ -26,10 +26,10 @@ export async function importNodeImages(
     root.add(process.execPath, '/usr/bin/node')
     // Shebang lines need `/usr/bin/env`.
     symlinkSync('/bin/env', join(root.path, 'usr/bin/env'))
-    for (const folder of ['usr/local/bin', 'usr/lib/node_modules']) {
-      mkdirSync(join(root.path, folder), { recursive: true })
+    for (const directory of ['usr/local/bin', 'usr/lib/node_modules']) {
+      mkdirSync(join(root.path, directory), { recursive: true })
     }
-    importFolder(dockerd, root.path, tags.runtime)
+    importDirectory(dockerd, root.path, tags.runtime)
     const npm = dirname(dirname(realpathSync(program('npm'))))
     cpSync(npm, join(root.path, 'usr/lib/node_modules/npm'), { recursive: true })
     symlinkSync('/usr/lib/node_modules/npm/bin/npm-cli.js', join(root.path, 'usr/bin/npm'))
@@ -39,13 +39,13 @@ export async function importNodeImages(
       verbatimSymlinks: true,
       filter: (source) => !notForBuilds.test(relative(packages, source)),
     })
-    importFolder(dockerd, root.path, tags.build)
+    importDirectory(dockerd, root.path, tags.build)
   } finally {
     rmSync(root.path, { recursive: true, force: true })
   }
 }
 
-function importFolder(dockerd: Dockerd, root: string, tag: string): void {
+function importDirectory(dockerd: Dockerd, root: string, tag: string): void {
   const archive = `${root}.tar`
   output('tar', '-C', root, '--owner=0', '--group=0', '-cf', archive, '.')
   try {

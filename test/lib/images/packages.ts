@@ -7,7 +7,7 @@ import { online } from '../runner/sandbox.js'
 
 /**
  * Unpacks packages of the machine's distribution, and the dependencies that the machine lacks. Needs `apt`.
- * @returns the folder in `scratch` that stands for `/`.
+ * @returns the directory in `scratch` that stands for `/`.
  */
 export function unpackDebs(packages: readonly string[], scratch: string): string {
   const [archives, root] = [join(scratch, 'archives'), join(scratch, 'root')]
@@ -37,8 +37,8 @@ export function condaProgram(name: string, version: string, program = name): str
 /** Installs conda-forge packages into `prefix`. Needs `conda`. @param args flags, and packages such as `gitea=1.25`. */
 export function installConda(prefix: string, scratch: string, ...args: readonly string[]): void {
   const flags = ['--quiet', '--yes', '--override-channels', '--channel', 'conda-forge']
-  const folders = ['--root-prefix', scratch, '--prefix', prefix]
-  execFileSync(...online('micromamba', 'create', ...flags, ...folders, ...args))
+  const directories = ['--root-prefix', scratch, '--prefix', prefix]
+  execFileSync(...online('micromamba', 'create', ...flags, ...directories, ...args))
 }
 
 /**

@@ -12,10 +12,10 @@ export function pythonImage(): string {
   return cachedFile('python.tar', packages, (scratch) => {
     const [root, tree] = [new ImageRoot(), unpackDebs(packages, scratch)]
     root.addFrom(tree, '/usr/bin/python3.11')
-    for (const folder of ['/usr/lib/python3.11', '/usr/lib/python3']) {
-      cpSync(join(tree, folder), join(root.path, folder), { recursive: true })
-      for (const file of readdirSync(join(tree, folder), { recursive: true, encoding: 'utf8' }))
-        if (file.endsWith('.so')) root.addFrom(tree, join(folder, file))
+    for (const directory of ['/usr/lib/python3.11', '/usr/lib/python3']) {
+      cpSync(join(tree, directory), join(root.path, directory), { recursive: true })
+      for (const file of readdirSync(join(tree, directory), { recursive: true, encoding: 'utf8' }))
+        if (file.endsWith('.so')) root.addFrom(tree, join(directory, file))
     }
     return root.save('python:latest', { Entrypoint: ['/usr/bin/python3.11'] }, scratch)
   })

@@ -12,7 +12,7 @@ import type { HostOptions } from '../hosts/host.js'
 import { Hosts } from '../hosts/hosts.js'
 import { Laptop, laptopFlags } from '../hosts/laptop.js'
 import { assertShows, commandsOf } from '../clients/page-commands.js'
-import { removeFolder } from '../hosts/remove-folder.js'
+import { removeDirectory } from '../hosts/remove-directory.js'
 
 /** Like `fillTree`, without two things that a restore changes: hard links of symbolic links, and stored zeros. */
 export async function fillData(root: string, randomMb: number): Promise<void> {
@@ -20,7 +20,7 @@ export async function fillData(root: string, randomMb: number): Promise<void> {
   execFileSync('sh', ['-ec', 'rm dangling-too; fallocate --dig-holes zeros'], { cwd: root })
 }
 
-/** Skep's marker belongs to one folder, and is not part of a backup. */
+/** Skep's marker belongs to one directory, and is not part of a backup. */
 export const describeData = (root: string): Promise<string> => describeTree(root, 'trusted.*')
 
 /** A shell command that accepts the lost writes of all failovers, as `skep status` advises. */
@@ -29,8 +29,8 @@ export const acknowledgeFailovers = `eval "$(skep status | sed -n '/^! .* has fa
 /** Hosts with restic's image, a bucket, and a laptop with the bucket's credentials. The last two outlive the hosts. */
 export class BackupLab {
   readonly bucket = new Bucket()
-  /** The laptop's working folder. */
-  readonly folder = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
+  /** The laptop's working directory. */
+  readonly directory = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
   #parts: { hosts: Hosts; cluster?: TestCluster } | undefined
 
   get hosts(): Hosts {
@@ -42,7 +42,7 @@ export class BackupLab {
   }
 
   get laptop(): Laptop {
-    return new Laptop(this.hosts.outside, this.folder)
+    return new Laptop(this.hosts.outside, this.directory)
   }
 
   /** Starts new hosts with their daemons, which are in no swarm yet. */
@@ -65,7 +65,7 @@ export class BackupLab {
   async stop(): Promise<void> {
     await this.destroy()
     await this.bucket.remove()
-    removeFolder(this.folder)
+    removeDirectory(this.directory)
   }
 
   /** Runs a shell command on the laptop. @returns all its output. */

@@ -45,13 +45,15 @@ export class ImageLab {
       const dataRoots = []
       for (const host of hosts.all) {
         const { diskMb, inodes = 0, engine } = options[host.number - 1] ?? {}
-        const folder = engineFolder(host, engine)
+        const directory = engineDirectory(host, engine)
         if (diskMb !== undefined) {
           // A disk this small would get blocks of 1 KiB. When those run out, SQLite dies of SIGBUS in its shared memory.
-          await shell(`mkdir ${folder} && mkfs.ext4 -q -m0 -b 4096 -N ${inodes} ${host.dir}/disk ${diskMb}M`)
-          await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, folder)
+          await shell(
+            `mkdir ${directory} && mkfs.ext4 -q -m0 -b 4096 -N ${inodes} ${host.dir}/disk ${diskMb}M`,
+          )
+          await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, directory)
         }
-        dataRoots.push(diskMb === undefined ? undefined : join(folder, 'skep'))
+        dataRoots.push(diskMb === undefined ? undefined : join(directory, 'skep'))
       }
       await hosts.startEngines()
       // A power loss must not damage the images that the engines have just imported.
@@ -82,13 +84,13 @@ export class ImageLab {
     { large = 'echo', flags = '' } = {},
   ): Promise<void> {
     const host = this.hosts.host(node)
-    const folder = join(host.dir, 'context')
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'version'), version)
+    const directory = join(host.dir, 'context')
+    mkdirSync(directory, { recursive: true })
+    writeFileSync(join(directory, 'version'), version)
     const steps = [`RUN ${large} > /large && md5sum /large > /sum`, 'COPY version /', 'CMD ["sleep", "9999"]']
-    writeFileSync(join(folder, 'Dockerfile'), ['FROM busybox', ...steps, ''].join('\n'))
+    writeFileSync(join(directory, 'Dockerfile'), ['FROM busybox', ...steps, ''].join('\n'))
     const docker = `DOCKER_BUILDKIT=0 docker -H unix://${host.socketPath}`
-    await shell(`${docker} build -q --network host ${flags} -t ${tag} ${folder}`)
+    await shell(`${docker} build -q --network host ${flags} -t ${tag} ${directory}`)
   }
 
   /** Waits until the node runs one task of the service, with this version and an intact large file. */
@@ -106,9 +108,9 @@ export class ImageLab {
     return tags.map((tag) => tag.replace(/^(docker.io\/library|localhost)\//, '')).sort()
   }
 
-  /** Returns the names in a folder below the node's `swarm/images`. */
-  async stored(node: number, folder: 'blobs' | 'held' | 'unflushed'): Promise<readonly string[]> {
-    const path = join(this.cluster.node(node).skepd.dataRoot, 'swarm/images', folder)
+  /** Returns the names in a directory below the node's `swarm/images`. */
+  async stored(node: number, directory: 'blobs' | 'held' | 'unflushed'): Promise<readonly string[]> {
+    const path = join(this.cluster.node(node).skepd.dataRoot, 'swarm/images', directory)
     const names = await this.hosts.host(node).exec('sh', '-c', `[ ! -d ${path} ] || ls -A ${path}`)
     return names.split('\n').filter((name) => name !== '')
   }
@@ -128,7 +130,7 @@ export class ImageLab {
 
   /** Returns a shell command for the host that stops its disk. */
   stopDiskCommand(node: number): string {
-    return stopDiskCommand(this.#diskFolder(node))
+    return stopDiskCommand(this.#diskDirectory(node))
   }
 
   /**
@@ -137,10 +139,14 @@ export class ImageLab {
    */
   async losePower(node: number, beforeSkepd?: () => Promise<void>): Promise<void> {
     const host = this.hosts.host(node)
-    await host.exec('sh', '-c', `! ls ${this.#diskFolder(node)} >/dev/null || ${this.stopDiskCommand(node)}`)
+    await host.exec(
+      'sh',
+      '-c',
+      `! ls ${this.#diskDirectory(node)} >/dev/null || ${this.stopDiskCommand(node)}`,
+    )
     await host.reboot()
     await shell(detachImageCommand(`${host.dir}/disk`))
-    await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, this.#diskFolder(node))
+    await host.exec('mount', '-o', 'loop', `${host.dir}/disk`, this.#diskDirectory(node))
     await host.startEngine()
     await beforeSkepd?.()
     await this.cluster.node(node).skepd.restart('SIGKILL')
@@ -151,12 +157,12 @@ export class ImageLab {
     await this.hosts.stop()
   }
 
-  #diskFolder(node: number): string {
-    return engineFolder(this.hosts.host(node), this.#options[node - 1]?.engine)
+  #diskDirectory(node: number): string {
+    return engineDirectory(this.hosts.host(node), this.#options[node - 1]?.engine)
   }
 }
 
-const engineFolder = ({ dir }: Host, engine: HostOptions['engine']) =>
+const engineDirectory = ({ dir }: Host, engine: HostOptions['engine']) =>
   join(dir, engine === 'podman' ? 'root' : 'data')
 
 async function shell(line: string): Promise<string> {

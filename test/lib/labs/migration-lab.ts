@@ -103,13 +103,13 @@ export class MigrationLab {
 
   /** Installs the Debian package on these hosts, and waits until each takes orders. */
   async install(hosts = this.hosts): Promise<void> {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-package-'))
+    const directory = mkdtempSync(join(tmpdir(), 'skep-package-'))
     try {
-      const args = ['packaging/build.mjs', '--running-node', '--out', folder, 'deb']
+      const args = ['packaging/build.mjs', '--running-node', '--out', directory, 'deb']
       const path = execFileSync(...online(process.execPath, ...args), { encoding: 'utf8' }).trim()
       for (const host of hosts) copyFileSync(path, host.path('root/skep.deb'))
     } finally {
-      rmSync(folder, { recursive: true })
+      rmSync(directory, { recursive: true })
     }
     await Promise.all(hosts.map((host) => host.run('dpkg --install /root/skep.deb; rm /root/skep.deb')))
     await Promise.all(hosts.map(untilListening))

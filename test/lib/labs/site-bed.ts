@@ -80,7 +80,7 @@ export class SiteBed {
     return this.swarm.hosts.host(number)
   }
 
-  /** Returns a new folder that no host can see. The stack gets the folder's name. */
+  /** Returns a new directory that no host can see. The stack gets the directory's name. */
   project(name: string, files: Readonly<Record<string, string>> = {}): Project {
     const laptop = new Laptop(this.swarm.hosts.outside, join('/run', name))
     for (const [path, content] of Object.entries(files)) laptop.write(path, content)
@@ -293,7 +293,7 @@ export class SiteBed {
   }
 }
 
-/** A shell in a project's folder, whose `docker` and `skep` talk to the manager. */
+/** A shell in a project's directory, whose `docker` and `skep` talk to the manager. */
 class Project {
   readonly #laptop: Laptop
   readonly #dockerHost: string

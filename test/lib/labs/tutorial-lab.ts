@@ -17,7 +17,7 @@ import type { Machine } from '../hosts/machine.js'
 import { needs } from '../needs.js'
 import { commandsIn, type PageCommand } from '../clients/page-commands.js'
 import { Pebble } from '../servers/pebble.js'
-import { removeFolder } from '../hosts/remove-folder.js'
+import { removeDirectory } from '../hosts/remove-directory.js'
 import { Switch } from '../hosts/switch.js'
 
 export const skip = needs('cli', 'debian', 'ssh', 'apt', 'conda', 'go', 'dnsmasq')
@@ -82,7 +82,7 @@ interface RunOptions {
  */
 export class TutorialLab {
   readonly hosts: Debian[] = []
-  /** The laptop's home folder. */
+  /** The laptop's home directory. */
   readonly home = mkdtempSync(join(tmpdir(), 'skep-laptop-'))
   readonly source = join(this.home, 'skep')
   readonly pebble = new Pebble(90 * 24 * 3600)
@@ -145,7 +145,9 @@ export class TutorialLab {
     return this.commands.find(({ text }) => text.startsWith(start))?.text ?? assert.fail(start)
   }
 
-  /** Gives the laptop's package another version, in the home folder. @param change a script that changes its files. */
+  /**
+   * Gives the laptop's package another version, in the home directory. @param change a script that changes its files.
+   */
   repack(version: string, change = ':'): Promise<string> {
     return this.run(`rm -rf ~/next && dpkg-deb -R build/packages/skep_*.deb ~/next && cd ~/next && ${change} &&
       sed -i 's/^Version: .*/Version: ${version}/' DEBIAN/control &&
@@ -252,6 +254,6 @@ printf '[Service]\\nEnvironment=NODE_EXTRA_CA_CERTS=/etc/pebble.pem\\n' >/etc/sy
     await this.laptop.stop()
     await this.bucket.remove()
     this.pebble.remove()
-    removeFolder(this.home)
+    removeDirectory(this.home)
   }
 }

@@ -29,12 +29,12 @@ export const service = aService('web', ['10.0.2.2', 'fd00:2::2'])
 export class DataPathLab {
   readonly hosts: CallProcess<DataPathCalls>[]
   readonly #machines: Hosts
-  readonly #folder: string
+  readonly #directory: string
   readonly #traffic: TrafficClient[] = []
 
-  private constructor(machines: Hosts, folder: string) {
+  private constructor(machines: Hosts, directory: string) {
     this.#machines = machines
-    this.#folder = folder
+    this.#directory = directory
     this.hosts = machines.all.map(({ number }) => this.#start(number))
   }
 
@@ -152,13 +152,13 @@ export class DataPathLab {
   async stop(): Promise<void> {
     await Promise.all([...this.#traffic, ...this.hosts].map((process) => process.kill()))
     await this.#machines.stop()
-    rmSync(this.#folder, { recursive: true })
+    rmSync(this.#directory, { recursive: true })
   }
 
   #start(host: number): CallProcess<DataPathCalls> {
-    const folder = join(this.#folder, String(host))
-    mkdirSync(folder, { recursive: true })
-    return new CallProcess(this.#machines.host(host).wrap, module('dataplane-process'), folder)
+    const directory = join(this.#directory, String(host))
+    mkdirSync(directory, { recursive: true })
+    return new CallProcess(this.#machines.host(host).wrap, module('dataplane-process'), directory)
   }
 }
 

@@ -9,7 +9,7 @@ import type { DataPathNetwork, NetworkTables } from '../../../src/model/networks
 import { openDataPath } from '../../../src/worker/dataplane/node-network.js'
 import { serveCalls } from '../hosts/call-process.js'
 
-/** The data path of one host, for `CallProcess`. Its only argument is the folder of its state. */
+/** The data path of one host, for `CallProcess`. Its only argument is the directory of its state. */
 
 const system = systemEnv(silentLog)
 /** Timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */

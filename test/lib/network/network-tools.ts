@@ -1,7 +1,7 @@
 import { unpackDebian } from '../images/debian-packages.js'
 
 /**
- * The folder with `nft`, `ip`, `iptables` and `conntrack` of a Debian suite.
+ * The directory with `nft`, `ip`, `iptables` and `conntrack` of a Debian suite.
  * @throws when the packages cannot be fetched.
  */
 export function networkTools(suite: string): string {
@@ -9,8 +9,8 @@ export function networkTools(suite: string): string {
 }
 
 /**
- * A shell script for a `Machine`. It replaces each network tool with a wrapper that runs the version in the folder $1,
- * with that suite's own loader and libraries.
+ * A shell script for a `Machine`. It replaces each network tool with a wrapper that runs the version in the directory
+ * $1, with that suite's own loader and libraries.
  */
 export const mountNetworkTools = `
 triplet=$(uname -m)-linux-gnu

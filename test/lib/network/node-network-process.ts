@@ -5,7 +5,9 @@ import { systemEnv } from '../../../src/env/system.js'
 import type { DataPathNetwork, NetworkTables } from '../../../src/model/networks/data-path.js'
 import { serveCalls } from '../hosts/call-process.js'
 
-/** The network of one host as its daemon runs it, for `CallProcess`. Its only argument is the folder of its state. */
+/**
+ * The network of one host as its daemon runs it, for `CallProcess`. Its only argument is the directory of its state.
+ */
 
 const opened = NodeNetwork.open(systemEnv(silentLog), process.argv[2] ?? '')
 

@@ -4,7 +4,7 @@ import { isUnitOrSimulation, type TestFile } from './tiers.js'
 
 /** The test files of one process. */
 export interface Batch {
-  /** Their folder, or the path of a file that needs its own process. */
+  /** Their directory, or the path of a file that needs its own process. */
   readonly name: string
   readonly paths: readonly string[]
 }
@@ -14,7 +14,7 @@ const changesProcess = /\bprocess\.(?!cpuUsage|execPath)\w|\bglobalThis\b|'node:
 /** A thread loads all code again, so these files would only make their batch longer. */
 const playsInThreads = /\/(seed-workers|survive|past-faults)\.js/
 
-/** Groups the files by their first two folders, such as `unit/manager`, in the order of each group's first file. */
+/** Groups the files by their first two directories, such as `unit/manager`, in the order of each group's first file. */
 export function inBatches(files: readonly TestFile[]): readonly Batch[] {
   const batches = new Map<string, string[]>()
   for (const file of files) {

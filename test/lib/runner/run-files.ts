@@ -14,7 +14,7 @@ export type Verdict = 'passed' | 'failed' | 'skipped' | 'known fault'
 export type JudgedEvent = TestEvent & { readonly verdict?: Verdict }
 
 export interface RunOptions {
-  /** The folder of the compiled files. */
+  /** The directory of the compiled files. */
   readonly root: string
   readonly concurrency: number
   /** If a file takes longer, its batch is ended, and fails. */
@@ -32,13 +32,13 @@ export async function* runFiles(
   batches: readonly Batch[],
   { root, concurrency, limitMs, name, observer }: RunOptions,
 ): AsyncGenerator<JudgedEvent> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-batches-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-batches-'))
   const runs = batches.map((batch) => ({ batch, events: new PassThrough({ objectMode: true }) }))
   const waiting = runs.values()
   const work = async () => {
     for (const { batch, events } of waiting) {
       // `run` takes no arguments for a file on Node.js 20, so each batch gets a main module.
-      const file = join(folder, `${batch.name.replaceAll('/', '.')}.mjs`)
+      const file = join(directory, `${batch.name.replaceAll('/', '.')}.mjs`)
       writeFileSync(file, mainModule(batch, root))
       // The option `timeout` would limit each file on Node.js 20, but each test on Node.js 24.
       const limit = new AbortController()
@@ -63,7 +63,7 @@ export async function* runFiles(
   const workers = Promise.all(Array.from({ length: concurrency }, work))
   for (const { events } of runs) yield* events
   await workers
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
 }
 
 function mainModule({ paths }: Batch, root: string): string {

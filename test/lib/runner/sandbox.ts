@@ -11,8 +11,9 @@ const machineNetwork = '/tmp/machine-network'
 const isolate = '--pdeathsig KILL unshare --mount --propagation private --ipc --uts --pid --fork --kill-child'
 
 /**
- * Engines and package managers write to `/etc`, `/opt`, `/var` and the home folder, so these get an overlay in memory.
- * `/tmp` is the folder $1, because engines need a disk. It is shared, so that an engine with its own mounts sees the
+ * Engines and package managers write to `/etc`, `/opt`, `/var` and the home directory, so these get an overlay in
+ * memory.
+ * `/tmp` is the directory $1, because engines need a disk. It is shared, so that an engine with its own mounts sees the
  * tmpfs in skepd's data root. The lines of $3 name paths that stay the machine's own.
  * $4, if any, replaces the SQLite addon. The shell remains process 1 and reaps orphans.
  */
@@ -23,11 +24,11 @@ mkdir /dev/shm/machine
 mount --rbind / /dev/shm/machine
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir /run/lock
-for folder in /etc /opt /var "$2"; do
-  [ -d "$folder" ] && [ "$folder" != / ] || continue
+for directory in /etc /opt /var "$2"; do
+  [ -d "$directory" ] && [ "$directory" != / ] || continue
   layer=$(mktemp -d /run/overlay-XXXXXX)
   mkdir "$layer/upper" "$layer/work"
-  mount -t overlay -o "lowerdir=/dev/shm/machine$folder,upperdir=$layer/upper,workdir=$layer/work" overlay "$folder"
+  mount -t overlay -o "lowerdir=/dev/shm/machine$directory,upperdir=$layer/upper,workdir=$layer/work" overlay "$directory"
 done
 mount --bind "/dev/shm/machine$1" /tmp
 echo "$3" | while read -r path; do
@@ -63,14 +64,14 @@ export function sandboxObstacle(): string | undefined {
 export interface ApartOptions {
   /** Whether the process gets its own network, mounts and processes. The other options need that. */
   readonly namespaces: boolean
-  /** Folders that it shares with the machine, besides the current one. */
+  /** Directories that it shares with the machine, besides the current one. */
   readonly keep: readonly string[]
-  /** Another Node.js, and the SQLite addon for it. Both must be in a shared folder. */
+  /** Another Node.js, and the SQLite addon for it. Both must be in a shared directory. */
   readonly runtime?: { readonly node: string; readonly addon: string }
 }
 
 /**
- * Runs Node.js with a temporary folder of its own, and then deletes that folder.
+ * Runs Node.js with a temporary directory of its own, and then deletes that directory.
  * @returns the exit code.
  */
 export async function runApart(args: readonly string[], options: ApartOptions): Promise<number> {
@@ -79,7 +80,7 @@ export async function runApart(args: readonly string[], options: ApartOptions): 
     ? spawnInNamespaces(args, scratch, options)
     : spawn(process.execPath, args, {
         stdio: 'inherit',
-        env: environment(scratch, 'folder'),
+        env: environment(scratch, 'directory'),
       })
   // `unshare` ignores other signals. Its death ends all processes in the namespaces.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
@@ -92,15 +93,15 @@ export async function runApart(args: readonly string[], options: ApartOptions): 
   }
 }
 
-function environment(temporaryFolder: string, kind: 'folder' | 'namespaces'): NodeJS.ProcessEnv {
+function environment(temporaryDirectory: string, kind: 'directory' | 'namespaces'): NodeJS.ProcessEnv {
   // Node.js parses these certificates at each start, which takes longer than the rest of the start.
   const { NODE_EXTRA_CA_CERTS: certificates, ...others } = process.env
   return {
     ...others,
     SKEP_TEST_EXTRA_CA_CERTS: certificates,
-    TMPDIR: temporaryFolder,
+    TMPDIR: temporaryDirectory,
     // This saves a fifth of each start of `skep` and skepd. Node.js 20 ignores it.
-    NODE_COMPILE_CACHE: join(temporaryFolder, 'compile-cache'),
+    NODE_COMPILE_CACHE: join(temporaryDirectory, 'compile-cache'),
     [marker]: kind,
   }
 }

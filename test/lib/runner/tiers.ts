@@ -12,14 +12,14 @@ export interface TestFile {
   readonly text: string
 }
 
-/** Reads all test files of the project in the current folder. */
+/** Reads all test files of the project in the current directory. */
 export function readTestFiles(): readonly TestFile[] {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.ts'))
     .map((path) => ({ path, text: readFileSync(join('test', path), 'utf8') }))
 }
 
-/** The folders and files of `npm test`, which should take at most three minutes on two cores. */
+/** The directories and files of `npm test`, which should take at most three minutes on two cores. */
 export const quickPaths = ['types.', 'unit/', 'sim/', 'e2e/cluster/workers.']
 
 /** These take ten seconds or more, so they belong to the system tier. */

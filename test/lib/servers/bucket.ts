@@ -12,7 +12,7 @@ import { ImageRoot } from '../images/image.js'
 import type { Machine } from '../hosts/machine.js'
 import { findProgram } from '../needs.js'
 import { condaProgram } from '../images/packages.js'
-import { removeFolder } from '../hosts/remove-folder.js'
+import { removeDirectory } from '../hosts/remove-directory.js'
 import { shippedImage, usesShippedImages } from '../images/shipped-images.js'
 
 /** Returns the restic of Debian sid, because conda-forge's is older than the one that Skep ships. */
@@ -44,11 +44,11 @@ export class Bucket {
   readonly url = 's3:http://10.201.0.254:9000/backups'
   readonly credentials = /```ini\n(.*?)```/s.exec(readFileSync('docs/backups.md', 'utf8'))?.[1] ?? ''
   /** Has the server's files. They outlive all hosts. */
-  readonly folder = mkdtempSync(join(tmpdir(), 'skep-bucket-'))
+  readonly directory = mkdtempSync(join(tmpdir(), 'skep-bucket-'))
   #server: DaemonProcess | undefined
 
   async start(outside: Machine): Promise<void> {
-    mkdirSync(join(this.folder, 'backups'), { recursive: true })
+    mkdirSync(join(this.directory, 'backups'), { recursive: true })
     const key = this.credentials.trim().replaceAll(/^\w+=/gm, '').replace('\n', ',')
     const server = outside.spawn('rclone', rclonePath(), [
       'serve',
@@ -57,7 +57,7 @@ export class Bucket {
       ':9000',
       '--auth-key',
       key,
-      this.folder,
+      this.directory,
     ])
     this.#server = server
     await eventually('the S3 server', () => !server.running || outside.run('ss -ltn').includes(':9000 '))
@@ -71,6 +71,6 @@ export class Bucket {
 
   async remove(): Promise<void> {
     await this.kill()
-    removeFolder(this.folder)
+    removeDirectory(this.directory)
   }
 }

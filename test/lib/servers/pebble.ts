@@ -7,7 +7,7 @@ import type { DaemonProcess } from '../cluster/daemon-process.js'
 import { eventually } from '../eventually.js'
 import type { Hosts } from '../hosts/hosts.js'
 import { goProgram } from '../images/packages.js'
-import { removeFolder } from '../hosts/remove-folder.js'
+import { removeDirectory } from '../hosts/remove-directory.js'
 
 const address = '10.201.0.254'
 
@@ -17,11 +17,11 @@ const address = '10.201.0.254'
  */
 export class Pebble {
   readonly directory = `https://${address}:14000/dir`
-  readonly #folder = mkdtempSync(join(tmpdir(), 'skep-pebble-'))
+  readonly #directory = mkdtempSync(join(tmpdir(), 'skep-pebble-'))
   /** The root of the certificates that Pebble issues. */
-  readonly rootFile = join(this.#folder, 'issuer.pem')
+  readonly rootFile = join(this.#directory, 'issuer.pem')
   /** The root of Pebble's own certificate. */
-  readonly serverRootFile = join(this.#folder, 'server-root.pem')
+  readonly serverRootFile = join(this.#directory, 'server-root.pem')
   readonly #program = goProgram('pebble', 'github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.3')
   #server: DaemonProcess | undefined
   #dns: DaemonProcess | undefined
@@ -53,9 +53,9 @@ export class Pebble {
     this.#dns = outside.spawn('dnsmasq', 'dnsmasq', [
       ...dnsFlags,
       ...moreDnsFlags,
-      `--addn-hosts=${join(this.#folder, 'hosts')}`,
+      `--addn-hosts=${join(this.#directory, 'hosts')}`,
     ])
-    const flags = ['-config', join(this.#folder, 'pebble.json'), '-dnsserver', '127.0.0.1:53']
+    const flags = ['-config', join(this.#directory, 'pebble.json'), '-dnsserver', '127.0.0.1:53']
     // Without reuse, each order needs a challenge.
     const server = outside.spawn('pebble', this.#program, flags, {
       PEBBLE_VA_NOSLEEP: '1',
@@ -136,7 +136,7 @@ export class Pebble {
   }
 
   remove(): void {
-    removeFolder(this.#folder)
+    removeDirectory(this.#directory)
   }
 
   #reads(): number {
@@ -144,7 +144,7 @@ export class Pebble {
   }
 
   #write(name: string, text: string): string {
-    writeFileSync(join(this.#folder, name), text)
-    return join(this.#folder, name)
+    writeFileSync(join(this.#directory, name), text)
+    return join(this.#directory, name)
   }
 }

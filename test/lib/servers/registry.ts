@@ -66,7 +66,7 @@ export class Registry {
   }
 
   /**
-   * Writes an image into the registry's folder, so that no engine has had it.
+   * Writes an image into the registry's directory, so that no engine has had it.
    * @param base a tar archive for the first layer. `files` become the second one.
    * @param inIndex lists the image in an index, beside another platform's image that the registry lacks.
    * @returns `HOST/REPOSITORY:TAG@DIGEST`.
@@ -85,10 +85,10 @@ export class Registry {
     }
     const hexOf = (content: Buffer) => createHash('sha256').update(content).digest('hex')
     const store = 'data/docker/registry/v2'
-    const blob = (type: string, content: Buffer, folder = '_layers') => {
+    const blob = (type: string, content: Buffer, directory = '_layers') => {
       const hex = hexOf(content)
       write(`${store}/blobs/sha256/${hex.slice(0, 2)}/${hex}/data`, content)
-      write(`${store}/repositories/${repository}/${folder}/sha256/${hex}/link`, `sha256:${hex}`)
+      write(`${store}/repositories/${repository}/${directory}/sha256/${hex}/link`, `sha256:${hex}`)
       return { mediaType: `application/vnd.docker.${type}`, size: content.length, digest: `sha256:${hex}` }
     }
     for (const [name, content] of Object.entries(files)) write(`layer/${name}`, content)

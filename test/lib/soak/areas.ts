@@ -7,7 +7,7 @@ interface Area {
   readonly tests?: readonly string[]
 }
 
-/** By the name of their folder in `test/e2e`. */
+/** By the name of their directory in `test/e2e`. */
 export const areas: Readonly<Record<string, Area>> = {
   access: {
     code: ['src/manager/access/', 'src/manager/deployer-rules/', 'src/routes/access/', 'src/cli/users/'],

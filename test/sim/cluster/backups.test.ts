@@ -380,7 +380,7 @@ history(
   },
 )
 
-history('a backup stops the services that write to a subfolder, or fails', async (shop) => {
+history('a backup stops the services that write to a subdirectory, or fails', async (shop) => {
   await shop.start([], { 'skep.backup': '@yearly' })
   const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
   const create = async (Name: string, Source: string, Labels: Readonly<Record<string, string>>) => {

@@ -125,7 +125,7 @@ export class SimulatedBucket {
           const listed = this.published(path).filter(isWanted)
           print(JSON.stringify(listed.map(({ archive: _archive, ...snapshot }) => snapshot)))
         } else if (verb === 'restore' && option('--include') === '/state') {
-          env.files.makeFolder('/data/swarm/state')
+          env.files.makeDirectory('/data/swarm/state')
           await env.files.write(archivePath, find(args[0]).archive ?? '', 0o600)
         } else if (verb === 'forget' && host !== 'skep')
           repository.snapshots = snapshots.filter((one) => one.host !== host)

@@ -9,7 +9,7 @@ import { dumpDatabase, loadDatabase, sqliteHeader } from './database-dump.js'
 import { systemError } from './socket.js'
 import type { Life, World } from './world.js'
 
-/** A folder, a text file or a database. */
+/** A directory, a text file or a database. */
 interface Inode {
   text: string
   /** The content after a power loss. */
@@ -20,8 +20,9 @@ interface Inode {
 type Names = Map<string, Inode>
 
 /**
- * A machine's disk. Like ext4, it keeps changes of names in order, and `syncFolder` makes all earlier ones durable. A
- * power loss keeps only a random part of the later ones. Databases are real SQLite in memory, whose commits take time.
+ * A machine's disk. Like ext4, it keeps changes of names in order, and `syncDirectory` makes all earlier ones durable.
+ * A power loss keeps only a random part of the later ones. Databases are real SQLite in memory, whose commits take
+ * time.
  */
 export class SimulatedDisk {
   /** Additional time for each operation. */
@@ -51,17 +52,17 @@ export class SimulatedDisk {
     return this.#names.has(path)
   }
 
-  /** Adds a file and its folders. The text of a database comes from `dumpDatabase`. */
+  /** Adds a file and its directories. The text of a database comes from `dumpDatabase`. */
   put(path: string, text: string): void {
     if (dirname(path) !== '/' && !this.has(dirname(path))) this.put(dirname(path), '')
     Object.assign(this.#inode(path), { text, synced: text })
     this.#sync()
   }
 
-  /** Deletes the files in a folder, as a user might. */
-  delete(folder: string): void {
+  /** Deletes the files in a directory, as a user might. */
+  delete(directory: string): void {
     for (const name of this.#names.keys())
-      if (dirname(name) === folder) this.#change((names) => names.delete(name))
+      if (dirname(name) === directory) this.#change((names) => names.delete(name))
   }
 
   close(): void {
@@ -86,9 +87,9 @@ export class SimulatedDisk {
           [...this.#names.keys()].flatMap((name) =>
             dirname(name) === path ? name.slice(path.length + 1) : [],
           ),
-        makeFolder: (path) => {
-          const make = (folder: string): unknown =>
-            folder === '/' || (make(dirname(folder)) && this.#inode(folder))
+        makeDirectory: (path) => {
+          const make = (directory: string): unknown =>
+            directory === '/' || (make(dirname(directory)) && this.#inode(directory))
           if (life.isAlive) make(path)
         },
         write: async (path, content) => {
@@ -111,7 +112,7 @@ export class SimulatedDisk {
           for (const name of [...below(this.#names, path).reverse(), path])
             this.#change((names) => names.delete(name))
         },
-        syncFolder: async () => {
+        syncDirectory: async () => {
           await io()
           this.#sync()
         },

@@ -79,7 +79,7 @@ export class SimulatedProxies {
     executor.controller = (task, dependencies) => {
       const link = dependencies.linkProxy?.({
         api: new EngineApi(new SimulatedEngine(machine.env ?? assert.fail(), machine.engine)),
-        taskFolder: () => assert.fail(),
+        taskDirectory: () => assert.fail(),
         endpoints: () => [],
       })
       const known = () => this.#all.get(task.id)?.[1]

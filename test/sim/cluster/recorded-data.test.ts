@@ -25,30 +25,34 @@ const build = { ...program, clusterVersion: latestClusterVersion }
 
 for (const version of frozenVersions()) {
   test(`this build continues a real swarm of cluster version ${version}`, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-recording-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    execFileSync('tar', ['-xzf', recordingOf(version), '-C', folder, '--no-same-owner'])
-    const swarm = JSON.parse(readFileSync(join(folder, 'swarm.json'), 'utf8')) as RecordedSwarm
-    for (const { name } of swarm.nodes) await claimDataFormat(join(folder, name), 'this build')
+    const directory = mkdtempSync(join(tmpdir(), 'skep-recording-'))
+    t.after(() => rmSync(directory, { recursive: true }))
+    execFileSync('tar', ['-xzf', recordingOf(version), '-C', directory, '--no-same-owner'])
+    const swarm = JSON.parse(readFileSync(join(directory, 'swarm.json'), 'utf8')) as RecordedSwarm
+    for (const { name } of swarm.nodes) await claimDataFormat(join(directory, name), 'this build')
 
-    const restored = new SwarmDirectory(systemFiles, join(folder, 'restored'))
+    const restored = new SwarmDirectory(systemFiles, join(directory, 'restored'))
     restored.create()
-    const manifest = await unpackBackup(systemFiles, restored, createReadStream(join(folder, 'swarm.backup')))
+    const manifest = await unpackBackup(
+      systemFiles,
+      restored,
+      createReadStream(join(directory, 'swarm.backup')),
+    )
     assert.equal(manifest.clusterVersion, version)
 
     const trace: string[] = []
     const { failure } = await simulateHistory(
       1,
-      (cluster) => upgrade(cluster, swarm, folder),
+      (cluster) => upgrade(cluster, swarm, directory),
       (line) => trace.push(line),
     )
     assert.ok(failure === undefined, `${failure}\n${trace.slice(-60).join('\n')}`)
   })
 }
 
-async function upgrade(cluster: Cluster, swarm: RecordedSwarm, folder: string): Promise<void> {
+async function upgrade(cluster: Cluster, swarm: RecordedSwarm, directory: string): Promise<void> {
   cluster.skip(swarm.atMs - epochMs)
-  const [manager, worker] = swarm.nodes.map((node) => revive(cluster, node, join(folder, node.name)))
+  const [manager, worker] = swarm.nodes.map((node) => revive(cluster, node, join(directory, node.name)))
   assert.ok(manager !== undefined && worker !== undefined)
   const running = () =>
     cluster.machines.flatMap(({ engine }) =>
@@ -87,10 +91,10 @@ async function upgrade(cluster: Cluster, swarm: RecordedSwarm, folder: string): 
 }
 
 /** Adds a machine with the node's files and running containers. */
-function revive(cluster: Cluster, node: RecordedSwarm['nodes'][number], folder: string): Machine {
+function revive(cluster: Cluster, node: RecordedSwarm['nodes'][number], directory: string): Machine {
   const machine = cluster.add(build, node)
-  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    const path = join(folder, name)
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    const path = join(directory, name)
     if (statSync(path).isDirectory()) continue
     const database = name.endsWith('.db') ? new DatabaseConnection(path, []) : undefined
     machine.disk.put(join(dataRoot, name), database ? dumpDatabase(database) : readFileSync(path, 'utf8'))

@@ -29,7 +29,7 @@ for (const [where, report, wasOnShare, source = '/mnt/data'] of [
 /** A service without replicas, whose volume was pruned some minutes ago. */
 async function pruned(hasFiles: boolean) {
   const { world, db, home } = await database()
-  const marker = { id: 'folder', atMs: 1 }
+  const marker = { id: 'directory', atMs: 1 }
   const putBack = () => world.disks.set(`${home} data`, { isLocal: true, exists: true, hasFiles, marker })
   const problems = () => world.problems().open.map(({ text }) => text)
   putBack()

@@ -13,10 +13,10 @@ import { composed, data, database, on, required, specOf, World, type Options } f
 const files = { isLocal: true, exists: true, hasFiles: true }
 const othersThan = (home: string) => ['node001', 'node002', 'node003'].filter((id) => id !== home)
 
-/** A database whose record has the marker `folder` from the time 100. */
+/** A database whose record has the marker `directory` from the time 100. */
 async function startWithMarker(options: Options = {}) {
   const { world, db, home } = await database(options)
-  const marker = { id: 'folder', atMs: 100, nodeId: home }
+  const marker = { id: 'directory', atMs: 100, nodeId: home }
   await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
   world.disks.set(`${home} data`, { ...files, marker })
   const [other = '', third = ''] = othersThan(home)
@@ -79,13 +79,13 @@ const restores: Readonly<
   'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...retired }, 'home'],
   'a backup was restored elsewhere': [retired, { ...usedThere, id: 'new' }, 'other'],
   'the newest copy is on a dead node': [retired, 'down', /no node has shown it since/],
-  'somebody has copied the folder of a missing disk': ['missing', { atMs: 200 }, /has that folder now/],
+  'somebody has copied the directory of a missing disk': ['missing', { atMs: 200 }, /has that directory now/],
   'the host has joined again as another node': [
     'down',
     { atMs: 2000 },
-    /has that folder now: run 'skep volume use data \S+' to keep these files, which were in use at \S+02Z/,
+    /has that directory now: run 'skep volume use data \S+' to keep these files, which were in use at \S+02Z/,
   ],
-  'two folders were in use': [{}, { ...usedThere, id: 'new' }, /has found newer files on node/],
+  'two directories were in use': [{}, { ...usedThere, id: 'new' }, /has found newer files on node/],
 }
 for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
   test(`a restored swarm ${typeof outcome === 'string' ? 'finds the data' : 'waits'} if ${history}`, async () => {
@@ -204,7 +204,7 @@ test('a restored swarm does not repeat a move that has ended after the backup', 
   assert.deepEqual([world.store.view.volumeMoves.get('move')?.state, world.where(db)], ['cancelled', other])
 })
 
-test('a restored swarm takes no empty folder for data that never got a marker', async () => {
+test('a restored swarm takes no empty directory for data that never got a marker', async () => {
   const { world, db, home } = await database()
   await world.scale(db, 0)
   world.disks.set(`${home} data`, { ...files, hasFiles: false })
@@ -213,7 +213,7 @@ test('a restored swarm takes no empty folder for data that never got a marker', 
   assert.match(world.reason(db), /no node has shown it since/)
 })
 
-test('a host that joins again gets its tasks back, unless its folder is older', async () => {
+test('a host that joins again gets its tasks back, unless its directory is older', async () => {
   for (const [atMs, isBack] of [
     [100, true],
     [99, false],
@@ -228,7 +228,7 @@ test('a host that joins again gets its tasks back, unless its folder is older', 
   }
 })
 
-/** Takes the database's node down, and lets a newer node appear with its name, address and folder. */
+/** Takes the database's node down, and lets a newer node appear with its name, address and directory. */
 async function rejoined({
   addr = '192.0.2.1',
   atMs = 100,
@@ -412,7 +412,7 @@ test('after docker volume rm, a task prefers the same node, also if the name has
   assert.equal(world.where(db), home)
 })
 
-test('a restored swarm lets the user choose between the moved folder and a foreign one', async () => {
+test('a restored swarm lets the user choose between the moved directory and a foreign one', async () => {
   const { world, db, home, other, third, marker } = await startWithMarker()
   await world.scale(db, 0)
   world.disks
@@ -437,7 +437,7 @@ test('a restored swarm does not wait for long for a silent node, nor ask for dat
   assert.equal(world.questions, questions)
 })
 
-test("a deployment decides where a read-only folder is, whatever another stack's parent folder or an earlier record says", async () => {
+test("a deployment decides where a read-only directory is, whatever another stack's parent directory or an earlier record says", async () => {
   const world = await World.create()
   const Labels = { ...composed, [stackLabel]: 'tools' }
   await world.deploy('files', { sources: ['/srv'], Labels, task: on('node002') })

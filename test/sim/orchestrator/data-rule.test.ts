@@ -11,8 +11,8 @@ import { composed, data, database, on, required, specOf, World } from './data-wo
 import { withImage } from './harness.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
-const emptyFolder = { ...files, hasFiles: false }
-const marker = { id: 'folder', atMs: 5, hasFiles: true }
+const emptyDirectory = { ...files, hasFiles: false }
+const marker = { id: 'directory', atMs: 5, hasFiles: true }
 const path = { sources: ['/srv/db'], Labels: required }
 
 const othersThan = (...nodes: string[]) =>
@@ -132,16 +132,16 @@ for (const source of ['data', '/mnt/x']) {
   for (const Labels of [required, composed]) {
     test(`a new service starts where ${source} has files, with the labels ${JSON.stringify(Labels)}`, async () => {
       const world = await World.create()
-      world.disks.set(`node001 ${source}`, emptyFolder).set(`node003 ${source}`, files)
+      world.disks.set(`node001 ${source}`, emptyDirectory).set(`node003 ${source}`, files)
       await world.loadNode('node003')
       assert.equal(world.where(await world.deploy('db', { sources: [source], Labels })), 'node003')
     })
   }
 }
 
-test('a new service prefers the only node that has its empty folder', async () => {
+test('a new service prefers the only node that has its empty directory', async () => {
   const world = await World.create()
-  world.disks.set('node003 /srv/db', emptyFolder)
+  world.disks.set('node003 /srv/db', emptyDirectory)
   await world.loadNode('node003')
   assert.equal(world.where(await world.deploy('db', path)), 'node003')
 })
@@ -327,7 +327,7 @@ test('a renamed service waits if its constraint keeps it from the only copy', as
   assert.match(world.reason(renamed), new RegExp(`^volume data is on ${home}, which cannot run the task`))
 })
 
-test('a switch to another folder counts as a loss only if the folder was data', async () => {
+test('a switch to another directory counts as a loss only if the directory was data', async () => {
   for (const [Labels, lost] of [
     [composed, 1],
     [{}, 0],
@@ -482,7 +482,7 @@ for (const [change, before, after, ...dropped] of [
     'another subpath',
     [mount('data', '/0', 'a')],
     [mount('data', '/0', 'b')],
-    'the folder a of volume data at /0',
+    'the directory a of volume data at /0',
   ],
   ['another target', [mount('data')], [mount('data', '/1')]],
   [
@@ -526,9 +526,9 @@ test('a record goes once both its service and its volume are removed', async () 
   const pruned = { isLocal: true, exists: false }
   for (const [what, facts, isRemoved, running] of [
     ['pruned', pruned, true, 1],
-    ['created again', { ...emptyFolder, isPlain: true }, true, 1],
+    ['created again', { ...emptyDirectory, isPlain: true }, true, 1],
     ['pruned under its service', pruned, false, 0],
-    ['on a disk that is not mounted', emptyFolder, true, 0],
+    ['on a disk that is not mounted', emptyDirectory, true, 0],
     ['intact', { ...files, isPlain: true, marker }, true, 0],
   ] as const) {
     const { world, db, home } = await database()
@@ -545,7 +545,7 @@ test('a record goes once both its service and its volume are removed', async () 
   }
 })
 
-test('a deployment accepts a fresh clone in place of its folder, but not an empty folder', async () => {
+test('a deployment accepts a fresh clone in place of its directory, but not an empty directory', async () => {
   const { world, home } = await database()
   const path = { type: 'bind', source: '/srv/web' } as const
   await world.write((tx) =>
@@ -555,7 +555,7 @@ test('a deployment accepts a fresh clone in place of its folder, but not an empt
   const web = { Name: 'web', Labels: { 'skep.data': 'all' }, TaskTemplate: { ContainerSpec: { Mounts } } }
   const check = (facts: DataFacts) => checkStackData(world.store.view, [web], [], async () => [facts])
   assert.deepEqual(await check({ ...files, isBlank: false }), [])
-  await assert.rejects(check({ ...emptyFolder, isBlank: true }), /without the data$/)
+  await assert.rejects(check({ ...emptyDirectory, isBlank: true }), /without the data$/)
 })
 
 test('a task with the restart condition none returns after Skep has stopped it for its data', async () => {

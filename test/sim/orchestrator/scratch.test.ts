@@ -102,7 +102,7 @@ test('recorded data stays data when an update drops the label', async () => {
   assert.match(world.reason(db), /which is down/)
 })
 
-test('a new release folder and a dropped scratch mount are no problem', async () => {
+test('a new release directory and a dropped scratch mount are no problem', async () => {
   const { world, db } = await database({
     sources: ['/releases/1', 'cache'],
     Labels: { 'skep.scratch': '/1' },

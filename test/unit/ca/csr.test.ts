@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { createCsr, parseCsr } from '../../../src/ca/csr.js'
 import { generateKey, privateKeyPem, publicKeyDer } from '../../../src/ca/keys.js'
 import { formatPem, parsePem } from '../../../src/ca/pem.js'
-import { ecKey, openssl, rsaKey, temporaryFolder, withoutOpenssl } from './helpers.js'
+import { ecKey, openssl, rsaKey, temporaryDirectory, withoutOpenssl } from './helpers.js'
 import { realEnv } from '../../lib/cluster/real-env.js'
 
 test('a request carries the key and nothing else', () => {
@@ -30,13 +30,13 @@ test('a request is refused unless its own key signed it', () => {
 })
 
 test('openssl verifies our requests, and we verify those of openssl', { skip: withoutOpenssl }, (t) => {
-  const folder = temporaryFolder(t)
-  const ours = join(folder, 'ours.csr')
+  const directory = temporaryDirectory(t)
+  const ours = join(directory, 'ours.csr')
   writeFileSync(ours, createCsr(generateKey(realEnv)))
   assert.match(openssl('req', '-in', ours, '-noout', '-verify').output, /verify OK/)
   const keys = { rsa: rsaKey(2048), p384: ecKey('P-384'), p256: generateKey(realEnv) }
   for (const [name, key] of Object.entries(keys)) {
-    const keyPath = join(folder, `${name}.key`)
+    const keyPath = join(directory, `${name}.key`)
     writeFileSync(keyPath, privateKeyPem(key))
     const csr = openssl('req', '-new', '-key', keyPath, '-subj', '/CN=evil/O=other')
     assert.deepEqual(parseCsr(csr.output), publicKeyDer(key), name)
@@ -44,7 +44,7 @@ test('openssl verifies our requests, and we verify those of openssl', { skip: wi
 })
 
 test('weak keys are refused', { skip: withoutOpenssl }, (t) => {
-  const keyPath = join(temporaryFolder(t), 'weak.key')
+  const keyPath = join(temporaryDirectory(t), 'weak.key')
   writeFileSync(keyPath, privateKeyPem(rsaKey(1024)))
   const csr = openssl('req', '-new', '-key', keyPath, '-subj', '/CN=x')
   assert.throws(() => parseCsr(csr.output), /unsupported RSA key size: 1024/)

@@ -49,10 +49,10 @@ export function ecKey(namedCurve: string): KeyObject {
   return createPrivateKey(generateKeyPairSync('ec', options).privateKey)
 }
 
-export function temporaryFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-ca-'))
-  t.after(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+export function temporaryDirectory(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-ca-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
 }
 
 /** Runs openssl and returns what it prints (both streams) and its exit code. */

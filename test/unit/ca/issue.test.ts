@@ -10,7 +10,7 @@ import { createRootCa, createSigner, crossSign, rootExpiryMs } from '../../../sr
 import { privateKeyPem } from '../../../src/ca/keys.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { dockerCluster, dockerNodePem, dockerRootPem } from './docker-fixture.js'
-import { ecKey, newNode, newRoot, openssl, rsaKey, temporaryFolder, withoutOpenssl } from './helpers.js'
+import { ecKey, newNode, newRoot, openssl, rsaKey, temporaryDirectory, withoutOpenssl } from './helpers.js'
 
 const hourMs = 3_600_000
 
@@ -89,12 +89,12 @@ test('the certificates have the extensions, critical or not, that dockerd gives 
 })
 
 test('openssl accepts the chain', { skip: withoutOpenssl }, (t) => {
-  const folder = temporaryFolder(t)
+  const directory = temporaryDirectory(t)
   const env = new SimulatedEnv(1, { startMs: Date.now() })
   const root = newRoot(env)
   const node = newNode(env, root)
-  const rootPath = join(folder, 'root.pem')
-  const nodePath = join(folder, 'node.pem')
+  const rootPath = join(directory, 'root.pem')
+  const nodePath = join(directory, 'node.pem')
   writeFileSync(rootPath, root.certificate.pem)
   writeFileSync(nodePath, node.certificatePem)
   const strict = ['verify', '-x509_strict', '-check_ss_sig', '-CAfile', rootPath]
@@ -110,7 +110,7 @@ test('openssl accepts the chain', { skip: withoutOpenssl }, (t) => {
 })
 
 test('imported roots of every accepted kind sign node certificates', { skip: withoutOpenssl }, (t) => {
-  const folder = temporaryFolder(t)
+  const directory = temporaryDirectory(t)
   // Start a minute ahead, because openssl dates the roots with the real clock, while the simulated one stands still.
   const env = new SimulatedEnv(1, { startMs: Date.now() + 60_000 })
   const keys = {
@@ -120,9 +120,9 @@ test('imported roots of every accepted kind sign node certificates', { skip: wit
     p521: ecKey('P-521'),
   }
   for (const [name, key] of Object.entries(keys)) {
-    const keyPath = join(folder, `${name}.key`)
-    const rootPath = join(folder, `${name}.crt`)
-    const nodePath = join(folder, `${name}-node.crt`)
+    const keyPath = join(directory, `${name}.key`)
+    const rootPath = join(directory, `${name}.crt`)
+    const nodePath = join(directory, `${name}-node.crt`)
     writeFileSync(keyPath, privateKeyPem(key))
     const made = openssl(
       'req',

@@ -17,7 +17,7 @@ import {
   serverTlsOptions,
 } from '../../../src/ca/tls.js'
 import { newImportedRoot, newIntermediate, type Root } from '../../lib/fakes/certificates.js'
-import { aManager, newNode, newRoot, temporaryFolder } from './helpers.js'
+import { aManager, newNode, newRoot, temporaryDirectory } from './helpers.js'
 
 // Use the real clock, because OpenSSL checks certificate dates against it.
 const env = systemEnv(silentLog)
@@ -37,7 +37,7 @@ async function handshake(
   server: NodeCredentials,
   client: ConnectionOptions,
 ): Promise<NodeIdentity | string> {
-  const path = join(temporaryFolder(t), 'socket')
+  const path = join(temporaryDirectory(t), 'socket')
   const listener = createServer(serverTlsOptions(server)).listen(path)
   const broken = new Promise<string>((resolve) => {
     listener.once('tlsClientError', (error) => resolve(error.message))
@@ -163,7 +163,7 @@ async function bothEnds<T>(
   client: ConnectionOptions,
   look: (socket: TLSSocket) => T,
 ): Promise<readonly [T, T]> {
-  const path = join(temporaryFolder(t), 'socket')
+  const path = join(temporaryDirectory(t), 'socket')
   const listener = createServer(serverTlsOptions(server)).listen(path)
   await once(listener, 'listening')
   const seen = new Promise<T>((resolve, reject) => {
@@ -223,7 +223,7 @@ test('TLS sessions are not resumed: every connection checks the certificates', a
   const server = newNode(env, root)
   const options = clientTlsOptions(newNode(env, root, { nodeId: 'node2' }))
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
-    const path = join(temporaryFolder(t), 'socket')
+    const path = join(temporaryDirectory(t), 'socket')
     const listener = createServer(serverTlsOptions(server)).listen(path)
     t.after(() => listener.close())
     await once(listener, 'listening')

@@ -67,9 +67,9 @@ const node = (n: number, role: NodeInventory['role'], facts: Partial<NodeInvento
 })
 
 function scratch(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-host-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  return folder
+  const directory = mkdtempSync(join(tmpdir(), 'skep-host-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  return directory
 }
 
 describe('the plan of skep host add', () => {
@@ -524,9 +524,11 @@ test("a new context leaves Docker's current one alone", (t) => {
 describe('a hostile host', () => {
   /** Returns a host whose commands run on this machine. */
   function localHost(t: TestContext): SshHost {
-    const [folder, path] = [scratch(t), process.env['PATH']]
-    writeFileSync(join(folder, 'ssh'), '#!/bin/sh\nfor last; do :; done\neval "exec $last"', { mode: 0o755 })
-    process.env['PATH'] = `${folder}:${path}`
+    const [directory, path] = [scratch(t), process.env['PATH']]
+    writeFileSync(join(directory, 'ssh'), '#!/bin/sh\nfor last; do :; done\neval "exec $last"', {
+      mode: 0o755,
+    })
+    process.env['PATH'] = `${directory}:${path}`
     t.after(() => void (process.env['PATH'] = path))
     return new SshHost('h1')
   }

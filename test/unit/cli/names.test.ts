@@ -37,7 +37,7 @@ const all = listNamedObjects(specs.map((spec) => ({ spec })))
 const here = { stack: 'shop', directory: '/ci/shop', workingDirectory: '/ci/shop', home: '/root' }
 const services = (name: string) => resolveName(all, name, here, 'service')?.services
 
-test("in a project's folder, its short names come before the names of other services", () => {
+test("in a project's directory, its short names come before the names of other services", () => {
   assert.deepEqual(['web', 'a.b', 'blog_db', './postgres', 'files', 'cache'].map(services), [
     ['shop_web'],
     ['shop_a-b'],
@@ -54,7 +54,7 @@ test('the name of a stack wins, if the command takes stacks', () => {
   assert.deepEqual(services('blog'), ['shop_blog'])
 })
 
-test('every kind of name leads to its data, also from another clone or a subfolder', () => {
+test('every kind of name leads to its data, also from another clone or a subdirectory', () => {
   for (const name of ['./postgres', 'postgres/', '/srv/pg/', 'db', 'shop_db'])
     assert.deepEqual(dataNamed(all, name, here), ['/srv/pg'], name)
   assert.deepEqual(dataNamed(all, '../postgres', { ...here, workingDirectory: '/ci/shop/src' }), ['/srv/pg'])
@@ -91,5 +91,5 @@ test('a grant of a mount takes short names, and is refused if it could never app
   assert.equal(fullGrant(all, 'blog', 'mount=db:/srv'), 'mount=blog_db:/srv')
   for (const grant of ['port=80', 'mount=shop_new:/srv']) assert.equal(fullGrant(all, 'shop', grant), grant)
   for (const mount of ['bd:/srv', 'blog_db:/srv', 'web:./postgres', 'db'])
-    assert.throws(() => fullGrant(all, 'shop', `mount=${mount}`), /names no service and folder/, mount)
+    assert.throws(() => fullGrant(all, 'shop', `mount=${mount}`), /names no service and directory/, mount)
 })

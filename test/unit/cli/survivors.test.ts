@@ -17,13 +17,13 @@ for (const [error, isGone] of [
   ['dial unix /run/skep/skepd.sock: connect: no such file or directory', false],
 ] as const)
   test(`a rebuild ${isGone ? 'goes on' : 'asks'} after ${JSON.stringify(error)}`, async (t) => {
-    const [folder, { PATH }] = [mkdtempSync(join(tmpdir(), 'skep-ssh-')), process.env]
+    const [directory, { PATH }] = [mkdtempSync(join(tmpdir(), 'skep-ssh-')), process.env]
     t.after(() => {
       process.env['PATH'] = PATH
-      rmSync(folder, { recursive: true })
+      rmSync(directory, { recursive: true })
     })
-    writeFileSync(join(folder, 'ssh'), `#!/bin/sh\necho '${error}' >&2\nexit 255\n`, { mode: 0o755 })
-    process.env['PATH'] = folder
+    writeFileSync(join(directory, 'ssh'), `#!/bin/sh\necho '${error}' >&2\nexit 255\n`, { mode: 0o755 })
+    process.env['PATH'] = directory
     const restored = new DaemonClient('unix:///restored.sock')
     t.mock.method(restored, 'read', async () => ({ Swarm: { NodeID: 'new', NodeAddr: '' } }))
     t.mock.method(console, 'error', () => undefined)

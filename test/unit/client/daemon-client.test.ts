@@ -10,12 +10,12 @@ import { awaitDaemon } from '../../../src/cli/deploy/timeout.js'
 import { DaemonClient } from '../../../src/client/daemon-client.js'
 
 test('a connection that closes, as that of a failed ssh does, gives a plain error', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-client-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-client-'))
   const server = createServer((socket) => socket.once('data', () => socket.end()))
-  t.after(() => server.close(() => rmSync(folder, { recursive: true })))
-  await once(server.listen(join(folder, 'sock')), 'listening')
+  t.after(() => server.close(() => rmSync(directory, { recursive: true })))
+  await once(server.listen(join(directory, 'sock')), 'listening')
   await assert.rejects(
-    new DaemonClient(`unix://${folder}/sock`).json('GET', '/info'),
+    new DaemonClient(`unix://${directory}/sock`).json('GET', '/info'),
     /Cannot connect to the daemon at \S+: the connection ended without a response$/,
   )
 })

@@ -17,9 +17,12 @@ test('DOCKER_HOST overrides the contexts', (t) => {
   const DOCKER_CONFIG = mkdtempSync(join(tmpdir(), 'skep-endpoint-'))
   t.after(() => rmSync(DOCKER_CONFIG, { recursive: true }))
   const addContext = (name: string, Host: string) => {
-    const folder = join(DOCKER_CONFIG, 'contexts/meta', createHash('sha256').update(name).digest('hex'))
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'meta.json'), JSON.stringify({ Name: name, Endpoints: { docker: { Host } } }))
+    const directory = join(DOCKER_CONFIG, 'contexts/meta', createHash('sha256').update(name).digest('hex'))
+    mkdirSync(directory, { recursive: true })
+    writeFileSync(
+      join(directory, 'meta.json'),
+      JSON.stringify({ Name: name, Endpoints: { docker: { Host } } }),
+    )
   }
   addContext('prod', 'tcp://10.0.0.1:2376')
   addContext('test', 'ssh://root@node-1:2222/run/skepd.sock')

@@ -18,7 +18,7 @@ import { DaemonClient } from '../../../src/client/daemon-client.js'
 import { createContext, readContextHosts, writeContextHosts } from '../../../src/client/contexts.js'
 import { dockerEnvironment, findEndpoint, withoutFailover } from '../../../src/client/endpoint.js'
 import { pathWithSharedLogin, startSession } from '../../../src/client/ssh.js'
-import { privateFolder, userFolder } from '../../../src/client/user-folder.js'
+import { privateDirectory, userDirectory } from '../../../src/client/user-directory.js'
 
 /**
  * A host is a file with its daemon's answer. Without the file, the host is dead. With an empty one, its daemon is. A
@@ -39,34 +39,41 @@ let swarms = 0
 /** Returns a context at the manager a, which knows b and c. */
 function swarm(t: TestContext) {
   // A longer home would have no room for sockets.
-  const folder = mkdtempSync('/tmp/skep-home-')
+  const directory = mkdtempSync('/tmp/skep-home-')
   const { PATH: path, HOME } = process.env
-  process.env['HOME'] = folder
+  process.env['HOME'] = directory
   t.after(() => {
     Object.assign(process.env, { PATH: path, HOME })
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
-  writeFileSync(join(folder, 'ssh'), ssh, { mode: 0o755 })
-  process.env['PATH'] = `${folder}:${path}`
+  writeFileSync(join(directory, 'ssh'), ssh, { mode: 0o755 })
+  process.env['PATH'] = `${directory}:${path}`
   const warnings = t.mock.method(console, 'error', () => undefined)
   const serve = (host: string, NodeID = host, ID = 'ours') =>
     writeFileSync(
-      join(folder, host),
+      join(directory, host),
       `${JSON.stringify({ Swarm: { NodeID, ControlAvailable: true, Cluster: { ID } } })}\n`,
     )
-  const environment = { DOCKER_CONFIG: folder, DOCKER_CONTEXT: 'skep' }
+  const environment = { DOCKER_CONFIG: directory, DOCKER_CONTEXT: 'skep' }
   const user = `ssh://user${++swarms}`
   const managers = ['a', 'b', 'c'].map((nodeId) => ({ nodeId, url: `${user}@${nodeId}` }))
   for (const { nodeId } of managers) serve(nodeId)
   createContext('skep', `${user}@a`, environment)
   writeContextHosts('skep', { url: `${user}@a`, swarm: { id: 'ours', managers } }, environment)
-  return { folder, serve, environment, managers, warnings, api: new DaemonClient(findEndpoint(environment)) }
+  return {
+    directory,
+    serve,
+    environment,
+    managers,
+    warnings,
+    api: new DaemonClient(findEndpoint(environment)),
+  }
 }
 
 test('requests and the docker CLI use a forwarded socket, and log in again when it is gone', async (t) => {
-  const { folder, api, environment } = swarm(t)
-  const daemon = createServer((_, response) => response.end(readFileSync(join(folder, 'a'))))
-  await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
+  const { directory, api, environment } = swarm(t)
+  const daemon = createServer((_, response) => response.end(readFileSync(join(directory, 'a'))))
+  await once(daemon.listen(join(directory, 'daemon.sock')), 'listening')
   t.after(() => daemon.close())
   const burst = async (client: DaemonClient) =>
     new Set(await Promise.all(Array.from({ length: 25 }, () => fetchNodeId(client))))
@@ -76,13 +83,13 @@ test('requests and the docker CLI use a forwarded socket, and log in again when 
   for (const path of ['/ui', '/ui/pooled']) assert.match(String((await download(path)).body), /NodeID/)
   rmSync(socket)
   assert.deepEqual(await burst(new DaemonClient(findEndpoint(environment))), new Set('a'))
-  assert.equal(readFileSync(join(folder, 'log'), 'utf8'), 'login\nlogin\n')
+  assert.equal(readFileSync(join(directory, 'log'), 'utf8'), 'login\nlogin\n')
 })
 
 test('a later command needs no session, and its requests share a connection', async (t) => {
-  const { folder, api, environment } = swarm(t)
-  const daemon = createServer((_, response) => response.end(readFileSync(join(folder, 'a'))))
-  await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
+  const { directory, api, environment } = swarm(t)
+  const daemon = createServer((_, response) => response.end(readFileSync(join(directory, 'a'))))
+  await once(daemon.listen(join(directory, 'daemon.sock')), 'listening')
   t.after(() => daemon.close())
   await fetchNodeId(api)
   let connections = 0
@@ -91,31 +98,31 @@ test('a later command needs no session, and its requests share a connection', as
   for (let count = 0; count < 5; count++) assert.equal(await fetchNodeId(later), 'a')
   // The other one asks which node this is.
   assert.equal(connections, 2)
-  assert.equal(readFileSync(join(folder, 'log'), 'utf8'), 'login\n')
+  assert.equal(readFileSync(join(directory, 'log'), 'utf8'), 'login\n')
 })
 
 test('a daemon that dies during a request on a reused connection is replaced at once', async (t) => {
-  const { folder, api } = swarm(t)
+  const { directory, api } = swarm(t)
   const daemon = createServer(({ url }, response) => {
-    if (url !== '/fatal') response.end(readFileSync(join(folder, 'a')))
+    if (url !== '/fatal') response.end(readFileSync(join(directory, 'a')))
     else {
-      rmSync(join(folder, 'a'))
+      rmSync(join(directory, 'a'))
       daemon.close().closeAllConnections()
     }
   })
-  await once(daemon.listen(join(folder, 'daemon.sock')), 'listening')
+  await once(daemon.listen(join(directory, 'daemon.sock')), 'listening')
   await fetchNodeId(api)
   await assert.rejects(api.send('GET', '/fatal'), /Cannot connect/)
   assert.equal(await fetchNodeId(api), 'b')
 })
 
 test('the dashboard survives the sessions that its pool closes', async (t) => {
-  const { folder, environment } = swarm(t)
+  const { directory, environment } = swarm(t)
   const { download } = forwarder(findEndpoint(environment))
   const files = await Promise.all(Array.from({ length: 5 }, () => download('/ui')))
   assert.deepEqual(
     new Set(files.map(({ body }) => String(body))),
-    new Set([readFileSync(join(folder, 'a'), 'utf8')]),
+    new Set([readFileSync(join(directory, 'a'), 'utf8')]),
   )
 })
 
@@ -130,20 +137,20 @@ test('a request can time out while it waits for the login', async (t) => {
 })
 
 test("without forwarding, a burst waits for one login, and stays within sshd's ten sessions", async (t) => {
-  const { folder, api } = swarm(t)
+  const { directory, api } = swarm(t)
   assert.deepEqual(
     new Set(await Promise.all(Array.from({ length: 25 }, () => fetchNodeId(api)))),
     new Set('a'),
   )
-  const log = readFileSync(join(folder, 'log'), 'utf8').split('\n')
+  const log = readFileSync(join(directory, 'log'), 'utf8').split('\n')
   assert.equal(log.lastIndexOf('login'), 0)
   let open = 0
   for (const line of log) assert.ok((open += Number(line === 'open') - Number(line === 'close')) <= 5)
 })
 
 test('another manager replaces a dead host, unless it has joined another swarm', async (t) => {
-  const { folder, serve, api, environment, warnings } = swarm(t)
-  rmSync(join(folder, 'a'))
+  const { directory, serve, api, environment, warnings } = swarm(t)
+  rmSync(join(directory, 'a'))
   serve('b', 'stranger', 'theirs')
   await assert.rejects(
     fetchNodeId(new DaemonClient(withoutFailover(findEndpoint(environment)))),
@@ -155,15 +162,15 @@ test('another manager replaces a dead host, unless it has joined another swarm',
 })
 
 test('a request that meets a dead daemon fails, and the next one goes to another manager', async (t) => {
-  const { folder, api } = swarm(t)
+  const { directory, api } = swarm(t)
   assert.equal(await fetchNodeId(api), 'a')
-  writeFileSync(join(folder, 'a'), '')
+  writeFileSync(join(directory, 'a'), '')
   await assert.rejects(fetchNodeId(api), /Cannot connect/)
   assert.equal(await fetchNodeId(api), 'b')
 })
 
 test("the context's own host must be a manager of its swarm, or of none", async (t) => {
-  const { folder, serve, api, environment } = swarm(t)
+  const { directory, serve, api, environment } = swarm(t)
   const ask = () => fetchNodeId(new DaemonClient(withoutFailover(findEndpoint(environment))))
   serve('a', 'stranger', 'theirs')
   await assert.rejects(fetchNodeId(api), /not a known manager of the context's swarm ours/)
@@ -174,16 +181,16 @@ test("the context's own host must be a manager of its swarm, or of none", async 
   assert.equal(await ask(), 'a')
   serve('a', 'rejoined')
   assert.equal(await ask(), 'rejoined')
-  writeFileSync(join(folder, 'a'), JSON.stringify({ Swarm: { NodeID: '', ControlAvailable: false } }))
+  writeFileSync(join(directory, 'a'), JSON.stringify({ Swarm: { NodeID: '', ControlAvailable: false } }))
   assert.equal(await ask(), '')
 })
 
 test('only sessions to one destination share a login', async (t) => {
-  const { folder } = swarm(t)
+  const { directory } = swarm(t)
   const urls = ['ssh://me@a', 'ssh://me@a/skepd.sock', 'ssh://me@b', 'ssh://you@a', 'ssh://me@a:2222']
   const sessions = urls.map((url) => startSession(url, ['cat']))
   await Promise.all(sessions.map((session) => (session.stdin.end(), once(session, 'exit'))))
-  const sockets = readFileSync(join(folder, 'sockets'), 'utf8').trim().split('\n')
+  const sockets = readFileSync(join(directory, 'sockets'), 'utf8').trim().split('\n')
   const uses = [...new Set(sockets)].map((socket) => sockets.filter((one) => one === socket).length)
   assert.deepEqual(
     uses.toSorted((a, b) => a - b),
@@ -192,12 +199,12 @@ test('only sessions to one destination share a login', async (t) => {
 })
 
 test('a context that now names another of its managers still fails over, however it spells the URL', async (t) => {
-  const { folder, environment, managers, warnings } = swarm(t)
+  const { directory, environment, managers, warnings } = swarm(t)
   const stored = managers.map(({ nodeId, url }) => ({ nodeId, url: `${url}/var/lib/skep/skepd.sock` }))
   const update = (url: string) =>
     writeContextHosts('skep', { url, swarm: { id: 'ours', managers: stored } }, environment)
   update('ssh://admin@b:22')
-  for (const dead of ['a', 'b']) rmSync(join(folder, dead))
+  for (const dead of ['a', 'b']) rmSync(join(directory, dead))
   assert.equal(await fetchNodeId(new DaemonClient(findEndpoint(environment))), 'c')
   assert.equal(warnings.mock.callCount(), 2, 'b is not tried twice')
   update('ssh://admin@b:2222')
@@ -210,20 +217,20 @@ test('a context that now names another host forgets its managers', (t) => {
   assert.equal(readContextHosts('skep', environment).swarm, undefined)
 })
 
-test('logins are never shared through a folder that others can reach', (t) => {
-  const path = join(swarm(t).folder, 'logins')
-  assert.equal(privateFolder(path), path)
+test('logins are never shared through a directory that others can reach', (t) => {
+  const path = join(swarm(t).directory, 'logins')
+  assert.equal(privateDirectory(path), path)
   symlinkSync(path, `${path}.link`)
-  assert.notEqual(privateFolder(`${path}.link`), `${path}.link`)
+  assert.notEqual(privateDirectory(`${path}.link`), `${path}.link`)
   chmodSync(path, 0o777)
-  assert.notEqual(privateFolder(path), path)
+  assert.notEqual(privateDirectory(path), path)
 })
 
 test('logins are in ~/.ssh, unless that cannot be used', (t) => {
-  const { folder } = swarm(t)
-  assert.equal(userFolder(), join(folder, '.ssh/skep'))
-  chmodSync(userFolder(), 0o777)
-  assert.match(userFolder(), /^\/tmp\/skep-ssh-/)
+  const { directory } = swarm(t)
+  assert.equal(userDirectory(), join(directory, '.ssh/skep'))
+  chmodSync(userDirectory(), 0o777)
+  assert.match(userDirectory(), /^\/tmp\/skep-ssh-/)
 })
 
 test('the docker CLI finds no program that somebody has left beside the script for ssh', (t) => {

@@ -147,12 +147,12 @@ describe('the name of the program', () => {
   })
 
   test('the search for the real dockerd skips skepd itself', () => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-path-'))
-    const self = join(folder, 'main.js')
+    const directory = mkdtempSync(join(tmpdir(), 'skep-path-'))
+    const self = join(directory, 'main.js')
     writeFileSync(self, '', { mode: 0o755 })
-    symlinkSync(self, join(folder, 'dockerd'))
-    assert.equal(findDockerd(folder, []), join(folder, 'dockerd'))
-    assert.notEqual(findDockerd(folder, [self]), join(folder, 'dockerd'))
+    symlinkSync(self, join(directory, 'dockerd'))
+    assert.equal(findDockerd(directory, []), join(directory, 'dockerd'))
+    assert.notEqual(findDockerd(directory, [self]), join(directory, 'dockerd'))
   })
 
   test("the engine's socket is under /run if the data root's path is too long", () => {

@@ -58,10 +58,10 @@ test("the engine of the user's Docker context comes first, unless it is skepd it
   const config = mkdtempSync(join(tmpdir(), 'skep-context-'))
   t.after(() => rmSync(config, { recursive: true }))
   const [colima, usual] = ['/home/ann/.colima/default/docker.sock', '/var/run/docker.sock']
-  const folder = join(config, 'contexts/meta', createHash('sha256').update('colima').digest('hex'))
-  mkdirSync(folder, { recursive: true })
+  const directory = join(config, 'contexts/meta', createHash('sha256').update('colima').digest('hex'))
+  mkdirSync(directory, { recursive: true })
   writeFileSync(
-    join(folder, 'meta.json'),
+    join(directory, 'meta.json'),
     JSON.stringify({ Endpoints: { docker: { Host: `unix://${colima}` } } }),
   )
   writeFileSync(join(config, 'config.json'), '{"currentContext":"colima"}')

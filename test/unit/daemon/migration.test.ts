@@ -9,11 +9,11 @@ import type { Node } from '../../../src/node/node.js'
 import type { DockerEngine } from '../../../src/worker/engine/index.js'
 import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
-import { temporaryFolder } from '../ca/helpers.js'
+import { temporaryDirectory } from '../ca/helpers.js'
 
 /** Replaces systemd's programs with scripts that note the settings of each launch. */
 function daemonIn(t: TestContext) {
-  const dataRoot = temporaryFolder(t)
+  const dataRoot = temporaryDirectory(t)
   const launches = join(dataRoot, 'launches')
   const scripts = {
     systemctl: 'echo inactive',
@@ -50,7 +50,7 @@ test('only a daemon whose engine is in swarm mode offers a migration, once that 
   stop()
   await env.advanceAsync(5000)
   assert.deepEqual(
-    (await launched()).map(({ hostname, folder }) => [hostname, folder]),
+    (await launched()).map(({ hostname, directory }) => [hostname, directory]),
     [['late', join(dataRoot, 'migration')]],
   )
   assert.equal(env.nextDueMs(), undefined)

@@ -6,11 +6,11 @@ import { test } from 'node:test'
 import { stopScope } from '../../../src/daemon/systemd.js'
 
 test('a daemon knows whether its containers or its host stop with it', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-path-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  process.env['PATH'] = folder
+  const directory = mkdtempSync(join(tmpdir(), 'skep-path-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  process.env['PATH'] = directory
   const systemIs = (state: string) =>
-    writeFileSync(join(folder, 'systemctl'), `#!/bin/sh\necho ${state}\nexit 1\n`, { mode: 0o755 })
+    writeFileSync(join(directory, 'systemctl'), `#!/bin/sh\necho ${state}\nexit 1\n`, { mode: 0o755 })
 
   assert.equal(await stopScope(undefined), 'daemon', 'without systemd')
   systemIs('degraded')

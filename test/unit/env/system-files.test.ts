@@ -9,9 +9,9 @@ import { test } from 'node:test'
 import { systemFiles } from '../../../src/env/system-files.js'
 
 test('chunks of any size are written and read in order, although buffers are reused', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-files-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const [path, copy] = [join(folder, 'file'), join(folder, 'copy')]
+  const directory = mkdtempSync(join(tmpdir(), 'skep-files-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const [path, copy] = [join(directory, 'file'), join(directory, 'copy')]
   const chunks = [300_000, 1, 200_000, 62_143, 7, 0, 262_144, 200_000, 100_000].map((size) =>
     randomBytes(size),
   )

@@ -65,9 +65,9 @@ test('costly headers are refused, and the input stays open', async () => {
   }
 })
 
-test('a folder with a size is refused', async () => {
+test('a directory with a size is refused', async () => {
   const archive = await headerOnly({ type: 'directory', pax: { size: '1' } })
-  await assert.rejects(sizesIn(Readable.from([archive])), /a folder in the archive has a size/)
+  await assert.rejects(sizesIn(Readable.from([archive])), /a directory in the archive has a size/)
 })
 
 test("an error of a file's source reaches the reader unchanged", async () => {

@@ -25,7 +25,7 @@ for (const [role, stacks] of [
         },
         heartbeat: { url: `${origin}/ping`, error: `${origin} responded with status 404` },
         acmeKeyPem: 'hunter2',
-        formerBackupTarget: { url: origin, former: [{ key: 'hunter2', folder: '' }] },
+        formerBackupTarget: { url: origin, former: [{ key: 'hunter2', directory: '' }] },
         backupTarget: { url: origin, credentials: 'hunter2', key: 'hunter2', image: '' },
         accessCa: { certPem: '', keyPem: 'hunter2' },
       })

@@ -191,7 +191,7 @@ test('no other key is made while a node trusts the old root, and none while a ma
   assert.deepEqual(waits(), [])
 })
 
-test('each backup key has its own folder, and the earlier ones stay within reach', () => {
+test('each backup key has its own directory, and the earlier ones stay within reach', () => {
   const first = { url: '/backups', key: 'one', credentials: '', image: '' }
   const second = withNewKey(first, 'two')
   const third = withNewKey(second, 'three')

@@ -6,8 +6,8 @@ import { after, test } from 'node:test'
 import { Progress } from '../../lib/runner/progress.js'
 import { runFiles, type RunOptions } from '../../lib/runner/run-files.js'
 
-const folder = mkdtempSync(join(tmpdir(), 'skep-run-'))
-after(() => rmSync(folder, { recursive: true }))
+const directory = mkdtempSync(join(tmpdir(), 'skep-run-'))
+after(() => rmSync(directory, { recursive: true }))
 
 async function verdicts(
   sources: Readonly<Record<string, string>>,
@@ -17,11 +17,11 @@ async function verdicts(
   delete process.env['NODE_TEST_CONTEXT']
   const imports =
     "import { after, before, beforeEach, mock, suite, test } from 'node:test'\nconst fail = () => { throw Error() }\n"
-  for (const [name, source] of Object.entries(sources)) writeFileSync(join(folder, name), imports + source)
+  for (const [name, source] of Object.entries(sources)) writeFileSync(join(directory, name), imports + source)
   const paths = Object.keys(sources)
   const batches = isBatch ? [{ name: 'batch', paths }] : paths.map((name) => ({ name, paths: [name] }))
   const lines: string[] = []
-  for await (const { data, verdict } of runFiles(batches, { root: folder, concurrency: 2, ...options }))
+  for await (const { data, verdict } of runFiles(batches, { root: directory, concurrency: 2, ...options }))
     if (verdict !== undefined && data !== undefined && 'name' in data) lines.push(`${data.name}: ${verdict}`)
   return lines
 }

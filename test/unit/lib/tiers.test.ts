@@ -46,7 +46,7 @@ test('a unit test that asks for something of the machine is a system test', () =
   assert.equal(tierOf({ path, text: ['needs', "('netns')"].join('') }), 'system')
 })
 
-test('the unit tests of a folder share a process, unless they may change it', () => {
+test('the unit tests of a directory share a process, unless they may change it', () => {
   const texts = { 'unit/a/1': '', 'unit/a/2': 'process.chdir(x)', 'unit/a/b/3': '', 'e2e/4': '', 'e2e/5': '' }
   assert.deepEqual(
     inBatches(Object.entries(texts).map(([path, text]) => ({ path, text }))).map(({ paths }) => paths),

@@ -10,7 +10,7 @@ import {
   type NodeCredentials,
 } from '../../../src/ca/index.js'
 import type { HostContext } from '../../../src/migrate/host/context.js'
-import { SwarmFolders } from '../../../src/migrate/host/folders.js'
+import { SwarmDirectories } from '../../../src/migrate/host/directories.js'
 import { pathsWithData } from '../../../src/migrate/host/inventory.js'
 import { HostKeys } from '../../../src/migrate/host/keys.js'
 import { stageNode } from '../../../src/migrate/host/stage.js'
@@ -19,7 +19,7 @@ import { migrationCalls, migrationServer, remoteHost } from '../../../src/migrat
 import { MigrationService } from '../../../src/migrate/service.js'
 import type { Files, IoEnv } from '../../../src/env/io.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
-import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
+import { newNode, newRoot, temporaryDirectory } from '../ca/helpers.js'
 import { anInventory } from '../../lib/fakes/imported-swarm.js'
 import { aPlan, fakeApi } from './fixture.js'
 
@@ -30,20 +30,20 @@ const own = newNode(env, root, { nodeId: 'w1', role: 'worker' })
 const [dockerKey, skepKey] = [createUnlockKey(env), createUnlockKey(env)]
 const addresses = { LocalAddr: '', ListenAddr: '', AdvertiseAddr: '' }
 
-/** The folders of a host in Docker's swarm, and its daemons, whose responses the test sets by path. */
+/** The directories of a host in Docker's swarm, and its daemons, whose responses the test sets by path. */
 function aHost(t: TestContext, docker = own, passphrase?: Buffer) {
-  const base = temporaryFolder(t)
+  const base = temporaryDirectory(t)
   const dataRoot = join(base, 'skep')
   const settings = {
     dataRoot,
-    folder: join(dataRoot, 'migration'),
+    directory: join(dataRoot, 'migration'),
     skepdSocket: '',
     hostname: '',
     genericResources: [],
   }
   const dockerRoot = join(base, 'docker')
-  const folders = new SwarmFolders(env.files, settings, dockerRoot)
-  const certificates = join(folders.docker, 'certificates')
+  const directories = new SwarmDirectories(env.files, settings, dockerRoot)
+  const certificates = join(directories.docker, 'certificates')
   mkdirSync(certificates, { recursive: true })
   const encryption = passphrase && { cipher: 'aes-256-cbc', passphrase }
   writeFileSync(
@@ -56,17 +56,17 @@ function aHost(t: TestContext, docker = own, passphrase?: Buffer) {
   const apiOf = (byPath: Map<string, unknown>) =>
     fakeApi((_method, { pathname }) => byPath.get(pathname) ?? assert.fail(pathname))
   const [dockerd, skepd] = [apiOf(responses.dockerd), apiOf(responses.skepd)]
-  const keys = new HostKeys(env, folders, [dockerd, skepd])
-  const context: HostContext = { env, settings, dockerRoot, dockerd, skepd, folders, keys }
+  const keys = new HostKeys(env, directories, [dockerd, skepd])
+  const context: HostContext = { env, settings, dockerRoot, dockerd, skepd, directories, keys }
   const stage = (credentials = own, unlockKey?: Buffer) =>
-    stageNode(env, folders.staged, { keys: { credentials, dataKeys: [], unlockKey }, addresses }, aPlan())
+    stageNode(env, directories.staged, { keys: { credentials, dataKeys: [], unlockKey }, addresses }, aPlan())
   return { ...context, responses, stage }
 }
 
-describe('the swarm folders', () => {
+describe('the swarm directories', () => {
   it('put at most one daemon into a swarm, wherever a switch and its undo crash', async (t) => {
     for (let crashAt = 1, changes = Infinity; crashAt <= changes; crashAt++) {
-      const { settings, dockerRoot, folders: view, stage } = aHost(t)
+      const { settings, dockerRoot, directories: view, stage } = aHost(t)
       await stage()
       changes = 0
       const isInDocker = () => env.files.list(join(view.docker, 'certificates')).length === 3
@@ -78,14 +78,14 @@ describe('the swarm folders', () => {
         ...env.files,
         remove: (path) => env.files.remove(path).then(changed),
         rename: (from, to) => env.files.rename(from, to).then(changed),
-        syncFolder: () => Promise.resolve(),
+        syncDirectory: () => Promise.resolve(),
       }
-      const folders = new SwarmFolders(files, settings, dockerRoot)
+      const directories = new SwarmDirectories(files, settings, dockerRoot)
       const twice = async (change: 'save' | 'activate' | 'restore') => {
-        await folders[change]().catch((error: unknown) => assert.ok(error instanceof RangeError))
-        // dockerd creates an empty folder whenever it starts.
-        env.files.makeFolder(view.docker)
-        await folders[change]()
+        await directories[change]().catch((error: unknown) => assert.ok(error instanceof RangeError))
+        // dockerd creates an empty directory whenever it starts.
+        env.files.makeDirectory(view.docker)
+        await directories[change]()
         return [isInDocker(), view.skep.holdsCertificate, view.ofDockerSwarm]
       }
       assert.deepEqual(await twice('save'), [false, false, view.saved])
@@ -113,19 +113,19 @@ describe("a host's keys", () => {
   })
 
   it('are opened with the key of a running daemon, and stay open after it stops', async (t) => {
-    const { keys, responses, folders } = aHost(t, own, dockerKey)
+    const { keys, responses, directories } = aHost(t, own, dockerKey)
     responses.dockerd.set('/swarm/unlockkey', { UnlockKey: formatUnlockKey(dockerKey) })
     assert.equal(await certificateOf(keys), own.certificatePem)
     responses.dockerd.clear()
-    await folders.save()
+    await directories.save()
     assert.equal(await certificateOf(keys), own.certificatePem)
   })
 
   it("are Skep's while only those are unlocked", async (t) => {
-    const { keys, folders, stage } = aHost(t, own, dockerKey)
+    const { keys, directories, stage } = aHost(t, own, dockerKey)
     const renewed = newNode(env, root)
     await stage(renewed, skepKey)
-    await folders.activate()
+    await directories.activate()
     await keys.unlock(formatUnlockKey(skepKey))
     assert.deepEqual([await keys.docker(), await certificateOf(keys)], ['locked', renewed.certificatePem])
   })
@@ -133,10 +133,10 @@ describe("a host's keys", () => {
   it("are Skep's once Docker's have expired, and trust both roots", async (t) => {
     const past = new SimulatedEnv(2, { startMs: env.nowMs() - 100 * 86_400_000 })
     const expired = newNode(past, newRoot(past))
-    const { keys, folders, stage } = aHost(t, expired)
+    const { keys, directories, stage } = aHost(t, expired)
     assert.equal(await keys.credentials(), undefined)
     await stage()
-    await folders.activate()
+    await directories.activate()
     const credentials = await keys.credentials()
     assert.ok(typeof credentials === 'object')
     assert.equal(credentials.certificatePem, own.certificatePem)
@@ -180,8 +180,8 @@ describe("the migration's port", () => {
     ({ step: 'clean', plan: aPlan({ goal: 'finish', coordinatorId }) }) as const
 
   it('obeys only a current manager of this swarm', async (t) => {
-    const { callsAs, folders } = await serve(t)
-    await folders.save()
+    const { callsAs, directories } = await serve(t)
+    await directories.save()
     const intruders: readonly (readonly [string, NodeCredentials, RegExp])[] = [
       ['m1', newNode(env, root, { nodeId: 'm1', role: 'worker' }), /only managers may do that/],
       ['m1', newNode(env, root, { nodeId: 'm1', clusterId: 'other' }), /only managers may do that/],
@@ -197,9 +197,9 @@ describe("the migration's port", () => {
     }
     const forger = callsAs(newNode(env, root, { nodeId: 'demoted' }))
     await assert.rejects(forger.step(cleanBy('m1')), /only the coordinator of an order/)
-    assert.equal(folders.isSaved, true)
+    assert.equal(directories.isSaved, true)
     assert.deepEqual(await callsAs(manager).step(cleanBy('m1')), [])
-    assert.equal(folders.isSaved, false)
+    assert.equal(directories.isSaved, false)
   })
 
   it('cannot choose the certificate that the swarm stores for it, or report impossible volumes', async (t) => {
@@ -232,11 +232,11 @@ describe("the migration's port", () => {
   })
 })
 
-it('a host path has data if it is a file, or a folder with entries', async (t) => {
+it('a host path has data if it is a file, or a directory with entries', async (t) => {
   const paths = [
     resolve('src'),
     resolve('package.json'),
-    temporaryFolder(t),
+    temporaryDirectory(t),
     resolve('missing'),
     '/proc/self',
   ]

@@ -10,7 +10,7 @@ import { SwarmDirectory } from '../../../src/node/membership/state-file.js'
 import { createBackup } from '../../../src/node/backup/backup.js'
 import { KeyReadWriter } from '../../../src/ca/index.js'
 import { realEnv } from '../../lib/cluster/real-env.js'
-import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
+import { newNode, newRoot, temporaryDirectory } from '../ca/helpers.js'
 
 const manifest: BackupManifest = {
   format: 'skep-backup',
@@ -127,7 +127,7 @@ test('a restore accepts each file of a manager once, and makes only certificates
     async write(path: string, content: string | AsyncIterable<Uint8Array>, mode: number) {
       for await (const _ of content) modes.set(path, mode)
     },
-    syncFolder: () => Promise.resolve(),
+    syncDirectory: () => Promise.resolve(),
   }
   const unpack = (...names: string[]) => {
     const more = names.map((name) => ({ name, content: Buffer.from('x') }))
@@ -145,7 +145,7 @@ test('a restore accepts each file of a manager once, and makes only certificates
 })
 
 test('a backup of a locked manager has its key file, and a database that matches its data keys', async (t) => {
-  const directory = new SwarmDirectory(realEnv.files, temporaryFolder(t))
+  const directory = new SwarmDirectory(realEnv.files, temporaryDirectory(t))
   directory.create()
   const credentials = newNode(realEnv, newRoot(realEnv))
   const options = { unlockKey: Buffer.alloc(32) }

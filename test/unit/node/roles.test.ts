@@ -14,7 +14,7 @@ import type { SavedNodeState } from '../../../src/node/membership/state-file.js'
 import { Agent } from '../../../src/worker/agent/index.js'
 import { written } from '../../lib/fakes/log-fields.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
-import { newNode, newRoot, temporaryFolder } from '../ca/helpers.js'
+import { newNode, newRoot, temporaryDirectory } from '../ca/helpers.js'
 import { newHost } from './fixture.js'
 import { logged } from './logged.js'
 import { parseHostPort } from '../../../src/node/cluster-port/addresses.js'
@@ -29,9 +29,9 @@ const env = new SimulatedEnv(1, { startMs: Date.now() })
 const root = newRoot(env)
 const saved = { listenAddr: '0.0.0.0:1', advertiseAddr: '10.0.0.5:1', managers: [] }
 
-/** The folder of a witness that has joined. */
+/** The directory of a witness that has joined. */
 async function aWitness(t: TestContext, role: NodeRole = 'witness') {
-  const directory = new WitnessDirectory(env.files, temporaryFolder(t))
+  const directory = new WitnessDirectory(env.files, temporaryDirectory(t))
   const keys = await KeyReadWriter.create(env.files, directory.certificates, newNode(env, root, { role }))
   await directory.writeState(saved)
   const start = async (options: AdmissionOptions = {}) =>
@@ -154,7 +154,7 @@ test('a worker reports the problem and the warnings of its data path', async (t)
   const never = () => assert.fail()
   const options = {
     ...newHost(env),
-    swarmFolder: '',
+    swarmDirectory: '',
     archiveState: never,
     parts: [],
     openStorage: never,
@@ -200,7 +200,7 @@ test('a node that leaves removes its own network, even if the engine fails or ha
     const host = newHost(logging)
     Object.assign(host.executor, { removeNetworks: removeInEngine })
     const network = { ...host.network, remove: () => Promise.resolve(void events.push('removed')) }
-    const cleanup = new HostCleanup(logging, { ...host, network }, temporaryFolder(t))
+    const cleanup = new HostCleanup(logging, { ...host, network }, temporaryDirectory(t))
     await Promise.all([cleanup.run(), logging.advanceAsync(15_000)])
     cleanup.pause()
     assert.deepEqual(events, ['removed', ...warnings])

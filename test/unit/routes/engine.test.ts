@@ -129,8 +129,8 @@ interface Served extends TestApp {
 async function served(t: TestContext, options?: AppOptions): Promise<Served> {
   const tested = testApp(systemEnv(silentLog), options)
   await tested.app.ready()
-  const folder = mkdtempSync(join(tmpdir(), 'skep-routes-'))
-  const path = join(folder, 'api.sock')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-routes-'))
+  const path = join(directory, 'api.sock')
   const server = createServer({ allowHalfOpen: true }, (socket) =>
     tested.app.server.emit('connection', socket),
   )
@@ -139,7 +139,7 @@ async function served(t: TestContext, options?: AppOptions): Promise<Served> {
   t.after(async () => {
     await tested.app.close()
     server.close()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
   const send: Served['send'] = (data, { halfClose = false, until } = {}) =>
     new Promise((resolve, reject) => {

@@ -256,7 +256,7 @@ export function testApp(
     partHost: {
       env: withSystemIo(env),
       engine,
-      swarmFolder: '',
+      swarmDirectory: '',
       archiveState: () => Promise.resolve(backupContent()),
     },
     workerParts,

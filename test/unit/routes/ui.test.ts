@@ -8,13 +8,13 @@ import Fastify from 'fastify'
 import { uiRoutes, type UiMode } from '../../../src/routes/ui/index.js'
 
 function serve(t: TestContext, mode: UiMode) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-ui-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  writeFileSync(join(folder, 'index.html'), '<html data-mode="">')
-  writeFileSync(join(folder, 'main-1.js.gz'), gzipSync('run()'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-ui-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  writeFileSync(join(directory, 'index.html'), '<html data-mode="">')
+  writeFileSync(join(directory, 'main-1.js.gz'), gzipSync('run()'))
   const app = Fastify()
   t.after(() => app.close())
-  uiRoutes(app, { mode, folder })
+  uiRoutes(app, { mode, directory })
   return app
 }
 

@@ -5,8 +5,8 @@ import { API, type Checker, type Type } from 'typescript/sync'
 import { latestClusterVersion } from '../../../src/model/cluster/cluster-version.js'
 import { labelDefinitions } from '../../../src/model/labels/index.js'
 
-const folder = resolve('test/unit/schema')
-export const recordingPath = join(folder, `version-${latestClusterVersion}.txt`)
+const directory = resolve('test/unit/schema')
+export const recordingPath = join(directory, `version-${latestClusterVersion}.txt`)
 
 /** Describes a type: either a primitive's name, or its parts, each with a path suffix such as `.id` or `[]`. */
 type Shape = string | readonly (readonly [suffix: string, Shape])[]
@@ -16,10 +16,10 @@ type Shape = string | readonly (readonly [suffix: string, Shape])[]
  * comments and the order of fields do not matter.
  */
 export function describeSchema(): readonly string[] {
-  const api = new API({ cwd: folder })
+  const api = new API({ cwd: directory })
   try {
-    const [project] = api.createSnapshot({ openProjects: [join(folder, 'tsconfig.json')] }).getProjects()
-    const file = join(folder, 'roots.ts')
+    const [project] = api.createSnapshot({ openProjects: [join(directory, 'tsconfig.json')] }).getProjects()
+    const file = join(directory, 'roots.ts')
     const roots = project?.checker.getTypeAtPosition(file, readFileSync(file, 'utf8').indexOf('Roots {'))
     assert.ok(project !== undefined && roots !== undefined)
     return [

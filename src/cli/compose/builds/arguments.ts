@@ -30,7 +30,9 @@ export function resolveContext(build: BuildModel): string {
   return build.context || build['x-directory']
 }
 
-/** Returns the Dockerfile's path, which is absolute if the context is a folder. Undefined for `dockerfile_inline`. */
+/**
+ * Returns the Dockerfile's path, which is absolute if the context is a directory. Undefined for `dockerfile_inline`.
+ */
 export function resolveDockerfile(build: BuildModel): string | undefined {
   if (build.dockerfile_inline !== undefined) return undefined
   const [context, file] = [resolveContext(build), build.dockerfile || 'Dockerfile']

@@ -35,7 +35,7 @@ backupCommand
   .command('target')
   .summary('Set the place for backups, and try it')
   .description(
-    `URL is s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/FOLDER, or a folder that all nodes share. From now
+    `URL is s3:https://HOST/BUCKET, rest:https://HOST, sftp:USER@HOST:/DIRECTORY, or a directory that all nodes share. From now
 on, the swarm and the services with the label skep.backup are saved there. The URL "off" ends all backups, and deletes
 none.`,
   )

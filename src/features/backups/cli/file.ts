@@ -27,7 +27,7 @@ export async function backUpToFile(
   const file = await open(output, 'wx', 0o600)
   try {
     await pipeline(response.body, file.createWriteStream({ flush: true }))
-    await systemFiles.syncFolder(dirname(output))
+    await systemFiles.syncDirectory(dirname(output))
     const manifest = await checked(output)
     const ownKey = manifest.lockedBy === 'backupKey' ? key : undefined
     if (ownKey !== undefined && keyFile !== undefined) await ensureKeyFile(keyFile, ownKey)

@@ -184,7 +184,7 @@ export class BackupAttempt {
       },
     )
     if (this.#listUsingTasks(copiesToHold(store.view, copies, this.#nodeId)).length > 0)
-      throw new Error('a task started on a subfolder of its data during the copy')
+      throw new Error('a task started on a subdirectory of its data during the copy')
     // This write fails if leadership was lost. So its success proves that the holds lasted for the whole copy.
     await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
     // The next replica of the service must not stop before this one is back.
@@ -235,14 +235,15 @@ export class BackupAttempt {
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
       return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
     })
-    // Retention counts within one set of tags. So copies of a new or empty folder never push out those of the old one.
-    const folders = facts
+    // Retention counts within one set of tags. So copies of a new or empty directory never push out those of the old
+    // one.
+    const directories = facts
       .map(({ marker, hasFiles }) => (hasFiles === false ? 'empty' : (marker?.id ?? '')))
       .toSorted()
     const tags = [
       replicaTag(id),
       subjectTag(getBackupSubject(plan)),
-      `data=${createHash('sha256').update(folders.join()).digest('hex').slice(0, 12)}`,
+      `data=${createHash('sha256').update(directories.join()).digest('hex').slice(0, 12)}`,
     ]
     const args = { ...this.#task, volumes, tags }
     const draft = await this.#copy(step, signal, (options) => {

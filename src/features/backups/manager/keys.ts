@@ -54,12 +54,12 @@ function rekeyedTarget(view: View, key: string | undefined) {
 async function createRepository(view: View, key: string | undefined, ownNode: Callee): Promise<void> {
   const target = rekeyedTarget(view, key)
   if (target === undefined) return
-  // A container cannot mount a folder that does not exist yet, so it gets the parent.
-  const [url, folder] = [posix.dirname(target.url), posix.basename(target.url)]
+  // A container cannot mount a directory that does not exist yet, so it gets the parent.
+  const [url, directory] = [posix.dirname(target.url), posix.basename(target.url)]
   const repository = {
     ...repositoryAccess(target, swarmRepository),
     url,
-    path: `${folder}/${swarmRepository}`,
+    path: `${directory}/${swarmRepository}`,
   }
   await ownNode.call(backupCalls.open, { repository, swarmId: existingCluster(view).id })
 }

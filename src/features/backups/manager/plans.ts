@@ -75,12 +75,12 @@ export type BackupPlan = JobName & { readonly schedule: string } & (
 export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
 
 /**
- * Identifies the folders that a plan saves, and whether their copy is consistent. It changes with a restore, so a
+ * Identifies the directories that a plan saves, and whether their copy is consistent. It changes with a restore, so a
  * failover cannot bring back what a user has replaced.
  */
 export function getBackupSubject({ copies, rules }: DataPlan): string {
-  const folders = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
-  return JSON.stringify([rules.mode === 'live', folders])
+  const directories = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
+  return JSON.stringify([rules.mode === 'live', directories])
 }
 
 /** The local data that one replica, such as `db.1`, has written and still mounts. */
@@ -130,21 +130,21 @@ export function findMount(
 }
 
 /**
- * Lists the copies whose tasks must stop for a backup of `copies`: these, and their subfolders that tasks mount.
- * @throws {SwarmError} FailedPrecondition if a task writes to a subfolder that has no record, so that no hold stops it,
- *   and is not declared as scratch.
+ * Lists the copies whose tasks must stop for a backup of `copies`: these, and their subdirectories that tasks mount.
+ * @throws {SwarmError} FailedPrecondition if a task writes to a subdirectory that has no record, so that no hold stops
+ *   it, and is not declared as scratch.
  */
 export function copiesToHold(
   view: View,
   copies: readonly LocalVolume[],
   nodeId: string,
 ): readonly LocalVolume[] {
-  const isSubfolder = ({ source }: VolumeName) => copies.some((copy) => isBelow(source, copy.source))
+  const isSubdirectory = ({ source }: VolumeName) => copies.some((copy) => isBelow(source, copy.source))
   for (const task of view.tasks.by('node', nodeId).filter(mayRun)) {
     const { Labels = {} } = declaringSpec(view, task)
     const mount = listTaskMounts(task)
       .filter(({ isReadOnly, target }) => !isReadOnly && !isDeclaredScratch({ Labels }, target))
-      .find((mount) => isSubfolder(mount) && findCopy(view, mount, nodeId) === undefined)
+      .find((mount) => isSubdirectory(mount) && findCopy(view, mount, nodeId) === undefined)
     if (mount !== undefined)
       throw wrongState(
         `Skep cannot stop ${task.serviceAnnotations.name}, which writes to ${mount.source}: name ${mount.target} in its label skep.data or skep.scratch`,
@@ -153,7 +153,7 @@ export function copiesToHold(
   const isOwn = ({ id }: LocalVolume) => copies.some((copy) => copy.id === id)
   return view.localVolumes
     .list()
-    .filter((copy) => isOwn(copy) || (copy.nodeId === nodeId && isSubfolder(copy)))
+    .filter((copy) => isOwn(copy) || (copy.nodeId === nodeId && isSubdirectory(copy)))
 }
 
 /** Lists the jobs that the swarm needs: one for each labelled replica, one for itself, and a check of each repository. */

@@ -157,7 +157,7 @@ export function planRestore(
   if (resident !== undefined)
     throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
 
-  // A folder takes its subfolders along, so their tasks must stop too.
+  // A directory takes its subdirectories along, so their tasks must stop too.
   const below = view.localVolumes
     .unsorted()
     .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
@@ -272,8 +272,8 @@ export function fittingNodes(view: View, replica: string, names: readonly string
 
 /**
  * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
- * with a folder above or below it, a node with the old host name, and the node with the least data. The last two must have
- * room and a working network, because the scheduler avoids the other nodes.
+ * with a directory above or below it, a node with the old host name, and the node with the least data. The last two
+ * must have room and a working network, because the scheduler avoids the other nodes.
  */
 function chooseNode(
   view: View,

@@ -37,8 +37,8 @@ export type ResticSandbox = <T>(
   work: (run: RunCommand) => Promise<T>,
 ) => Promise<T>
 
-/** The path at which a container has the target, if that is a folder. */
-export const targetFolder = '/target'
+/** The path at which a container has the target, if that is a directory. */
+export const targetDirectory = '/target'
 const cacheVolume = 'skep-backup-cache'
 const interruptTimeoutMs = 5000
 /** The memory for a list. Other commands need more as the repository grows, and get half of the host's. */
@@ -86,7 +86,7 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
       throw wrongState('backups need a real engine, but this node simulates one')
     const { url, path, password, image } = repository
     const Env = [
-      `RESTIC_REPOSITORY=${getRepositoryUrl({ url: url.startsWith('/') ? targetFolder : url, path })}`,
+      `RESTIC_REPOSITORY=${getRepositoryUrl({ url: url.startsWith('/') ? targetDirectory : url, path })}`,
       `RESTIC_PASSWORD=${password}`,
       ...toEnvironment(repository),
     ]
@@ -162,15 +162,15 @@ function buildContainerSpec(
       Mounts: [
         ...mounts,
         { Type: 'volume', Source: cacheVolume, Target: '/cache' },
-        ...(url.startsWith('/') ? [{ Type: 'bind', Source: url, Target: targetFolder }] : []),
+        ...(url.startsWith('/') ? [{ Type: 'bind', Source: url, Target: targetDirectory }] : []),
       ],
     },
   }
 }
 
 /**
- * Confines restic to the files of tasks. restic opens files by their paths, and a task can swap any folder for a link
- * meanwhile: to restic's environment, its SSH key, its cache or a target folder.
+ * Confines restic to the files of tasks. restic opens files by their paths, and a task can swap any directory for a
+ * link meanwhile: to restic's environment, its SSH key, its cache or a target directory.
  */
 
 /**

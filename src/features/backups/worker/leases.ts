@@ -47,10 +47,10 @@ export class Leases {
   #resumed: Promise<void> | undefined
 
   constructor(context: WorkerContext, watchdog: Watchdog) {
-    const { env, swarmFolder, stopping } = context
+    const { env, swarmDirectory, stopping } = context
     this.#context = context
     this.#watchdog = watchdog
-    this.#path = join(swarmFolder, 'leases.json')
+    this.#path = join(swarmDirectory, 'leases.json')
     this.#queue = new WorkQueue(env, () => this.#handleDue(), renewBackoff)
     stopping.addEventListener('abort', () => this.#queue.stop())
     this.#secured = leasesShape.parse(env.files.read(this.#path) ?? '') ?? []

@@ -17,7 +17,7 @@ import { resticContainers, type ResticNeeds, type ResticSandbox } from './contai
 import type { Pauses } from './pauses.js'
 import { isMissingRepository, Restic } from './restic.js'
 
-/** The folders of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
+/** The directories of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
 const swarmParts = ['state', 'images/blobs', 'images/held'] as const
 const archiveName = 'state/swarm.backup'
 const loggedErrorChars = 500
@@ -86,14 +86,14 @@ export class NodeBackups {
   }
 
   /**
-   * Restores a swarm's built images into this node's empty swarm folder, and streams the archive of its state.
+   * Restores a swarm's built images into this node's empty swarm directory, and streams the archive of its state.
    * @param atMs chooses the newest snapshot until then.
    * @throws {SwarmError} FailedPrecondition if there is none, or if restic fails.
    */
   async *fetchSwarm(repository: Repository, atMs: number): AsyncGenerator<Buffer> {
-    const { swarmFolder } = this.#host
-    const ownMounts = [buildMount({ type: 'bind', source: swarmFolder }, '/restored', false)]
-    const archive = join(swarmFolder, archiveName)
+    const { swarmDirectory } = this.#host
+    const ownMounts = [buildMount({ type: 'bind', source: swarmDirectory }, '/restored', false)]
+    const archive = join(swarmDirectory, archiveName)
     const restore = async (restic: Restic) => {
       const snapshot = chooseSnapshot(await restic.list(), atMs, this.#env.nowMs())
       if (snapshot === undefined) throw wrongState(`${repository.url} has no such backup of a swarm`)
@@ -132,7 +132,7 @@ export class NodeBackups {
     const name = getRepositoryUrl(repository)
     const creation = Promise.allSettled([this.#creations.get(name)]).then(() =>
       this.#with({ repository }, { onlyLists: true }, signal, async (restic) => {
-        await restic.checkFolder()
+        await restic.checkDirectory()
         await restic.open()
       }),
     )
@@ -156,7 +156,7 @@ export class NodeBackups {
         if (snapshots.every(({ tags }) => tags.includes(swarmTag(swarmId))))
           return { isEmpty: snapshots.length === 0 }
         throw wrongState(
-          `${repository.url} has the backups of another swarm: bring that swarm back with 'skep swarm restore', or choose another folder`,
+          `${repository.url} has the backups of another swarm: bring that swarm back with 'skep swarm restore', or choose another directory`,
         )
       }),
     )
@@ -189,14 +189,14 @@ export class NodeBackups {
 
   async #saveSwarm(args: BackupArgs<'saveSwarm'>, signal: AbortSignal) {
     const { files } = this.#env
-    const { swarmFolder, archiveState } = this.#host
+    const { swarmDirectory, archiveState } = this.#host
     const ownMounts = swarmParts.map((part) => {
-      const source = join(swarmFolder, part)
-      files.makeFolder(source)
+      const source = join(swarmDirectory, part)
+      files.makeDirectory(source)
       return buildMount({ type: 'bind', source }, `/swarm/${part}`, true)
     })
     return this.#with(args, { ownMounts }, signal, async (restic) => {
-      const archive = join(swarmFolder, archiveName)
+      const archive = join(swarmDirectory, archiveName)
       try {
         await files.write(archive, await archiveState(args.key), 0o600)
         return await restic.save(['/swarm'], [swarmTag(args.swarmId)])

@@ -30,7 +30,7 @@ export class Pauses {
   readonly #freezer: Freezer
   readonly #watchdog: Watchdog
   /** Has a file for each container that may be paused, in case the watchdog dies with skepd. */
-  readonly #folder: string
+  readonly #directory: string
   readonly #current = new Set<PauseRequest>()
   readonly #ended = new Condition()
 
@@ -38,13 +38,13 @@ export class Pauses {
     this.#context = context
     this.#freezer = freezer
     this.#watchdog = watchdog
-    this.#folder = join(context.swarmFolder, 'paused')
+    this.#directory = join(context.swarmDirectory, 'paused')
   }
 
   /** Ends the pauses of an earlier process. */
   start(): void {
     const { files, log } = this.#context.env
-    for (const id of files.list(this.#folder))
+    for (const id of files.list(this.#directory))
       this.#unpause(id).catch((err: unknown) => log.error({ container: id, err }, 'could not end a pause'))
   }
 
@@ -115,8 +115,8 @@ export class Pauses {
 
   async #pause(id: string, atMs: number): Promise<void> {
     const { files } = this.#context.env
-    files.makeFolder(this.#folder)
-    await files.write(join(this.#folder, id), '', 0o600)
+    files.makeDirectory(this.#directory)
+    await files.write(join(this.#directory, id), '', 0o600)
     await this.#watchdog({ [id]: { action: 'unpause', containerIds: [id], atMs } })
     await this.#freezer.pause(id)
   }
@@ -124,7 +124,7 @@ export class Pauses {
   /** Unpauses a container, and cancels its alarm. If the engine fails, the alarm stays, and the watchdog keeps trying. */
   async #unpause(id: string): Promise<boolean> {
     const wasPaused = await this.#freezer.unpause(id)
-    await this.#context.env.files.remove(join(this.#folder, id))
+    await this.#context.env.files.remove(join(this.#directory, id))
     await this.#watchdog({ [id]: null })
     return wasPaused
   }

@@ -7,7 +7,7 @@ import { Shape } from '../../../model/validation/shape.js'
 import { lastTimeMs, parseTime } from '../../../model/text/time.js'
 import { maxSnapshots, type Repository } from '../calls.js'
 import { Bytes } from '../../../wire/calls/volume-calls.js'
-import { targetFolder, type RunCommand } from './container.js'
+import { targetDirectory, type RunCommand } from './container.js'
 import { judgeCopyError, type CopyError } from './copy-errors.js'
 import { Splitter } from './splitter.js'
 
@@ -123,10 +123,10 @@ export class Restic {
     })
   }
 
-  /** Fails if the target is a folder that lacks the swarm's repository, as a bare mount point does. */
-  async checkFolder(): Promise<void> {
+  /** Fails if the target is a directory that lacks the swarm's repository, as a bare mount point does. */
+  async checkDirectory(): Promise<void> {
     const { url } = this.#repository
-    if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetFolder}/swarm/config`)))
+    if (url.startsWith('/') && !(await this.#succeeds('test', '-e', `${targetDirectory}/swarm/config`)))
       throw new ResticError(`${url} lacks the swarm's backups: mount it on all nodes, or ${damageRemedy}`)
   }
 
@@ -164,7 +164,7 @@ export class Restic {
     // The pipes of `prepareSave` open only once.
     const result = await this.#backUp(args, flags.length === 0 ? maxCopies : 1).catch(
       async (error: unknown) => {
-        if (isMissingRepository(error)) await this.checkFolder()
+        if (isMissingRepository(error)) await this.checkDirectory()
         throw error
       },
     )
@@ -202,16 +202,16 @@ export class Restic {
   }
 
   /**
-   * Restores one file or folder of a snapshot into `folder`, verifies it, and flushes it.
+   * Restores one file or directory of a snapshot into `directory`, verifies it, and flushes it.
    * @returns its size in bytes.
    */
-  async restore(id: string, path: string, folder: string): Promise<number> {
-    const bytes = await this.#extract(id, path, ['--sparse', '--verify', '--target', folder])
-    await this.flush([folder])
+  async restore(id: string, path: string, directory: string): Promise<number> {
+    const bytes = await this.#extract(id, path, ['--sparse', '--verify', '--target', directory])
+    await this.flush([directory])
     return bytes
   }
 
-  /** Returns the size of some files and folders of a snapshot. */
+  /** Returns the size of some files and directories of a snapshot. */
   async measure(id: string, paths: readonly string[]): Promise<{ readonly bytes: number }> {
     let bytes = 0
     for (const path of paths) bytes += await this.#extract(id, path, ['--dry-run', '--target', '/nowhere'])
@@ -283,7 +283,7 @@ export class Restic {
     } catch (error) {
       if (!endedWith(error, exitCodes.incomplete)) throw error
       if (!seen.has('flaw') && copies > 1) return this.#backUp(args, copies - 1)
-      // restic also ends like this if the pack with its last copy's folders is gone.
+      // restic also ends like this if the pack with its last copy's directories is gone.
       await this.#checkPacks()
       throw error
     }
@@ -316,9 +316,9 @@ export class Restic {
     )
   }
 
-  /** Runs `restic restore` for one file or folder. @returns its size in bytes. */
+  /** Runs `restic restore` for one file or directory. @returns its size in bytes. */
   async #extract(id: string, path: string, flags: readonly string[]): Promise<number> {
-    // As the root of a restore, the folder would lose its owner.
+    // As the root of a restore, the directory would lose its owner.
     const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
     const args = ['restore', `${id}:${parent}`, '--no-lock', '--include', `/${pattern}`, ...flags]
     // restic skips the files of an earlier attempt once it has compared their contents, and counts them apart.
@@ -380,7 +380,7 @@ export class Restic {
     if (exitCode !== exitCodes.killed) stdout.end()
     if (exitCode === 0 || (exitCode === exitCodes.incomplete && errors.length === 0)) return
     const reasons: Readonly<Record<number, string>> = {
-      [exitCodes.wrongPassword]: `the key does not open ${name}: use the key file that created it. A key from 'skep keys rotate' needs the URL that ends in its folder key-…`,
+      [exitCodes.wrongPassword]: `the key does not open ${name}: use the key file that created it. A key from 'skep keys rotate' needs the URL that ends in its directory key-…`,
       [exitCodes.killed]: `restic ${args[0]} on ${name} was killed, probably for its use of memory or disk: ${cleaningRemedy}`,
       [exitCodes.noRepository]: `there is no repository at ${name}: check the URL. If it is gone, ${damageRemedy}`,
     }

@@ -1,5 +1,5 @@
 /**
- * The watchdog: `watchdog-main.js ENGINE_SOCKET`, in the swarm's folder. It ends pauses and expired leases if skepd
+ * The watchdog: `watchdog-main.js ENGINE_SOCKET`, in the swarm's directory. It ends pauses and expired leases if skepd
  * cannot. Each connection brings changes of its alarms, and gets all of them back. It exits when its socket is deleted,
  * or after a while without alarms.
  */

@@ -17,23 +17,23 @@ const timeoutMs = 5000
 export const hostMonotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6
 
 /** Returns the client of `watchdog-main.ts`. It starts that program when it is needed. */
-export function processWatchdog({ env, engine, swarmFolder }: PartHost): Watchdog {
+export function processWatchdog({ env, engine, swarmDirectory }: PartHost): Watchdog {
   const requests = new SerialQueue()
   const offsetMs = hostMonotonicMs() - env.monotonicMs()
   return (changes) =>
     requests.run(async () => {
       if (engine.socketPath === undefined) throw new Error('the watchdog needs a real engine')
-      if (!(await isListening(join(swarmFolder, watchdogSocket)))) {
+      if (!(await isListening(join(swarmDirectory, watchdogSocket)))) {
         const description = 'Ends the pauses and the expired leases of Skep'
         const args = [program, engine.socketPath]
-        await startDetached(env, { name: 'watchdog', description, args, cwd: swarmFolder })
+        await startDetached(env, { name: 'watchdog', description, args, cwd: swarmDirectory })
       }
-      return shifted(await exchange(swarmFolder, shifted(changes, offsetMs)), -offsetMs)
+      return shifted(await exchange(swarmDirectory, shifted(changes, offsetMs)), -offsetMs)
     })
 }
 
-async function exchange(folder: string, changes: NamedAlarms): Promise<NamedAlarms> {
-  const handle = await open(folder)
+async function exchange(directory: string, changes: NamedAlarms): Promise<NamedAlarms> {
+  const handle = await open(directory)
   try {
     const socket = connect(pathThrough(handle.fd, watchdogSocket)).end(JSON.stringify(changes))
     socket.setTimeout(timeoutMs, () => socket.destroy(new Error('the watchdog does not respond')))

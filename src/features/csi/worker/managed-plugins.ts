@@ -12,7 +12,7 @@ import type { CsiPlugin } from './plugin.js'
 type Engine = Pick<HostEngine, 'kind' | 'ask'>
 
 /** Where dockerd puts plugin sockets, regardless of its `--exec-root` setting. */
-const socketFolder = '/run/docker/plugins'
+const socketDirectory = '/run/docker/plugins'
 
 const PluginSchema = Type.Object({
   Id: Type.String(),
@@ -46,7 +46,7 @@ function managedPlugin(engine: Engine, { Id, Name, Config }: Spec<typeof PluginS
     roles: (['controller', 'node'] as const).filter((role) => Types?.includes(`docker.csi${role}/1.0`)),
     async call(method, request, signal) {
       const { callCsi } = await import('./grpc.js')
-      return callCsi(join(socketFolder, Id, Socket), method, request, signal).catch((error: unknown) => {
+      return callCsi(join(socketDirectory, Id, Socket), method, request, signal).catch((error: unknown) => {
         const text = `${method.split('/')[1]} of plugin ${Name} failed: ${errorText(error)}`
         throw new SwarmError(error instanceof SwarmError ? error.code : 'Unknown', text, { cause: error })
       })

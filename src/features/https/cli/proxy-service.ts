@@ -1,6 +1,6 @@
 import { formatDuration, second } from '../../../model/text/duration.js'
 import { followedImage, programs, versionInTag } from '../../../model/images/programs.js'
-import { defaultProxyMemoryBytes, proxyFolder, proxyName } from '../../../model/services/sites.js'
+import { defaultProxyMemoryBytes, proxyDirectory, proxyName } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { aliasFlag, isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
 
@@ -12,7 +12,7 @@ const onEntryPoints = (flag: string) => entryPoints.map((name) => `--entrypoints
 const readTimeoutFlag = 'transport.respondingtimeouts.readtimeout'
 
 const defaultArgs = [
-  `--providers.file.directory=${proxyFolder}`,
+  `--providers.file.directory=${proxyDirectory}`,
   // By default, Traefik applies a change only every two seconds, and each drain would wait for that.
   '--providers.providersthrottleduration=10ms',
   '--metrics.prometheus.addrouterslabels=true',

@@ -11,7 +11,7 @@ import { sleep, type Env } from '../../../env/env.js'
 import { libc } from '../../../env/libc.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { wrongState } from '../../../model/errors.js'
-import { challengePort, proxyFolder, proxyNetwork } from '../../../model/services/sites.js'
+import { challengePort, proxyDirectory, proxyNetwork } from '../../../model/services/sites.js'
 import type { LocalEndpoint } from '../../../worker/dataplane/local-endpoint.js'
 import { socketAddress } from '../../../worker/dataplane/netlink/messages.js'
 import { connectInside, openSocket } from '../../../worker/dataplane/ports/namespace-sockets.js'
@@ -50,10 +50,10 @@ export class TraefikLink implements ProxyLink {
     this.config = config
   }
 
-  /** Mounts the file's folder, because a mount of the file itself would miss each replacement. */
+  /** Mounts the file's directory, because a mount of the file itself would miss each replacement. */
   async mount(): Promise<FileMount> {
     await this.#write()
-    return { source: await this.#folder(), target: proxyFolder }
+    return { source: await this.#directory(), target: proxyDirectory }
   }
 
   async reload(signal: AbortSignal): Promise<void> {
@@ -147,22 +147,22 @@ export class TraefikLink implements ProxyLink {
       const config = this.config()
       if (this.#isClosed || config === undefined) return this.#written
       if (config.markerPath !== this.#written?.markerPath) {
-        const folder = await this.#folder()
-        // Traefik reads its folder at each event, so the new file is prepared outside.
-        const temporary = `${folder}.new`
+        const directory = await this.#directory()
+        // Traefik reads its directory at each event, so the new file is prepared outside.
+        const temporary = `${directory}.new`
         await writeFile(temporary, config.text)
         await chmod(temporary, 0o644)
-        await rename(temporary, join(folder, 'routes.yml'))
+        await rename(temporary, join(directory, 'routes.yml'))
         this.#loadedMarker = ''
       }
       return (this.#written = config)
     })
   }
 
-  async #folder(): Promise<string> {
-    const folder = join(await this.#container.taskFolder(), 'proxy')
-    if ((await mkdir(folder, { recursive: true })) !== undefined) await chmod(folder, 0o755)
-    return folder
+  async #directory(): Promise<string> {
+    const directory = join(await this.#container.taskDirectory(), 'proxy')
+    if ((await mkdir(directory, { recursive: true })) !== undefined) await chmod(directory, 0o755)
+    return directory
   }
 
   #listen({ sandbox, addresses: [own = ''] }: LocalEndpoint): Server {

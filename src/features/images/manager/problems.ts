@@ -37,7 +37,7 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
     command: argv('docker service update --detach', name),
   })
   const deploy = (to: string) => ({
-    text: "Deploy again from the project's folder, which builds the image.",
+    text: "Deploy again from the project's directory, which builds the image.",
     command: argv('skep deploy', to),
   })
   return [

@@ -34,11 +34,11 @@ export class BlobStore {
   /** The names of the files that each running `addWhole` has written. */
   readonly #filesOfAdds = new Set<Set<string>>()
 
-  /** @param folder is created with the first image. */
-  constructor(env: ImageEnv, folder: string) {
+  /** @param directory is created with the first image. */
+  constructor(env: ImageEnv, directory: string) {
     this.#env = env
-    this.#blobs = join(folder, 'blobs')
-    this.#held = join(folder, 'held')
+    this.#blobs = join(directory, 'blobs')
+    this.#held = join(directory, 'held')
   }
 
   /** The digests of the images, including those that have lost a blob. */
@@ -123,12 +123,12 @@ export class BlobStore {
     this.#additions++
     try {
       await this.#changes.idle()
-      for (const folder of [this.#blobs, this.#held]) files.makeFolder(folder)
+      for (const directory of [this.#blobs, this.#held]) files.makeDirectory(directory)
       const manifest = await fill()
       const missing = listBlobs(manifest).find((blob) => !this.has(blob))
       if (missing !== undefined) throw new Error(`the blob ${missing.digest} has not arrived intact`)
       await this.put([manifest.bytes])
-      await files.syncFolder(this.#blobs)
+      await files.syncDirectory(this.#blobs)
       // Two deployments may add the same image at once.
       const path = join(this.#held, stripAlgorithm(manifest.config.digest))
       await this.#changes.run(() => replaceFile(files, path, manifest.digest, 0o600))
@@ -150,7 +150,7 @@ export class BlobStore {
     const filesInUse = new Set<string>()
     this.#filesOfAdds.add(filesInUse)
     try {
-      this.#env.files.makeFolder(this.#blobs)
+      this.#env.files.makeDirectory(this.#blobs)
       const manifest = await fill((content) => this.put(content, filesInUse))
       return await this.add(() => Promise.resolve(this.find(manifest.config.digest) ?? manifest))
     } finally {

@@ -56,11 +56,11 @@ export class EngineCache {
   /** When each image became unused (monotonic time), by image ID. Tagging an image again resets that time. */
   #unused = new Map<string, { readonly sinceMs: number; readonly lastTagTime: string }>()
 
-  constructor(env: ImageEnv, images: EngineImages, link: EngineLink, folder: string) {
+  constructor(env: ImageEnv, images: EngineImages, link: EngineLink, directory: string) {
     this.#env = env
     this.#images = images
     this.#link = link
-    this.#markers = join(folder, 'unflushed')
+    this.#markers = join(directory, 'unflushed')
   }
 
   async has(digest: string): Promise<boolean> {
@@ -137,7 +137,7 @@ export class EngineCache {
     use: (reference: string) => Promise<void>,
   ): Promise<void> {
     const { files } = this.#env
-    const path = await this.#link.folder()
+    const path = await this.#link.directory()
     const space = path === undefined ? undefined : files.space(path)
     const requested = new Map<string, number>()
     const unflushed = new Set<string>()
@@ -152,11 +152,11 @@ export class EngineCache {
       if (blob.digest !== source.manifest.config.digest) {
         unflushed.add(hex)
         await files.write(join(this.#markers, hex), '', 0o600)
-        await files.syncFolder(this.#markers)
+        await files.syncDirectory(this.#markers)
       }
       return source.read(blob)
     }
-    files.makeFolder(this.#markers)
+    files.makeDirectory(this.#markers)
     const flush = async () => {
       await this.#link.flush()
       for (const hex of unflushed) {

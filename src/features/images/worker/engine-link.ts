@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { errorText, isTransient } from '../../../model/errors.js'
 import { stripAlgorithm, localImageTag } from '../../../model/images/local-images.js'
-import { engineFolders } from '../../../worker/engine/folders.js'
+import { engineDirectories } from '../../../worker/engine/directories.js'
 import type { ImageEnv } from './blob-store.js'
 import type { EngineImages, ImageDetails } from './engine-images.js'
 import { streamArchive, storeArchive } from './image-archive.js'
@@ -27,8 +27,8 @@ export interface EngineLink {
   pull(source: PullSource, signal: AbortSignal, use: (reference: string) => Promise<void>): Promise<void>
   /** Removes the references that a crash during a push or pull has left in the engine. */
   removeLeftovers(): Promise<void>
-  /** Returns the folder in which the engine keeps layers. Undefined if skepd cannot see it. */
-  folder(): Promise<string | undefined>
+  /** Returns the directory in which the engine keeps layers. Undefined if skepd cannot see it. */
+  directory(): Promise<string | undefined>
   /** Makes the engine's layers survive a power loss. No engine does that itself. */
   flush(): Promise<void>
 }
@@ -44,10 +44,10 @@ export class RegistryLink implements EngineLink {
   /** The last parts of the references that running pushes and pulls use. */
   readonly #inUse: string[] = []
 
-  constructor(env: ImageEnv, images: EngineImages, folder: string) {
+  constructor(env: ImageEnv, images: EngineImages, directory: string) {
     this.#env = env
     this.#images = images
-    this.#registry = new LoopbackRegistry(env, folder)
+    this.#registry = new LoopbackRegistry(env, directory)
   }
 
   async push({ id, hasTag }: ImageDetails, target: PushTarget, signal: AbortSignal): Promise<void> {
@@ -97,16 +97,16 @@ export class RegistryLink implements EngineLink {
     }
   }
 
-  async folder(): Promise<string | undefined> {
-    const { images } = engineFolders(this.#env.files, await this.#images.info())
+  async directory(): Promise<string | undefined> {
+    const { images } = engineDirectories(this.#env.files, await this.#images.info())
     return this.#env.files.size(images) === undefined ? undefined : images
   }
 
   async flush(): Promise<void> {
     const sync = (...args: string[]) => promisify(execFile)('sync', args)
-    const folder = await this.folder()
-    // If skepd cannot open the folder, it flushes all file systems.
-    await (folder === undefined ? sync() : sync('-f', folder).catch(() => sync()))
+    const directory = await this.directory()
+    // If skepd cannot open the directory, it flushes all file systems.
+    await (directory === undefined ? sync() : sync('-f', directory).catch(() => sync()))
   }
 
   /** @returns false if the engine has not reached the registry. */

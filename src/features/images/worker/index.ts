@@ -3,8 +3,8 @@ import type { NewWorkerPart } from '../../../worker/agent/part.js'
 import { fetchBlobCall, requestImageCall } from '../calls.js'
 import { NodeImages } from './node-images.js'
 
-export const imagesOnWorker: NewWorkerPart = ({ env, engine, swarmFolder, managers, stopping }) => {
-  const store = new NodeImages(env, engine, join(swarmFolder, 'images'), async (request, signal) => {
+export const imagesOnWorker: NewWorkerPart = ({ env, engine, swarmDirectory, managers, stopping }) => {
+  const store = new NodeImages(env, engine, join(swarmDirectory, 'images'), async (request, signal) => {
     return (await managers.calleeNear(request.source).open(fetchBlobCall, request, { signal })).output
   })
   stopping.addEventListener('abort', () => store.stop())

@@ -60,17 +60,17 @@ export class NodeImages extends ImageSource {
    */
   readonly #stores = { running: 0, lastEndMs: -Infinity }
 
-  /** @param folder for the blobs and other files. It is created on first use. */
-  constructor(env: ImageEnv, engine: HostEngine, folder: string, fetch: FetchBlob) {
+  /** @param directory for the blobs and other files. It is created on first use. */
+  constructor(env: ImageEnv, engine: HostEngine, directory: string, fetch: FetchBlob) {
     super()
     this.#env = env
     this.#images = new EngineImages(env, engine)
     this.#link =
       engine instanceof SimulatedEngine
         ? new SimulatedLink(engine.world)
-        : new RegistryLink(env, this.#images, folder)
-    const cache = new EngineCache(env, this.#images, this.#link, folder)
-    this.#context = { env, blobs: new BlobStore(env, folder), cache, fetch }
+        : new RegistryLink(env, this.#images, directory)
+    const cache = new EngineCache(env, this.#images, this.#link, directory)
+    this.#context = { env, blobs: new BlobStore(env, directory), cache, fetch }
   }
 
   async find(reference: string, { use, onProgress }: FindOptions): Promise<EngineImage | undefined> {

@@ -7,7 +7,7 @@ import { listManifests, hashImageName } from '../../../model/images/pinned-image
 import { progressText } from '../../../model/images/pull-progress.js'
 import { byteText } from '../../../model/text/units.js'
 import { maxOfferedManifests, type ImageOffer, type RequestState } from '../calls.js'
-import { manifestPaths } from '../../../worker/engine/folders.js'
+import { manifestPaths } from '../../../worker/engine/directories.js'
 import type { EngineImages, ListedImage } from './engine-images.js'
 import { maxManifestBytes } from './manifest.js'
 

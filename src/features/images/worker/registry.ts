@@ -63,16 +63,16 @@ const route = new RegExp(`^/v2/${repository}/(blobs/uploads|blobs|manifests)/([\
  */
 export class LoopbackRegistry {
   readonly #env: ImageEnv
-  readonly #folder: string
+  readonly #directory: string
   /** The running sessions, by the SHA-256 of their `Authorization` header, so that timing reveals no password. */
   readonly #grants = new Map<string, Grant>()
   readonly #unauthenticated = new Set<Socket>()
   readonly #changes = new SerialQueue()
   #server: Server | undefined
 
-  constructor(env: ImageEnv, folder: string) {
+  constructor(env: ImageEnv, directory: string) {
     this.#env = env
-    this.#folder = folder
+    this.#directory = directory
   }
 
   /** Serves `peer` while `work` runs. */
@@ -117,7 +117,7 @@ export class LoopbackRegistry {
       if (this.#unauthenticated.size > maxUnauthenticated && oldest !== undefined)
         this.#unauthenticated.delete(oldest.destroy())
     })
-    const path = join(this.#folder, 'registry-port')
+    const path = join(this.#directory, 'registry-port')
     const lastPort = Number(files.read(path)) || 0
     const listen = async (port: number) => once(server.listen(port, '127.0.0.1'), 'listening')
     await listen(lastPort).catch(() => listen(0))

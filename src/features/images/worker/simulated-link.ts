@@ -42,6 +42,6 @@ export class SimulatedLink implements EngineLink {
   }
 
   readonly removeLeftovers = () => Promise.resolve()
-  readonly folder = () => Promise.resolve(undefined)
+  readonly directory = () => Promise.resolve(undefined)
   readonly flush = () => Promise.resolve()
 }

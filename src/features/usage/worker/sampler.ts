@@ -21,12 +21,12 @@ export interface Sample {
   readonly tasks: readonly AssignedTask[]
 }
 
-export const usageOnWorker: NewWorkerPart = ({ env, executor, tasks, stopping, swarmFolder }) => {
+export const usageOnWorker: NewWorkerPart = ({ env, executor, tasks, stopping, swarmDirectory }) => {
   const sampler = new UsageSampler(env, executor.meter, tasks)
   stopping.addEventListener('abort', () => sampler.stop())
   const report = handle(usageCall, ({ serviceIds }) => sampler.report(serviceIds))
   // Only the charts need this file, so neither a torn one nor a full disk may stop the node.
-  const path = join(swarmFolder, 'usage.json')
+  const path = join(swarmDirectory, 'usage.json')
   const warn = (error: unknown) => env.log.warn({ err: error }, 'cannot keep the history of CPU and memory')
   try {
     const saved = savedUsageShape.parse(env.files.read(path) ?? '')

@@ -344,7 +344,7 @@ export class MoveStep {
     })
   }
 
-  /** The volumes and paths that get a staging volume. A folder brings its subfolders along. */
+  /** The volumes and paths that get a staging volume. A directory brings its subdirectories along. */
   get #filled(): readonly string[] {
     const { restore, volumes } = this.#move
     return (

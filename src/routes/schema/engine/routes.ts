@@ -2,7 +2,7 @@ import type { Operation, RouteDefinition } from '../operation.js'
 import { int } from '../../../model/spec/schema.js'
 
 /**
- * The engine's routes that Skep modifies, opens to deployers or upgrades. The other files of this folder add their
+ * The engine's routes that Skep modifies, opens to deployers or upgrades. The other files of this directory add their
  * schemas, which only the OpenAPI document loads.
  */
 export const relayedRoutes = {

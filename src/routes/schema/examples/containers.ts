@@ -65,7 +65,7 @@ const summary = {
   Mounts: [mount],
 }
 
-const folder = `/var/lib/docker/containers/${id}`
+const directory = `/var/lib/docker/containers/${id}`
 
 const cpu = (total: number, system: number) => ({
   cpu_usage: { total_usage: total, usage_in_kernelmode: 30_000_000, usage_in_usermode: 60_000_000 },
@@ -107,10 +107,10 @@ export const containerExamples: Examples = {
         FinishedAt: '0001-01-01T00:00:00Z',
       },
       Image: imageId,
-      ResolvConfPath: `${folder}/resolv.conf`,
-      HostnamePath: `${folder}/hostname`,
-      HostsPath: `${folder}/hosts`,
-      LogPath: `${folder}/${id}-json.log`,
+      ResolvConfPath: `${directory}/resolv.conf`,
+      HostnamePath: `${directory}/hostname`,
+      HostsPath: `${directory}/hosts`,
+      LogPath: `${directory}/${id}-json.log`,
       Name: '/toolbox',
       RestartCount: 0,
       Driver: 'overlay2',

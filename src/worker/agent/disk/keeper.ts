@@ -73,9 +73,9 @@ export class DiskKeeper {
     return this.#host.engine
   }
 
-  get engineFolders(): readonly string[] {
-    const folders = this.#host.engine?.folders
-    return folders === undefined ? [] : [folders.root, folders.images]
+  get engineDirectories(): readonly string[] {
+    const directories = this.#host.engine?.directories
+    return directories === undefined ? [] : [directories.root, directories.images]
   }
 
   /** Handles the managers' requests to prune. */
@@ -148,15 +148,15 @@ export class DiskKeeper {
   #isBelow(percent: number): boolean {
     const disk = this.#imageDisk()
     if (disk !== undefined && usedPercent(disk) >= percent) return false
-    return findWorstPressure(this.#measure(...this.engineFolders), this.#pressure) === undefined
+    return findWorstPressure(this.#measure(...this.engineDirectories), this.#pressure) === undefined
   }
 
   #imageDisk(): MeasuredDisk | undefined {
-    return this.#measure(this.#host.engine?.folders?.images)[0]
+    return this.#measure(this.#host.engine?.directories?.images)[0]
   }
 
   #notePressure(): void {
-    const disks = this.#measure(this.#host.own.dataRoot, ...this.engineFolders)
+    const disks = this.#measure(this.#host.own.dataRoot, ...this.engineDirectories)
     const pressure = findWorstPressure(disks, this.#pressure)
     if (isDeepStrictEqual(pressure, this.#pressure)) return
     this.#pressure = pressure
@@ -178,7 +178,7 @@ export class DiskKeeper {
       .finally(() => (this.#refill = undefined))
   }
 
-  /** Leaves out the folders that this host does not have. The engine may run in a virtual machine. */
+  /** Leaves out the directories that this host does not have. The engine may run in a virtual machine. */
   #measure(...paths: readonly (string | undefined)[]): readonly MeasuredDisk[] {
     return [...new Set(paths)].flatMap((path) =>
       tryOr([], () => (path === undefined ? [] : { ...this.#host.own.files.space(path), path })),

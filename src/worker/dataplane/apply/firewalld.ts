@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs'
 import { Coalescer } from '../coalescer.js'
 import { firstError, ProgramError, type Programs } from './programs.js'
 
-/** firewalld creates this folder when it starts. Testing it spares other hosts a program. */
-const runtimeFolder = '/run/firewalld'
+/** firewalld creates this directory when it starts. Testing it spares other hosts a program. */
+const runtimeDirectory = '/run/firewalld'
 /** The exit code of `firewall-cmd` if firewalld is stopped (252), or D-Bus is (36). */
 const notRunning = [252, 36]
 /** The zone that dockerd creates for its bridges, and the one that Podman uses. Both accept all traffic. */
@@ -41,7 +41,7 @@ export class Firewalld {
     const gone = this.#devices.filter((device) => !devices.includes(device))
     this.#devices = devices
     try {
-      if (devices.length + gone.length > 0 && existsSync(runtimeFolder)) await this.#change(devices, gone)
+      if (devices.length + gone.length > 0 && existsSync(runtimeDirectory)) await this.#change(devices, gone)
       this.#problem = undefined
     } catch (error) {
       if (!(error instanceof ProgramError)) throw error

@@ -31,7 +31,7 @@ const timeoutMs = 30_000
 /** Limits concurrent programs when many networks change at once. More would only compete with each other. */
 const maxRunning = 8
 /** Directories appended to PATH, because a system service's PATH may not include the location of `ip` and `nft`. */
-const folders = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin'
+const directories = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin'
 
 export class HostPrograms implements Programs {
   #running = 0
@@ -54,7 +54,7 @@ export class HostPrograms implements Programs {
 }
 
 function execute(program: string, args: readonly string[], input: string): Promise<string> {
-  const PATH = [process.env['PATH'], folders].filter((part) => part !== undefined).join(':')
+  const PATH = [process.env['PATH'], directories].filter((part) => part !== undefined).join(':')
   const env = { ...process.env, PATH, LC_ALL: 'C' }
   const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
   return new Promise((resolve, reject) => {

@@ -7,8 +7,8 @@ import type { Kernel } from './kernel.js'
 export const ourNamespaces = (): readonly string[] =>
   systemFiles.list('/run/netns').filter((name) => name.startsWith('sk-'))
 
-/** The folder where dockerd keeps the namespaces of containers and of swarm mode's networks. */
-const dockerFolder = '/run/docker/netns'
+/** The directory where dockerd keeps the namespaces of containers and of swarm mode's networks. */
+const dockerDirectory = '/run/docker/netns'
 
 /**
  * Frees a VXLAN ID by deleting the device that an earlier skepd left behind. The kernel allows each ID only once per
@@ -32,8 +32,8 @@ export async function freeVxlanId(
   }
   const onHost = await findDevice(kernel, undefined, vxlanId)
   if (onHost !== undefined) throw taken(vxlanId, `device ${onHost} of the host`)
-  for (const name of systemFiles.list(dockerFolder)) {
-    const path = `${dockerFolder}/${name}`
+  for (const name of systemFiles.list(dockerDirectory)) {
+    const path = `${dockerDirectory}/${name}`
     const device = await findDevice(kernel, path, vxlanId)
     if (device !== undefined) throw taken(vxlanId, `device ${device} of Docker's swarm mode, in ${path}`)
   }

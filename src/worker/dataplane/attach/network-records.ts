@@ -101,7 +101,7 @@ export class NetworkRecords {
 
   #save(): Promise<void> {
     return this.#saves.run(async () => {
-      systemFiles.makeFolder(dirname(this.#path))
+      systemFiles.makeDirectory(dirname(this.#path))
       const text = JSON.stringify(Object.fromEntries(this.#records), undefined, 2)
       await replaceFile(systemFiles, this.#path, text, 0o600)
     })

@@ -12,7 +12,7 @@ import type { Kernel } from '../apply/kernel.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
 import { NetworkRecords } from './network-records.js'
 
-/** The driver's name. Docker finds a driver by looking for a socket of that name in its plugin folder. */
+/** The driver's name. Docker finds a driver by looking for a socket of that name in its plugin directory. */
 export const driverName = 'skep'
 export const pluginSocketPath = `/run/docker/plugins/${driverName}.sock`
 /** Maximum request size. It is enough for a container that publishes every TCP and UDP port. */

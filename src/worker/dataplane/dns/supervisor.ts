@@ -9,7 +9,7 @@ import { findMonitors, MonitorProcess, retireMonitor } from './monitor-process.j
 
 const retryMs = 2000
 
-/** Keeps the DNS server's configuration current, and its processes running. See `DESIGN.md` in this folder. */
+/** Keeps the DNS server's configuration current, and its processes running. See `DESIGN.md` in this directory. */
 export class DnsSupervisor {
   readonly #env: Env
   readonly #path: string

@@ -78,9 +78,9 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
 })
 
 /** Exits once the working directory is deleted, because skepd can no longer reach the control socket in it. */
-function exitWithFolder(folderFd: number): void {
-  if (fstatSync(folderFd).nlink === 0) process.exit(0)
-  if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))
+function exitWithDirectory(directoryFd: number): void {
+  if (fstatSync(directoryFd).nlink === 0) process.exit(0)
+  if (control.listening) env.after(checkIntervalMs, () => exitWithDirectory(directoryFd))
 }
 
 const PR_SET_KEEPCAPS = 8
@@ -100,6 +100,6 @@ function dropPrivileges(): void {
 process.title = proxyTitle
 process.umask(0o177)
 await once(control.listen(process.argv[2]), 'listening')
-exitWithFolder(openSync('.', 'r'))
+exitWithDirectory(openSync('.', 'r'))
 dropPrivileges()
 process.stdout.write('ready\n')

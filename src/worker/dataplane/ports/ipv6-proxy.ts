@@ -8,7 +8,7 @@ import type { Env } from '../../../env/env.js'
 import { firstError } from '../apply/programs.js'
 import type { Forwarding } from './sockets.js'
 
-/** The proxy's script, which is in the same folder as this file in both the compiled and the bundled layout. */
+/** The proxy's script, which is in the same directory as this file in both the compiled and the bundled layout. */
 const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
 const controlSocket = 'ipv6-proxy.sock'
 const timeoutMs = 2000
@@ -19,14 +19,14 @@ const formatForwarding = ({ protocol, address, port, to }: Forwarding) =>
 /** Starts and controls the IPv6 proxy process, which runs only while a port is published. Calls must not overlap. */
 export class Ipv6Proxy {
   readonly #env: Env
-  readonly #folder: string
+  readonly #directory: string
   /** The last request, if all of it succeeded. Undefined at first, because an earlier skepd's proxy may still run. */
   #served: string | undefined
 
-  /** @param folder the folder for the control socket. Only root may have access to it. */
-  constructor(env: Env, folder: string) {
+  /** @param directory the directory for the control socket. Only root may have access to it. */
+  constructor(env: Env, directory: string) {
     this.#env = env
-    this.#folder = folder
+    this.#directory = directory
   }
 
   /**
@@ -50,7 +50,7 @@ export class Ipv6Proxy {
 
   /** Returns true if the proxy has died. The next `update` then restarts it. Safe to call during an `update`. */
   async hasDied(): Promise<boolean> {
-    if (!this.#served || (await isListening(join(this.#folder, controlSocket)))) return false
+    if (!this.#served || (await isListening(join(this.#directory, controlSocket)))) return false
     this.#served = undefined
     return true
   }
@@ -63,25 +63,25 @@ export class Ipv6Proxy {
       if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw error
     }
     if (request === '') return ''
-    await rm(join(this.#folder, controlSocket), { force: true })
+    await rm(join(this.#directory, controlSocket), { force: true })
     await startDetached(this.#env, {
       name: 'ipv6-proxy',
       description: 'IPv6 proxy of Skep for published ports',
       args: [program, controlSocket],
-      cwd: this.#folder,
+      cwd: this.#directory,
     })
     this.#env.log.info({}, 'ports: started the IPv6 proxy')
     return this.#request(request)
   }
 
   async #request(request: string): Promise<string> {
-    const folder = await open(this.#folder)
+    const directory = await open(this.#directory)
     try {
-      const socket = connect(pathThrough(folder.fd, controlSocket))
+      const socket = connect(pathThrough(directory.fd, controlSocket))
       socket.setTimeout(timeoutMs, () => socket.destroy(new Error('it does not respond')))
       return await text(socket.end(`${request}end\n`))
     } finally {
-      await folder.close()
+      await directory.close()
     }
   }
 }

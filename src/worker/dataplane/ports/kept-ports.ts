@@ -13,7 +13,7 @@ const lookEveryMs = 30_000
 export interface KeptPortsOptions {
   readonly env: Env
   readonly listeners: () => Promise<readonly TakenPort[]>
-  readonly files: Pick<Files, 'read' | 'write' | 'rename' | 'syncFolder'>
+  readonly files: Pick<Files, 'read' | 'write' | 'rename' | 'syncDirectory'>
   /** The file outlasts a reboot, after which skepd may start before the programs. */
   readonly path: string
 }

@@ -57,7 +57,7 @@ interface WatchedPart {
   desired: Pick<DesiredNamespace, 'iptables' | 'isIncomplete'>
 }
 
-/** Decides when to compare a network namespace with its desired state. See `DESIGN.md` in this folder. */
+/** Decides when to compare a network namespace with its desired state. See `DESIGN.md` in this directory. */
 export class DriftWatch implements PartObserver {
   readonly #env: Env
   readonly #target: DriftTarget

@@ -6,7 +6,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { systemFiles } from '../../../env/system-files.js'
 import type { Facts } from '../facts.js'
 
-/** Measures the disks of the folders that this host has. Folders on the same disk count once. */
+/** Measures the disks of the directories that this host has. Directories on the same disk count once. */
 export function freeSpace(paths: readonly string[]): Facts['space'] {
   const disks = groupBy(
     paths.filter((path) => existsSync(path)),

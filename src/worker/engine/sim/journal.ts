@@ -37,15 +37,15 @@ export class SimJournal {
   #roomBytes = 0
   #stopListening = (): void => undefined
 
-  private constructor(env: Env, world: SimWorld, folder: string) {
+  private constructor(env: Env, world: SimWorld, directory: string) {
     this.#env = env
     this.#world = world
-    this.#path = join(folder, 'simulated-engine.jsonl')
+    this.#path = join(directory, 'simulated-engine.jsonl')
   }
 
   /** Restores the saved state into `world`, and records all further changes. */
-  static async open(env: Env, world: SimWorld, folder: string): Promise<SimJournal> {
-    const journal = new SimJournal(env, world, folder)
+  static async open(env: Env, world: SimWorld, directory: string): Promise<SimJournal> {
+    const journal = new SimJournal(env, world, directory)
     journal.#load()
     await journal.#compact()
     journal.#stopListening = world.events.listen((event) => journal.#onEvent(event))

@@ -3,10 +3,10 @@ import { join } from 'node:path'
 
 /** Settings for a dockerd that skepd starts, from flags and the configuration file. */
 export interface SpawnSettings {
-  /** The folder where Skep keeps the engine's log, configuration and process details. Only root can access it. */
-  readonly folder: string
-  /** A folder for files that need not survive a reboot. Its path is short, and unique to skepd's data directory. */
-  readonly runtimeFolder: string
+  /** The directory where Skep keeps the engine's log, configuration and process details. Only root can access it. */
+  readonly directory: string
+  /** A directory for files that need not survive a reboot. Its path is short, and unique to skepd's data directory. */
+  readonly runtimeDirectory: string
   readonly engineRoot: string
   readonly execRoot: string | undefined
   /** Flags for dockerd, as the user wrote them. */
@@ -31,14 +31,17 @@ export interface EngineCommand {
 const longestSocketPath = 107
 
 /**
- * Returns the command that starts dockerd. Its private socket goes in `settings.folder`, or in `settings.runtimeFolder`
- * if the path would otherwise be too long for a Unix socket. dockerd writes no PID file, because Skep tracks the PID.
+ * Returns the command that starts dockerd. Its private socket goes in `settings.directory`, or in
+ * `settings.runtimeDirectory` if the path would otherwise be too long for a Unix socket. dockerd writes no PID file,
+ * because Skep tracks the PID.
  */
 export function engineCommand(binary: string, settings: SpawnSettings): EngineCommand {
-  const near = join(settings.folder, 'engine.sock')
+  const near = join(settings.directory, 'engine.sock')
   const socketPath =
-    Buffer.byteLength(near) <= longestSocketPath ? near : join(settings.runtimeFolder, 'socket/engine.sock')
-  const configPath = join(settings.folder, 'daemon.json')
+    Buffer.byteLength(near) <= longestSocketPath
+      ? near
+      : join(settings.runtimeDirectory, 'socket/engine.sock')
+  const configPath = join(settings.directory, 'daemon.json')
   return {
     binary,
     args: [
@@ -55,12 +58,12 @@ export function engineCommand(binary: string, settings: SpawnSettings): EngineCo
   }
 }
 
-/** Returns the folder for the runtime state of dockerd, and of the containerd that it starts. */
+/** Returns the directory for the runtime state of dockerd, and of the containerd that it starts. */
 export function getExecRoot(settings: SpawnSettings): string {
-  return settings.execRoot ?? join(settings.runtimeFolder, 'exec')
+  return settings.execRoot ?? join(settings.runtimeDirectory, 'exec')
 }
 
-/** Returns a runtime folder that is unique to `dataRoot`, below `base` (`/run` or a user's runtime folder). */
+/** Returns a runtime directory that is unique to `dataRoot`, below `base` (`/run` or a user's runtime directory). */
 export function getRuntimeDirectory(dataRoot: string, base: string): string {
   return join(base, 'skep', createHash('sha256').update(dataRoot).digest('hex').slice(0, 12))
 }

@@ -3,21 +3,21 @@ import { delimiter, join } from 'node:path'
 import { tryOr } from '../../../env/expected-errors.js'
 
 /**
- * Finds `dockerd` in PATH, then in its usual folders. Skips skepd itself, which may be installed under that name.
+ * Finds `dockerd` in PATH, then in its usual directories. Skips skepd itself, which may be installed under that name.
  * @param self the paths of this program.
  */
 export function findDockerd(path: string | undefined, self: readonly string[]): string | undefined {
   const own = new Set(self.map(resolved))
-  const folders = [
+  const directories = [
     ...(path ?? '').split(delimiter),
     '/usr/local/bin',
     '/usr/local/sbin',
     '/usr/bin',
     '/usr/sbin',
   ]
-  return folders
-    .filter((folder) => folder !== '')
-    .map((folder) => join(folder, 'dockerd'))
+  return directories
+    .filter((directory) => directory !== '')
+    .map((directory) => join(directory, 'dockerd'))
     .find((candidate) => isExecutable(candidate) && !own.has(resolved(candidate)))
 }
 

@@ -41,20 +41,20 @@ export class SystemEngineHost implements EngineHost {
   /**
    * @param freePort the port on which a newly started engine serves metrics. It is not part of `EngineCommand`, because
    * it can differ on every skepd start, and any change to the command would restart the engine.
-   * @throws {Error} if the folders cannot be created.
+   * @throws {Error} if the directories cannot be created.
    */
   constructor(env: Env, settings: SpawnSettings, socketPath: string, freePort: number | undefined) {
-    mkdirSync(settings.folder, { recursive: true, mode: 0o700 })
-    // Mode 0711, because containers with user namespaces must traverse this folder, but need not list it.
-    mkdirSync(settings.runtimeFolder, { recursive: true, mode: 0o711 })
+    mkdirSync(settings.directory, { recursive: true, mode: 0o700 })
+    // Mode 0711, because containers with user namespaces must traverse this directory, but need not list it.
+    mkdirSync(settings.runtimeDirectory, { recursive: true, mode: 0o711 })
     mkdirSync(dirname(socketPath), { recursive: true, mode: 0o700 })
     chmodSync(dirname(socketPath), 0o700)
     this.#socketPath = socketPath
     this.#freePort = freePort
-    this.#recordPath = join(settings.folder, 'engine.json')
+    this.#recordPath = join(settings.directory, 'engine.json')
     this.#containerdPidPath = join(getExecRoot(settings), 'containerd/containerd.pid')
     this.#connection = engineConnection(socketPath)
-    this.#log = new EngineLog(env.log, join(settings.folder, 'engine.log'))
+    this.#log = new EngineLog(env.log, join(settings.directory, 'engine.log'))
   }
 
   running(): Static<typeof Record> | undefined {

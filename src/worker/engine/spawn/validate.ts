@@ -13,11 +13,11 @@ const timeoutMs = 60_000
  * @throws {SwarmError} InvalidArgument with dockerd's complaint; Unavailable if dockerd gives no verdict.
  */
 export async function validateEngineSettings(binary: string, settings: SpawnSettings): Promise<void> {
-  const folder = await mkdtemp(join(tmpdir(), 'skep-validate-'))
+  const directory = await mkdtemp(join(tmpdir(), 'skep-validate-'))
   try {
     const { args, config, configPath } = engineCommand(binary, {
       ...settings,
-      folder,
+      directory,
       engineRoot: '/dev/null',
     })
     await writeFile(configPath, config)
@@ -31,7 +31,7 @@ export async function validateEngineSettings(binary: string, settings: SpawnSett
     const complaint = verdict.output.replace(` with file ${configPath}`, '').trim().replaceAll('\n', ' ')
     throw new SwarmError('InvalidArgument', `the engine ${binary} refuses its settings: ${complaint}`)
   } finally {
-    await rm(folder, { recursive: true, force: true })
+    await rm(directory, { recursive: true, force: true })
   }
 }
 

@@ -41,8 +41,8 @@ function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
   return isPlainVolume(volume) ? undefined : 'with a driver or options'
 }
 
-/** A grant may open a file server or a plugin, but no folder of the host in which the deployer could plant links. */
+/** A grant may open a file server or a plugin, but no directory of the host in which the deployer could plant links. */
 function faultOfGranted(volume: EngineVolume, isReadOnly = false): string | undefined {
-  const isHostFolder = boundPath(volume) !== undefined || volume.Options?.['type'] === 'overlay'
-  return isHostFolder && !isReadOnly ? 'as a writable folder of the host' : undefined
+  const isHostDirectory = boundPath(volume) !== undefined || volume.Options?.['type'] === 'overlay'
+  return isHostDirectory && !isReadOnly ? 'as a writable directory of the host' : undefined
 }

@@ -123,7 +123,7 @@ export class DockerController implements Controller {
     this.#dependencies = dependencies
     this.proxy = dependencies.linkProxy?.({
       api: host.api,
-      taskFolder: () => host.files.createDirectory(task.id),
+      taskDirectory: () => host.files.createDirectory(task.id),
       endpoints: () => host.networks.endpoints(task.id),
     })
   }
@@ -220,7 +220,7 @@ export class DockerController implements Controller {
     const { api, files: store } = this.#host
     const mountPoints = files.some(({ isArchive }) => isArchive)
       ? {
-          folders: Object.keys((await api.findImage(image, signal))?.Config?.Volumes ?? {}),
+          directories: Object.keys((await api.findImage(image, signal))?.Config?.Volumes ?? {}),
           files: await fileBindTargets(this.#task.spec.ContainerSpec?.Mounts ?? []),
         }
       : undefined

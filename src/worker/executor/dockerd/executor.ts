@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { parsePairs } from '../../../model/text/key-value.js'
 import { tolerating } from '../../../client/client.js'
-import { engineFolders, removeSwarmFolder } from '../../engine/folders.js'
+import { engineDirectories, removeSwarmDirectory } from '../../engine/directories.js'
 import type { EngineInfo } from '../../../client/responses.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
@@ -98,8 +98,8 @@ export class DockerExecutor implements Executor {
     const { hostname, labels, genericResources } = this.#options
     const info = await this.#host.api.info()
     this.#keepsContainers = this.#host.api.engine.kind === 'podman' || info.LiveRestoreEnabled === true
-    this.disk.folders = engineFolders(systemFiles, info)
-    await removeSwarmFolder(this.#host.env, this.disk.folders)
+    this.disk.directories = engineDirectories(systemFiles, info)
+    await removeSwarmDirectory(this.#host.env, this.disk.directories)
     return {
       Hostname: hostname,
       Platform: { Architecture: info.Architecture ?? '', OS: info.OSType ?? 'linux' },

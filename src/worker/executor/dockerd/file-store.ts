@@ -29,29 +29,34 @@ export class FileStore {
   /**
    * Writes a task's files, replacing those from an earlier call.
    * @param root the host user and group that the container's root maps to.
-   * @param mountPoints container paths to create in advance, because the engine cannot do so in a read-only folder.
+   * @param mountPoints container paths to create in advance, because the engine cannot do so in a read-only directory.
    * @throws {TaskError} if there is no tmpfs, or the owner cannot be set. Both need root.
    */
   async write(
     taskId: string,
     files: readonly PlannedFile[],
     root: HostIds,
-    mountPoints: MountPoints = { folders: [], files: [] },
+    mountPoints: MountPoints = { directories: [], files: [] },
   ): Promise<readonly FileMount[]> {
     const mounts: FileMount[] = []
-    let folder: string | undefined
+    let directory: string | undefined
     for (const [index, file] of files.entries()) {
       try {
         const entries = file.isArchive
-          ? withMountPoints(await unpackFiles(file.data), file.target, mountPoints.folders, mountPoints.files)
+          ? withMountPoints(
+              await unpackFiles(file.data),
+              file.target,
+              mountPoints.directories,
+              mountPoints.files,
+            )
           : [{ ...file, path: '.', kind: 'file' } as const]
-        folder ??= await this.createDirectory(taskId)
-        const source = join(folder, String(index))
+        directory ??= await this.createDirectory(taskId)
+        const source = join(directory, String(index))
         // Write and then rename, so that a container created at the same moment never sees a partial file.
         const temporary = `${source}.${this.#env.randomBytes(6).toString('hex')}`
         await writeTree(temporary, entries, root)
-        // A rename cannot replace a folder.
-        if (entries[0]?.kind === 'folder') await rm(source, { recursive: true, force: true })
+        // A rename cannot replace a directory.
+        if (entries[0]?.kind === 'directory') await rm(source, { recursive: true, force: true })
         await rename(temporary, source)
         mounts.push({ source, target: file.target })
       } catch (error) {
@@ -64,12 +69,12 @@ export class FileStore {
     return mounts
   }
 
-  /** Creates the task's folder, which only skepd's user can enter. @returns its path. */
+  /** Creates the task's directory, which only skepd's user can enter. @returns its path. */
   async createDirectory(taskId: string): Promise<string> {
     await this.#tmpfs.mount()
-    const folder = join(this.#tmpfs.path, taskId)
-    await mkdir(folder, { recursive: true, mode: 0o700 })
-    return folder
+    const directory = join(this.#tmpfs.path, taskId)
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+    return directory
   }
 
   async remove(taskId: string): Promise<void> {
@@ -102,14 +107,14 @@ async function writeTree(target: string, entries: readonly ShippedEntry[], root:
   for (const entry of entries) {
     const { kind, mode, data } = entry
     const path = join(target, entry.path)
-    if (kind === 'folder') await mkdir(path, { mode: 0o700 })
+    if (kind === 'directory') await mkdir(path, { mode: 0o700 })
     else if (kind === 'link') await symlink(data, path)
     else await writeFile(path, data, { mode: 0o600, flag: 'wx' })
     const [uid, gid] = [root.uid + entry.uid, root.gid + entry.gid]
     if (uid !== process.getuid?.() || gid !== process.getgid?.())
       await lchown(path, uid, gid).catch(explainOwner)
-    // Folders stay writable for their owner, so that a non-root daemon can fill and remove them.
-    if (kind !== 'link') await chmod(path, kind === 'folder' ? mode | 0o700 : mode)
+    // Directories stay writable for their owner, so that a non-root daemon can fill and remove them.
+    if (kind !== 'link') await chmod(path, kind === 'directory' ? mode | 0o700 : mode)
   }
 }
 

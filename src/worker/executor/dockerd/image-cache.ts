@@ -3,7 +3,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { imageKey } from '../../../model/images/image-reference.js'
 import { anonymousName } from '../../../model/volumes/local-volumes.js'
 import { tolerating } from '../../../client/client.js'
-import type { EngineFolders } from '../../engine/folders.js'
+import type { EngineDirectories } from '../../engine/directories.js'
 import type { ImageInspect, ImageSummary } from '../../../client/responses.js'
 import type { EngineDisk, EngineSizes, PulledImage } from '../engine-disk.js'
 import type { PullProgress } from '../../../model/images/pull-progress.js'
@@ -14,7 +14,7 @@ import type { PullRecords } from './pull-records.js'
 
 /** Pulls images for tasks, and remembers which of them the engine lacked. Only those are Skep's to remove. */
 export class ImageCache implements EngineDisk {
-  folders: EngineFolders | undefined
+  directories: EngineDirectories | undefined
   readonly #api: EngineApi
   readonly #records: PullRecords
   #removal: Promise<unknown> = Promise.resolve()

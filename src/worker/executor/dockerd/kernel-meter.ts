@@ -61,11 +61,11 @@ export class KernelMeter implements Meter {
   readonly #env: Env
   readonly #api: Pick<EngineApi, 'info'>
   readonly #root: string
-  /** The containers' cgroup folders as of the last search, by cgroup hierarchy and container ID. */
-  readonly #folders = new Map<string, ReadonlyMap<string, string>>()
-  #engineFolder: string | undefined
+  /** The containers' cgroup directories as of the last search, by cgroup hierarchy and container ID. */
+  readonly #directories = new Map<string, ReadonlyMap<string, string>>()
+  #engineDirectory: string | undefined
 
-  /** @param root the folder that contains `proc` and `sys`. */
+  /** @param root the directory that contains `proc` and `sys`. */
   constructor(env: Env, api: Pick<EngineApi, 'info'>, root = '/') {
     this.#env = env
     this.#api = api
@@ -74,13 +74,16 @@ export class KernelMeter implements Meter {
 
   async measure(tasks: readonly MeasuredTask[]): Promise<Reading> {
     const { cgroups, layout } = this.#hierarchy()
-    const cpuFolders = await this.#find(join(cgroups, layout.cpuTree), tasks)
-    const memoryFolders = await this.#find(join(cgroups, layout.memoryTree), tasks)
+    const cpuDirectories = await this.#find(join(cgroups, layout.cpuTree), tasks)
+    const memoryDirectories = await this.#find(join(cgroups, layout.memoryTree), tasks)
     const reading = { atMs: this.#env.monotonicMs(), node: this.#node(), tasks: new Map<string, Counters>() }
     await inSlices(this.#env, tasks, ({ task, containerId }) => {
-      const memoryFolder = memoryFolders.get(containerId)
-      const cpuSeconds = read(cpuFolders.get(containerId), layout.cpu) / layout.cpuUnitsPerSecond
-      const memoryBytes = Math.max(0, read(memoryFolder, layout.memory) - read(memoryFolder, layout.cache))
+      const memoryDirectory = memoryDirectories.get(containerId)
+      const cpuSeconds = read(cpuDirectories.get(containerId), layout.cpu) / layout.cpuUnitsPerSecond
+      const memoryBytes = Math.max(
+        0,
+        read(memoryDirectory, layout.memory) - read(memoryDirectory, layout.cache),
+      )
       if (!Number.isNaN(cpuSeconds + memoryBytes)) reading.tasks.set(task.id, { cpuSeconds, memoryBytes })
     })
     return reading
@@ -89,37 +92,39 @@ export class KernelMeter implements Meter {
   async availableMemory(tasks: readonly MeasuredTask[]): Promise<number> {
     const { cgroups, layout } = this.#hierarchy()
     const tree = join(cgroups, layout.memoryTree)
-    const folders = await this.#find(tree, tasks)
-    const above = new Set(tasks.map(({ containerId }) => dirname(folders.get(containerId) ?? tree)))
+    const directories = await this.#find(tree, tasks)
+    const above = new Set(tasks.map(({ containerId }) => dirname(directories.get(containerId) ?? tree)))
     let bytes = parseCounter(readFileSync(join(this.#root, 'proc/meminfo'), 'utf8'), 'MemAvailable:') * 1024
-    for (const folder of above) {
-      if (!folder.startsWith(tree)) continue
-      above.add(dirname(folder))
-      const used = read(folder, layout.memory) - read(folder, layout.cache) - read(folder, layout.activeCache)
-      const left = read(folder, layout.limit) - used
+    for (const directory of above) {
+      if (!directory.startsWith(tree)) continue
+      above.add(dirname(directory))
+      const used =
+        read(directory, layout.memory) - read(directory, layout.cache) - read(directory, layout.activeCache)
+      const left = read(directory, layout.limit) - used
       if (!Number.isNaN(left)) bytes = Math.min(bytes, left)
     }
     return Math.max(0, bytes)
   }
 
   async diskSpace(): Promise<DiskSpace> {
-    this.#engineFolder ??= (await this.#api.info()).DockerRootDir
-    return systemFiles.space(this.#engineFolder ?? '')
+    this.#engineDirectory ??= (await this.#api.info()).DockerRootDir
+    return systemFiles.space(this.#engineDirectory ?? '')
   }
 
   /**
-   * Returns the cgroup folders by container ID. If a container is missing from the cache, searches next to the known
-   * cgroups first, and then the whole hierarchy under `tree`.
+   * Returns the cgroup directories by container ID. If a container is missing from the cache, searches next to the
+   * known cgroups first, and then the whole hierarchy under `tree`.
    */
   async #find(tree: string, tasks: readonly MeasuredTask[]): Promise<ReadonlyMap<string, string>> {
-    const known = this.#folders.get(tree) ?? new Map<string, string>()
-    const isComplete = (folders: typeof known) => tasks.every(({ containerId }) => folders.has(containerId))
+    const known = this.#directories.get(tree) ?? new Map<string, string>()
+    const isComplete = (directories: typeof known) =>
+      tasks.every(({ containerId }) => directories.has(containerId))
     if (isComplete(known)) return known
     const found = new Map<string, string>()
-    for (const folder of new Set([...Array.from(known.values(), (path) => dirname(path)), tree])) {
-      if (!isComplete(found)) await search(folder, found)
+    for (const directory of new Set([...Array.from(known.values(), (path) => dirname(path)), tree])) {
+      if (!isComplete(found)) await search(directory, found)
     }
-    this.#folders.set(tree, found)
+    this.#directories.set(tree, found)
     return found
   }
 
@@ -140,22 +145,22 @@ export class KernelMeter implements Meter {
   }
 }
 
-/** Adds the container cgroups below `folder` to `found`. Skips their child cgroups, which a container can create. */
-async function search(folder: string, found: Map<string, string>): Promise<void> {
+/** Adds the container cgroups below `directory` to `found`. Skips their child cgroups, which a container can create. */
+async function search(directory: string, found: Map<string, string>): Promise<void> {
   // A cgroup can disappear during the search, or be unreadable if skepd is not root.
-  const entries = await readdir(folder, { withFileTypes: true }).catch(() => [])
+  const entries = await readdir(directory, { withFileTypes: true }).catch(() => [])
   for (const { name } of entries.filter((entry) => entry.isDirectory())) {
     const id = containerCgroup.exec(name)?.[1]
-    if (id === undefined) await search(join(folder, name), found)
-    else found.set(id, join(folder, name))
+    if (id === undefined) await search(join(directory, name), found)
+    else found.set(id, join(directory, name))
   }
 }
 
 /** @returns NaN if the cgroup does not exist, lacks the controller, or has `max` as its limit. */
-function read(folder: string | undefined, [file, key]: Field): number {
-  if (folder === undefined) return NaN
+function read(directory: string | undefined, [file, key]: Field): number {
+  if (directory === undefined) return NaN
   // The kernel returns ENODEV if it removes the cgroup after the file was opened.
-  return tryOr(NaN, () => parseCounter(readFileSync(`${folder}/${file}`, 'utf8'), key), 'ENOENT', 'ENODEV')
+  return tryOr(NaN, () => parseCounter(readFileSync(`${directory}/${file}`, 'utf8'), key), 'ENOENT', 'ENODEV')
 }
 
 function parseCounter(text: string, key = ''): number {

@@ -1,9 +1,9 @@
 import { stat } from 'node:fs/promises'
 import type { Mount } from '../../../model/spec/index.js'
 
-/** A container's mount targets, split into folders and files. Only the task's node can tell which is which. */
+/** A container's mount targets, split into directories and files. Only the task's node can tell which is which. */
 export interface MountPoints {
-  readonly folders: readonly string[]
+  readonly directories: readonly string[]
   readonly files: readonly string[]
 }
 

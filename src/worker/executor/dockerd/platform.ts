@@ -15,7 +15,7 @@ const architectures = new Map([
 ])
 
 /** The kernel lists its emulators here. */
-const binfmtFolder = '/proc/sys/fs/binfmt_misc'
+const binfmtDirectory = '/proc/sys/fs/binfmt_misc'
 
 /**
  * Refuses an image that the node cannot execute. Engines pull and create such an image with only a warning, and the
@@ -33,7 +33,7 @@ export function checkPlatform(
   const known = architectures.get(wanted)
   if (known === undefined || own === '' || known.native.test(own)) return
   // Outside Linux, the engine runs in a virtual machine whose emulators skepd cannot see.
-  if (process.platform !== 'linux' || files.list(binfmtFolder).some((entry) => known.emulator.test(entry)))
+  if (process.platform !== 'linux' || files.list(binfmtDirectory).some((entry) => known.emulator.test(entry)))
     return
   throw new TaskError(
     `image ${name} is built for the architecture ${wanted}, but this node has ${own}: build it with --platform linux/${own}`,

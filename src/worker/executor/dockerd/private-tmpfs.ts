@@ -11,11 +11,11 @@ const run = promisify(execFile)
 const tmpfsMagic = 0x01021994
 
 /**
- * A folder in memory that only this user can enter, on a tmpfs of its own. The mount outlives skepd, because the engine
- * needs the sources of a running container's mounts, for example for `docker cp`.
+ * A directory in memory that only this user can enter, on a tmpfs of its own. The mount outlives skepd, because the
+ * engine needs the sources of a running container's mounts, for example for `docker cp`.
  */
 export class PrivateTmpfs {
-  /** The folder. It is usable after `mount`. */
+  /** The directory. It is usable after `mount`. */
   readonly path: string
   readonly #mountPoint: string
   readonly #changes = new SerialQueue()
@@ -53,8 +53,8 @@ export class PrivateTmpfs {
 
   async #mountNew(): Promise<void> {
     await mkdir(this.#mountPoint, { recursive: true, mode: 0o700 })
-    // Hide a file below the mount, in the folder's place. An engine that cannot see the mount then fails. Without the
-    // file, Podman would give the container an empty folder instead of its secret.
+    // Hide a file below the mount, in the directory's place. An engine that cannot see the mount then fails. Without
+    // the file, Podman would give the container an empty directory instead of its secret.
     await writeFile(this.path, '')
     const options = `mode=700,uid=${process.getuid?.() ?? 0}`
     const args = ['-t', 'tmpfs', '-o', options, 'tmpfs', this.#mountPoint]

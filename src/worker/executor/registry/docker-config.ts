@@ -85,8 +85,8 @@ export class DockerConfigCredentials implements RegistryCredentials {
 
 /** Returns the node's own logins: those of the user that runs skepd. */
 export function nodeCredentials(env: Env): RegistryCredentials {
-  const folder = process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
-  return new DockerConfigCredentials(env, join(folder, 'config.json'))
+  const directory = process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
+  return new DockerConfigCredentials(env, join(directory, 'config.json'))
 }
 
 function findLogin(auths: NonNullable<DockerConfig['auths']>, server: string): RegistryLogin | undefined {

@@ -1,6 +1,6 @@
 import { realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { controlFolders, hasDotDot } from '../../../model/services/discovery.js'
+import { controlDirectories, hasDotDot } from '../../../model/services/discovery.js'
 
 /** Like `realpath`, but also works if the trailing components of the path do not exist. */
 export function resolveLinks(path: string): Promise<string> {
@@ -17,7 +17,7 @@ export async function findBypass(
   paths: readonly string[],
   protectedPaths: readonly string[],
 ): Promise<string | undefined> {
-  const lineages = await Promise.all([...protectedPaths, ...controlFolders].map(identifyPathAndParents))
+  const lineages = await Promise.all([...protectedPaths, ...controlDirectories].map(identifyPathAndParents))
   for (const path of paths) {
     const own = await identifyPathAndParents(path)
     const overlaps = lineages.some((other) => other.includes(own[0]) || own.includes(other[0]))
@@ -28,8 +28,8 @@ export async function findBypass(
 }
 
 /**
- * Returns an identifier for the file at `path` and for each folder above it. Existing files are identified by device
- * and inode number, because bind mounts can make the same folder appear under several paths.
+ * Returns an identifier for the file at `path` and for each directory above it. Existing files are identified by device
+ * and inode number, because bind mounts can make the same directory appear under several paths.
  */
 async function identifyPathAndParents(path: string): Promise<readonly [string, ...string[]]> {
   const real = await resolveLinks(path)

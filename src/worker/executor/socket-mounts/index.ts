@@ -15,10 +15,10 @@ import { renewDeadMounts } from './dead-mounts.js'
 import { openTaskSocket, startRelay } from './relay.js'
 import {
   bindSources,
-  discoveryFolder,
+  discoveryDirectory,
   mapBindSources,
-  mountsFolder,
-  relayFolders,
+  mountsDirectory,
+  relayDirectories,
   relaySocket,
   relaySource,
   taskOfSocket,
@@ -54,10 +54,10 @@ export class SocketMounts {
     this.#env = env
     this.#dataRoot = dataRoot
     this.#apiSockets = apiSockets
-    for (const folder of relayFolders.map((name) => join(dataRoot, name))) {
-      mkdirSync(folder, { recursive: true, mode: 0o700 })
-      for (const entry of readdirSync(folder, { withFileTypes: true }))
-        if (entry.isDirectory()) this.#relays.add(join(folder, entry.name, relaySocket))
+    for (const directory of relayDirectories.map((name) => join(dataRoot, name))) {
+      mkdirSync(directory, { recursive: true, mode: 0o700 })
+      for (const entry of readdirSync(directory, { withFileTypes: true }))
+        if (entry.isDirectory()) this.#relays.add(join(directory, entry.name, relaySocket))
     }
     this.#dataRootFd = openSync(dataRoot, 'r')
   }
@@ -77,14 +77,14 @@ export class SocketMounts {
    * this process's file descriptors, so other processes cannot use it.
    */
   get upstreamPath(): string {
-    return pathThrough(this.#dataRootFd, join(mountsFolder, upstreamSocket))
+    return pathThrough(this.#dataRootFd, join(mountsDirectory, upstreamSocket))
   }
 
   /** Waits until a task mounts the service discovery socket. Returns the path on which skepd must serve that API. */
   async discoveryUpstreamPath(): Promise<string> {
     if (![...this.#relays].some(isForDiscovery))
       await new Promise<void>((resolve) => (this.#onDiscovery = resolve))
-    return pathThrough(this.#dataRootFd, join(discoveryFolder, upstreamSocket))
+    return pathThrough(this.#dataRootFd, join(discoveryDirectory, upstreamSocket))
   }
 
   /** Whether any container on this node has ever mounted an API socket, and so been given a relay's socket instead. */
@@ -138,11 +138,11 @@ export class SocketMounts {
 
   /** Deletes the discovery sockets of the tasks that `isGone` selects. The relays then close them. */
   async removeTaskSockets(isGone: (taskId: string) => boolean): Promise<void> {
-    for (const folder of [...this.#relays].filter(isForDiscovery).map(dirname))
-      for (const name of await readdir(folder)) {
+    for (const directory of [...this.#relays].filter(isForDiscovery).map(dirname))
+      for (const name of await readdir(directory)) {
         const taskId = taskOfSocket(name)
         if (taskId !== undefined && isGone(taskId))
-          await rm(join(folder, name), { force: true, recursive: true })
+          await rm(join(directory, name), { force: true, recursive: true })
       }
   }
 
@@ -154,16 +154,16 @@ export class SocketMounts {
     taskId?: string,
   ): Promise<T> {
     if (sources.length === 0) return body
-    const folder = taskId === undefined ? mountsFolder : discoveryFolder
-    const getRelayPath = (source: string) => relaySource(this.#dataRoot, source, folder)
+    const directory = taskId === undefined ? mountsDirectory : discoveryDirectory
+    const getRelayPath = (source: string) => relaySource(this.#dataRoot, source, directory)
     const getSocketPath = (source: string) =>
       taskId === undefined ? getRelayPath(source) : join(dirname(getRelayPath(source)), taskSocket(taskId))
     for (const source of sources) await this.#ensureRelay(getRelayPath(source), taskId)
-    // With `--userns-remap`, the container's root user needs group access to the folder to reach the socket. Group 0
+    // With `--userns-remap`, the container's root user needs group access to the directory to reach the socket. Group 0
     // gets none, because unprivileged containers often have it.
     const { gid } = engine.containerRoot
-    await chownIfAllowed(join(this.#dataRoot, folder), { uid: -1, gid })
-    await chmod(join(this.#dataRoot, folder), gid === 0 ? 0o700 : 0o710)
+    await chownIfAllowed(join(this.#dataRoot, directory), { uid: -1, gid })
+    await chmod(join(this.#dataRoot, directory), gid === 0 ? 0o700 : 0o710)
     const HostConfig = mapBindSources(body.HostConfig ?? {}, (source) =>
       sources.includes(source) ? getSocketPath(source) : source,
     )
@@ -227,7 +227,7 @@ export class SocketMounts {
   }
 }
 
-const isForDiscovery = (relay: string) => relay.split('/').at(-3) === discoveryFolder
+const isForDiscovery = (relay: string) => relay.split('/').at(-3) === discoveryDirectory
 
 const statIfPresent = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined)
 

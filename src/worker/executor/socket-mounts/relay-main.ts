@@ -79,7 +79,7 @@ async function syncTasks(): Promise<void> {
     if (taskId === undefined || taskServers.has(name)) continue
     const server = await listen(name, (client) => void relay(client, taskId))
     server.maxConnections = Number(maxClientsPerTask)
-    // Clients such as Prometheus do not run as root. On the host, a parent folder keeps other users out.
+    // Clients such as Prometheus do not run as root. On the host, a parent directory keeps other users out.
     chmodSync(name, 0o666)
     taskServers.set(name, server)
   }

@@ -14,27 +14,27 @@ const timeoutMs = 10_000
 
 /**
  * Starts the helper process that relays containers' API connections to skepd, and waits until it listens on its socket
- * in `folder`. The process exits when that socket is deleted or replaced.
+ * in `directory`. The process exits when that socket is deleted or replaced.
  * @param maxClientsPerTask given only for a relay of the discovery API, which has a socket for each task.
  * @throws {Error} with the process's output if it cannot start.
  */
-export function startRelay(env: Env, folder: string, maxClientsPerTask?: number): Promise<void> {
+export function startRelay(env: Env, directory: string, maxClientsPerTask?: number): Promise<void> {
   return startDetached(env, {
     name: 'relay',
     description: 'API socket of Skep for containers',
     args: maxClientsPerTask === undefined ? [program] : [program, String(maxClientsPerTask)],
-    cwd: folder,
+    cwd: directory,
   })
 }
 
 /**
- * Makes the discovery relay in `folder` listen on a socket for one task.
+ * Makes the discovery relay in `directory` listen on a socket for one task.
  * @throws {Error} if the relay cannot listen, or does not respond.
  */
-export async function openTaskSocket(folder: string, taskId: string): Promise<void> {
+export async function openTaskSocket(directory: string, taskId: string): Promise<void> {
   const name = taskSocket(taskId)
-  await writeFile(join(folder, name), '', { flag: 'wx' }).catch(ignoring('EEXIST'))
-  const handle = await open(folder)
+  await writeFile(join(directory, name), '', { flag: 'wx' }).catch(ignoring('EEXIST'))
+  const handle = await open(directory)
   try {
     const relay = connect(pathThrough(handle.fd, relaySocket))
     relay.setTimeout(timeoutMs, () => relay.destroy(new Error('the relay does not respond')))

@@ -2,21 +2,21 @@ import { join } from 'node:path'
 import { unescape } from 'node:querystring'
 
 // A container that mounts the engine's or skepd's API socket gets the socket of a relay, a proxy process that outlives
-// skepd. This folder holds the relays' sockets. Each path encodes the path that the user mounted, so any node can
+// skepd. This directory holds the relays' sockets. Each path encodes the path that the user mounted, so any node can
 // recover it without extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
 
-export const mountsFolder = 'socket-mounts'
-/** Like `mountsFolder`, for tasks with `skep.api=discover`. Its sockets offer only the service discovery API. */
-export const discoveryFolder = 'discovery-mounts'
-export const relayFolders: readonly string[] = [mountsFolder, discoveryFolder]
+export const mountsDirectory = 'socket-mounts'
+/** Like `mountsDirectory`, for tasks with `skep.api=discover`. Its sockets offer only the service discovery API. */
+export const discoveryDirectory = 'discovery-mounts'
+export const relayDirectories: readonly string[] = [mountsDirectory, discoveryDirectory]
 /** The file name of the socket that containers mount. A relay process listens on it, and proxies to skepd. */
 export const relaySocket = 'api.sock'
-/** The file name of the socket on which skepd accepts connections from the relays, in each of `relayFolders`. */
+/** The file name of the socket on which skepd accepts connections from the relays, in each of `relayDirectories`. */
 export const upstreamSocket = 'skepd.sock'
 
 /**
  * Returns the file name of a task's own discovery socket. It lies beside `relaySocket`, which no container mounts in
- * `discoveryFolder`.
+ * `discoveryDirectory`.
  */
 export const taskSocket = (taskId: string): string => `${taskId}.${relaySocket}`
 
@@ -24,14 +24,14 @@ export const taskSocket = (taskId: string): string => `${taskId}.${relaySocket}`
 export const taskOfSocket = (name: string): string | undefined => /^(\w+)\.api\.sock$/.exec(name)?.[1]
 
 /** Returns the path of the relay socket that the engine mounts instead of `source`. */
-export function relaySource(dataRoot: string, source: string, folder = mountsFolder): string {
-  return join(dataRoot, folder, encodeURIComponent(source), relaySocket)
+export function relaySource(dataRoot: string, source: string, directory = mountsDirectory): string {
+  return join(dataRoot, directory, encodeURIComponent(source), relaySocket)
 }
 
 /** Recovers the path that the user mounted from a `relaySource` path. Returns other paths unchanged. */
 export function userSource(source: string): string {
-  const [folder = '', name = '', file = ''] = source.split('/').slice(-3)
-  return relayFolders.includes(folder) && file.endsWith(relaySocket) ? unescape(name) : source
+  const [directory = '', name = '', file = ''] = source.split('/').slice(-3)
+  return relayDirectories.includes(directory) && file.endsWith(relaySocket) ? unescape(name) : source
 }
 
 /** A container's `HostConfig`, or a container as inspect and list show it. */

@@ -20,7 +20,7 @@ const syscall = cFunction('long', 'syscall', 'long, long, const char *, long, vo
  */
 export function setNoSymfollow(pid: string, mountPoints: readonly string[]): void {
   const namespace = openSync(`/proc/${pid}/ns/mnt`, 'r')
-  // A thread can change its mount namespace only if it shares its root folder with no other.
+  // A thread can change its mount namespace only if it shares its root directory with no other.
   unshare(CLONE_FS)
   libc.setns(namespace, CLONE_NEWNS)
   // A private mount gets no further mounts from the host, which would lack the flag.

@@ -52,7 +52,7 @@ export class EngineVolumes {
     return this.#api.createVolume({ Name, Labels, DriverOpts })
   }
 
-  /** Returns a folder on the disk where `ensure` would create a volume. */
+  /** Returns a directory on the disk where `ensure` would create a volume. */
   async getDirectory(name: string): Promise<string> {
     const { DockerRootDir = '/' } = await this.#api.read(infoShape, 'GET', '/info')
     return nearestExisting(join(DockerRootDir, 'volumes', name))
@@ -95,10 +95,10 @@ export class EngineVolumes {
   }
 
   /**
-   * Returns the owner that the engine gives the folders of bind mounts. Undefined if either it or skepd runs without
-   * root, or if skepd does not see the engine's files, as in a container.
+   * Returns the owner that the engine gives the directories of bind mounts. Undefined if either it or skepd runs
+   * without root, or if skepd does not see the engine's files, as in a container.
    */
-  async ownerOfNewFolders(): Promise<HostIds | undefined> {
+  async ownerOfNewDirectories(): Promise<HostIds | undefined> {
     const { kind, containerRoot = { uid: 0, gid: 0 } } = this.#api.engine
     if (kind === 'simulated' || process.getuid?.() !== 0) return undefined
     const { SecurityOptions, DockerRootDir = '' } = await this.#api.read(infoShape, 'GET', '/info')

@@ -9,7 +9,7 @@ import type { VolumeUser } from './engine-volumes.js'
 export interface ResolvedPath {
   /** Has no links. */
   readonly path: string
-  /** A container that writes to a folder above the path. It can swap the path for a link at any time. */
+  /** A container that writes to a directory above the path. It can swap the path for a link at any time. */
   readonly writer: string | undefined
 }
 
@@ -21,8 +21,8 @@ export async function resolveHostPath(
   source: string,
   containers: readonly VolumeUser[],
 ): Promise<ResolvedPath> {
-  const folders = await writableFolders(containers)
-  const findWriter = (path: string) => folders.find(({ folder }) => isBelow(path, folder))?.writer
+  const directories = await writableDirectories(containers)
+  const findWriter = (path: string) => directories.find(({ directory }) => isBelow(path, directory))?.writer
   const { path, links } = await followPath(source)
   const link = links.find(findWriter)
   if (link === undefined) return { path, writer: findWriter(path) }
@@ -32,20 +32,20 @@ export async function resolveHostPath(
 }
 
 /**
- * Lists the host folders that containers can write to. A stopped task counts, because its successor may be about to
+ * Lists the host directories that containers can write to. A stopped task counts, because its successor may be about to
  * start. A mount of `/` does not, because that container controls the host anyway.
  */
-async function writableFolders(containers: readonly VolumeUser[]) {
+async function writableDirectories(containers: readonly VolumeUser[]) {
   const mountInfo = await readMountInfo()
   const mounts = containers
     .filter(({ isRunning, taskId }) => isRunning || taskId !== undefined)
-    .flatMap(({ name, writable }) => writable.map((folder) => ({ writer: name, folder })))
-    .filter(({ folder }) => isAbsolute(folder) && folder !== '/')
+    .flatMap(({ name, writable }) => writable.map((directory) => ({ writer: name, directory })))
+    .filter(({ directory }) => isAbsolute(directory) && directory !== '/')
   return Promise.all(
-    mounts.map(async ({ writer, folder }) => {
+    mounts.map(async ({ writer, directory }) => {
       // A dead file server blocks every call.
-      const isLocal = keepsLocalData(findFileSystemType(folder, mountInfo))
-      return { writer, folder: isLocal ? await realpath(folder).catch(() => folder) : folder }
+      const isLocal = keepsLocalData(findFileSystemType(directory, mountInfo))
+      return { writer, directory: isLocal ? await realpath(directory).catch(() => directory) : directory }
     }),
   )
 }

@@ -148,10 +148,10 @@ export class NodeVolumes {
     }
     if ((await this.#withFiles(args.name)) !== undefined && !args.replace) return { needsReplace: true }
     await this.#mustBeUnused(args.name, { exceptByTasks: true })
-    const folder = args.isDryRun
+    const directory = args.isDryRun
       ? await this.#volumes.getDirectory(stagingName(args))
       : (await this.#volumes.ensure(stagingName(args), args.labels)).Mountpoint
-    const [{ bytes, inodes }, room] = [args.size, this.#files.room(folder)]
+    const [{ bytes, inodes }, room] = [args.size, this.#files.room(directory)]
     if (room.bytes < bytes)
       throw wrongState(`the move needs ${byteText(bytes)}, but the disk has room for ${byteText(room.bytes)}`)
     if (room.inodes < inodes)
@@ -229,7 +229,7 @@ export class NodeVolumes {
     }
     if (setAside !== undefined) await this.#volumes.remove(setAside.Name)
     if (volume === undefined) return
-    await this.#files.ensureFolder(volume.Mountpoint)
+    await this.#files.ensureDirectory(volume.Mountpoint)
     const isNew = staging !== undefined && this.#files.wasCreated(staging.Mountpoint)
     const isReferenced = (await this.#volumes.users()).some(({ volumes }) => volumes.includes(name))
     if (isNew && !isReferenced && (await this.#files.isEmpty(volume.Mountpoint)))
@@ -237,7 +237,7 @@ export class NodeVolumes {
   }
 
   async #source(name: string): Promise<EngineVolume> {
-    const volume = await (name.startsWith('/') ? this.#volumes.findFolder(name) : this.#findPlain(name))
+    const volume = await (name.startsWith('/') ? this.#volumes.findDirectory(name) : this.#findPlain(name))
     if (volume === undefined)
       throw wrongState(
         `no such volume: ${name}. If you removed it, run ${inline(argv('skep volume forget', name))}`,

@@ -30,15 +30,15 @@ export interface VolumeFiles {
   /** Atomically moves a volume's data directory to the empty volume `to`. `path` then does not exist. */
   move(path: string, to: string): Promise<void>
   /** Gives a volume an empty data directory if it has none. */
-  ensureFolder(path: string): Promise<void>
+  ensureDirectory(path: string): Promise<void>
   /** Notes in the staging volume that the target volume did not exist before the move. */
   noteCreation(staging: string): Promise<void>
   wasCreated(staging: string): boolean
 }
 
 /**
- * Folder names inside a staging volume: the unpacked copy, a marker that is created once the copy is verified, and the
- * marker of `noteCreation`. The markers remain after the copy is installed.
+ * Directory names inside a staging volume: the unpacked copy, a marker that is created once the copy is verified, and
+ * the marker of `noteCreation`. The markers remain after the copy is installed.
  */
 const copyName = 'copy'
 const verifiedMarker = 'verified'
@@ -74,7 +74,7 @@ export const hostFiles: VolumeFiles = {
     // A hostile node could have saved a link, which would lead a task to the host's files.
     const file = lstatSync(restored, { throwIfNoEntry: false })
     if (file?.isDirectory() !== true && !(mayBeFile && file?.isFile() === true))
-      throw wrongState('the backup has no folder there: restore a single file to a path')
+      throw wrongState('the backup has no directory there: restore a single file to a path')
     await renameDurably(restored, join(staging, copyName))
     await mkdirDurably(join(staging, verifiedMarker))
   },
@@ -87,10 +87,10 @@ export const hostFiles: VolumeFiles = {
   uninstall: (staging, path) => renameDurably(path, join(staging, copyName)),
   async invalidate(staging) {
     await rm(join(staging, verifiedMarker), { recursive: true, force: true })
-    if (existsSync(staging)) await systemFiles.syncFolder(staging)
+    if (existsSync(staging)) await systemFiles.syncDirectory(staging)
   },
   move: renameDurably,
-  ensureFolder: mkdirDurably,
+  ensureDirectory: mkdirDurably,
   noteCreation: (staging) => mkdirDurably(join(staging, createdMarker)),
   wasCreated: (staging) => existsSync(join(staging, createdMarker)),
 }
@@ -110,21 +110,21 @@ export const simulatedFiles: VolumeFiles = {
   uninstall: () => Promise.resolve(),
   invalidate: () => Promise.resolve(),
   move: () => Promise.resolve(),
-  ensureFolder: () => Promise.resolve(),
+  ensureDirectory: () => Promise.resolve(),
   noteCreation: () => Promise.resolve(),
   wasCreated: () => false,
 }
 
 async function mkdirDurably(path: string): Promise<void> {
   if (!existsSync(path)) await mkdir(path, { recursive: true, mode: 0o755 })
-  await systemFiles.syncFolder(dirname(path))
+  await systemFiles.syncDirectory(dirname(path))
 }
 
 /** Renames a directory durably. It cannot destroy data, because the kernel never replaces a non-empty directory. */
 async function renameDurably(from: string, to: string): Promise<void> {
   await rename(from, to)
-  // The engine may have just created the folder of the volume, and not flushed it.
-  await systemFiles.syncFolder(dirname(dirname(to)))
-  await systemFiles.syncFolder(dirname(to))
-  await systemFiles.syncFolder(dirname(from))
+  // The engine may have just created the directory of the volume, and not flushed it.
+  await systemFiles.syncDirectory(dirname(dirname(to)))
+  await systemFiles.syncDirectory(dirname(to))
+  await systemFiles.syncDirectory(dirname(from))
 }

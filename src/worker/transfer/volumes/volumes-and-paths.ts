@@ -8,7 +8,7 @@ import type { EngineVolume } from '../../../client/responses.js'
 import { EngineVolumes, nearestExisting } from './engine-volumes.js'
 import { resolveHostPath } from './exposed-paths.js'
 
-/** Names the staging folder of a host path. It lies beside the path, so that a rename can install the copy. */
+/** Names the staging directory of a host path. It lies beside the path, so that a rename can install the copy. */
 export const stagingPath = (path: string, id: string): string => `${path}.skep-restore-${id}`
 
 const isStaging = (path: string) => /\.skep-restore-\w+$/.test(path)
@@ -17,15 +17,15 @@ const asVolume = (path: string): EngineVolume => ({ Name: path, Driver: 'local',
 /** Treats a name that starts with `/` as a volume at that host path. So moves and restores install both in the same steps. */
 export class VolumesAndPaths extends EngineVolumes {
   /**
-   * Finds the folder that a move reads. It may be a mount point, or lie behind the host's own links.
+   * Finds the directory that a move reads. It may be a mount point, or lie behind the host's own links.
    * @throws {SwarmError} FailedPrecondition for a file, or for a path that a container can replace.
    */
-  async findFolder(name: string): Promise<EngineVolume | undefined> {
+  async findDirectory(name: string): Promise<EngineVolume | undefined> {
     const path = await this.#mustBeOutOfReach(name)
     const file = lstatSync(path, { throwIfNoEntry: false })
     if (file?.isDirectory() !== false) return file && asVolume(path)
     throw wrongState(
-      `${name} is not a folder: scale its service to 0, copy it with 'cp -a', and run 'skep volume use'`,
+      `${name} is not a directory: scale its service to 0, copy it with 'cp -a', and run 'skep volume use'`,
     )
   }
 
@@ -48,7 +48,7 @@ export class VolumesAndPaths extends EngineVolumes {
   async setAsideFrom(path: string): Promise<readonly EngineVolume[]> {
     const entries = await readdir(dirname(path), { withFileTypes: true }).catch(
       (error: NodeJS.ErrnoException) => {
-        // A restore cannot have written to such a folder.
+        // A restore cannot have written to such a directory.
         if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(error.code ?? '')) return []
         throw error
       },
@@ -59,7 +59,7 @@ export class VolumesAndPaths extends EngineVolumes {
       .map(asVolume)
   }
 
-  /** Creates only the parent of a path, because a rename will put a folder or a file there. */
+  /** Creates only the parent of a path, because a rename will put a directory or a file there. */
   override async ensure(name: string, labels: EngineVolume['Labels']): Promise<EngineVolume> {
     if (!name.startsWith('/')) return super.ensure(name, labels)
     await this.#mustBeOutOfReach(name)
@@ -73,7 +73,7 @@ export class VolumesAndPaths extends EngineVolumes {
       : super.getDirectory(name)
   }
 
-  /** Deletes files only in a staging folder. */
+  /** Deletes files only in a staging directory. */
   override async remove(name: string): Promise<void> {
     if (!name.startsWith('/')) return super.remove(name)
     if ((await this.find(name)) === undefined) return
@@ -81,14 +81,14 @@ export class VolumesAndPaths extends EngineVolumes {
   }
 
   /**
-   * Resolves a host path, and refuses it if a container can write to a parent folder. skepd works there
-   * as root, so a planted symlink could redirect it to any folder of the host.
+   * Resolves a host path, and refuses it if a container can write to a parent directory. skepd works there
+   * as root, so a planted symlink could redirect it to any directory of the host.
    */
   async #mustBeOutOfReach(name: string): Promise<string> {
     const { path, writer } = await resolveHostPath(name, await this.users())
     if (writer === undefined) return path
     throw wrongState(
-      `container ${writer} writes to a folder above ${name}, and could redirect the copy: remove it or scale its service to 0, name that whole folder, or restore into a volume with --as`,
+      `container ${writer} writes to a directory above ${name}, and could redirect the copy: remove it or scale its service to 0, name that whole directory, or restore into a volume with --as`,
     )
   }
 }
@@ -105,7 +105,7 @@ export class SimulatedPaths extends VolumesAndPaths {
     return Promise.resolve(name)
   }
 
-  override findFolder(name: string): Promise<EngineVolume> {
+  override findDirectory(name: string): Promise<EngineVolume> {
     return Promise.resolve(asVolume(name))
   }
 

@@ -38,9 +38,9 @@ export function processes(host: Host, pids: readonly string[]): readonly Surface
   })
 }
 
-/** Returns every path in these folders, and the folders themselves. */
-export async function pathsIn(host: Host, ...folders: readonly string[]): Promise<readonly string[]> {
-  return (await host.exec('find', ...folders, '-ignore_readdir_race')).trim().split('\n')
+/** Returns every path in these directories, and the directories themselves. */
+export async function pathsIn(host: Host, ...directories: readonly string[]): Promise<readonly string[]> {
+  return (await host.exec('find', ...directories, '-ignore_readdir_race')).trim().split('\n')
 }
 
 /** Returns the paths that the processes have open, wherever they are. That includes all files that they lock. */

@@ -79,7 +79,7 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
       '-H',
       skepd.host,
     ])
-    const settings = { dataRoot, folder: join(dataRoot, 'migration'), skepdSocket: socketPath }
+    const settings = { dataRoot, directory: join(dataRoot, 'migration'), skepdSocket: socketPath }
     const encoded = Buffer.from(JSON.stringify(settings)).toString('base64url')
     host.spawn('migration', process.execPath, [join(dirname(skepdPath), 'migration-main.js'), encoded])
     await runs(2)
@@ -90,10 +90,10 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
     host = hosts.host(1)
     // Open the way to both data roots, as `/var/lib` is open.
     chmodSync(host.dir, 0o755)
-    // The hosts of all tests share `/tmp`, so Skep gets a temporary folder in which the test can see its files.
+    // The hosts of all tests share `/tmp`, so Skep gets a temporary directory in which the test can see its files.
     host.run('mkdir -m 1777 /run/tmp')
     host.run('mount --make-rshared /')
-    // As at boot, skepd starts before the engine and finds none of its folders.
+    // As at boot, skepd starts before the engine and finds none of its directories.
     host.run('rm -r /run/docker /run/netns')
     const existing = new Set(await pathsIn(host, '/run', '/dev/shm'))
     const dataRoot = join(host.dir, 'skep')
@@ -154,7 +154,7 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
 
   /**
    * Tries every surface, and returns the abilities that the page does not grant. A file is excused if the attacker can
-   * open Docker's folder in the same place, and a process if the attacker can do the same to dockerd.
+   * open Docker's directory in the same place, and a process if the attacker can do the same to dockerd.
    * @param perl runs Perl as the attacker, and returns its output.
    */
   async function breaches(perl: (args: readonly string[]) => Promise<string>): Promise<readonly string[]> {
@@ -201,7 +201,7 @@ suite('what Skep has on a host', { skip: needs('cli', 'engine', 'nftables', 'wir
 
   for (const [name, flags] of Object.entries(containers)) {
     test(`a container like ${name} can do no more than under Docker`, async () => {
-      const perl = ['/usr', '/lib', '/lib64'].map((folder) => `-v ${folder}:${folder}:ro`).join(' ')
+      const perl = ['/usr', '/lib', '/lib64'].map((directory) => `-v ${directory}:${directory}:ro`).join(' ')
       const line = `run --rm -e ROOT=/host ${perl} ${flags} busybox /usr/bin/perl`.split(' ')
       const found = await breaches(async (args) => {
         const { code, stdout, stderr } = await host.docker.run([...line, ...args])

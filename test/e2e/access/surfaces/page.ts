@@ -8,7 +8,7 @@ export interface Entry {
   readonly allowed: readonly string[]
 }
 
-/** In a name, `…` stands for any text without a slash, and a final slash for a folder with all its contents. */
+/** In a name, `…` stands for any text without a slash, and a final slash for a directory with all its contents. */
 export function documentedSurfaces(): readonly Entry[] {
   const table = /^\| Name \| Use \| Other users .*?\n\n/ms.exec(
     readFileSync('docs/contributing/threat-model.md', 'utf8'),

@@ -34,7 +34,7 @@ const bounded = [
   'SortedRows.#list', // a cache of `#rows`, which do count
   'BootFile.#state', // the last saved copy of other fields, which do count
   'variable ofObjects', // `memoize` keeps a result only as long as its key lives
-  'KernelMeter.#folders', // the containers of the whole machine, as of the last search
+  'KernelMeter.#directories', // the containers of the whole machine, as of the last search
   // Tables of the store:
   'Object.audit', // `auditLimits`
   'Object.removedServices', // `maxRemovedServices`
@@ -46,8 +46,8 @@ const bounded = [
 async function takeCensus(cluster: TestCluster, probes: Probes, moment: string): Promise<Census> {
   const all = new Map<string, number>()
   for (const { name, skepd } of cluster.nodes) {
-    const filesIn = (folder: string, recursive = false) =>
-      unlessGone(() => readdirSync(folder, { recursive, encoding: 'utf8' })) ?? []
+    const filesIn = (directory: string, recursive = false) =>
+      unlessGone(() => readdirSync(directory, { recursive, encoding: 'utf8' })) ?? []
     const tree = processTree(skepd.pid)
     all.set(`processes of ${name}`, tree.length)
     all.set(`file descriptors of ${name}`, tree.flatMap((pid) => filesIn(`/proc/${pid}/fd`)).length)

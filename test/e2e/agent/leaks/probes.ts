@@ -6,9 +6,9 @@ import { join } from 'node:path'
 
 /** Inspects the heaps of all Node.js programs and threads that run through its wrapper. */
 export class Probes {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'skep-heap-'))
+  readonly #directory = mkdtempSync(join(tmpdir(), 'skep-heap-'))
   /** The path of a wrapper to run instead of `node`. */
-  readonly node = join(this.#folder, 'node')
+  readonly node = join(this.#directory, 'node')
   readonly #threads = new Set<Socket>()
   readonly #server = createServer((socket) => {
     this.#threads.add(socket.unref().resume())
@@ -18,10 +18,10 @@ export class Probes {
   static async listen(): Promise<Probes> {
     const probes = new Probes()
     const preload = new URL('./probe-preload.js', import.meta.url)
-    preload.searchParams.set('folder', probes.#folder)
+    preload.searchParams.set('directory', probes.#directory)
     const script = `#!/bin/sh\nexec '${process.execPath}' --import '${preload.href}' "$@"\n`
     writeFileSync(probes.node, script, { mode: 0o755 })
-    await once(probes.#server.listen(join(probes.#folder, 'probe.sock')), 'listening')
+    await once(probes.#server.listen(join(probes.#directory, 'probe.sock')), 'listening')
     return probes
   }
 
@@ -32,20 +32,20 @@ export class Probes {
 
   /** Pauses all threads for seconds, and returns the paths of their `.heapsnapshot` files. */
   async snapshots(moment: string): Promise<readonly string[]> {
-    const folder = join(this.#folder, moment)
-    mkdirSync(folder, { recursive: true })
+    const directory = join(this.#directory, moment)
+    mkdirSync(directory, { recursive: true })
     const written = Array.from(this.#threads, (socket) => {
-      socket.write(`${JSON.stringify(['snapshot', folder])}\n`)
+      socket.write(`${JSON.stringify(['snapshot', directory])}\n`)
       return new Promise((resolve) => socket.once('data', resolve).once('close', resolve))
     })
     await Promise.all(written)
-    const files = readdirSync(folder).map((name) => join(folder, name))
-    writeFileSync(join(folder, 'complete'), '')
+    const files = readdirSync(directory).map((name) => join(directory, name))
+    writeFileSync(join(directory, 'complete'), '')
     return files
   }
 
   close(): void {
     this.#server.close()
-    rmSync(this.#folder, { recursive: true, force: true })
+    rmSync(this.#directory, { recursive: true, force: true })
   }
 }

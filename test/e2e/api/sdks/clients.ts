@@ -10,7 +10,7 @@ import { Skepd } from '../../../lib/cluster/skepd.js'
 
 /** A client that a generator writes from the OpenAPI document, and a program that uses it. */
 export interface Client {
-  /** The client's name, which is also its folder in `test/e2e/api/sdks` and `examples/sdk`. */
+  /** The client's name, which is also its directory in `test/e2e/api/sdks` and `examples/sdk`. */
   readonly name: string
   readonly needs: readonly Need[]
   /** The section of the guide that explains how to generate the client. */
@@ -64,28 +64,28 @@ export const clients: readonly Client[] = [
 
 /** Runs a client's session against a new daemon. */
 export function tryClient(client: Client): Promise<void> {
-  return withClient(client, (folder) => withSkepd((_skepd, url) => run(client.session, folder, url)))
+  return withClient(client, (directory) => withSkepd((_skepd, url) => run(client.session, directory, url)))
 }
 
-/** Generates a client in a temporary folder, by following the documentation. */
+/** Generates a client in a temporary directory, by following the documentation. */
 export async function withClient(
   { name, heading }: Client,
-  use: (folder: string) => Promise<void>,
+  use: (directory: string) => Promise<void>,
 ): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-sdk-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-sdk-'))
   try {
     for (const programs of [join('examples/sdk', name), join('test/e2e/api/sdks', name)]) {
-      if (existsSync(programs)) cpSync(programs, folder, { recursive: true })
+      if (existsSync(programs)) cpSync(programs, directory, { recursive: true })
     }
     await withSkepd(async (skepd, url) => {
       // The examples expect an existing swarm, whereas the sessions create their own.
       const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
       await skepd.request('POST', '/swarm/init', { body })
-      await run(commandsBelow(heading), folder, url)
+      await run(commandsBelow(heading), directory, url)
     })
-    await use(folder)
+    await use(directory)
   } finally {
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   }
 }
 
@@ -108,10 +108,10 @@ async function withSkepd(use: (skepd: Skepd, url: string) => Promise<void>): Pro
 }
 
 /** Runs shell commands. If they fail, the error includes all their output. */
-function run(commands: string, folder: string, url: string): Promise<void> {
+function run(commands: string, directory: string, url: string): Promise<void> {
   return withDownloadProxy(async (proxy) => {
     const shell = spawn('sh', ['-euxc', commands], {
-      cwd: folder,
+      cwd: directory,
       env: { ...process.env, ...toolCaches(), ...proxy, SKEP_URL: url },
       stdio: ['ignore', 'pipe', 'pipe'],
     })

@@ -111,15 +111,17 @@ test('a deployer runs an application with PostgreSQL through the API alone', { s
       }
     }),
   )
-  const programs: Readonly<Record<string, (folder: string) => string>> = {
-    python: (folder) => `${folder}/.venv/bin/python ${folder}/stack.py`,
-    typescript: (folder) => `${process.execPath} ${folder}/stack.js`,
+  const programs: Readonly<Record<string, (directory: string) => string>> = {
+    python: (directory) => `${directory}/.venv/bin/python ${directory}/stack.py`,
+    typescript: (directory) => `${process.execPath} ${directory}/stack.js`,
   }
   // The clients are generated meanwhile. Their tests still run one at a time.
   const generated = clients.flatMap((client) => {
     const { name } = client
     const program = programs[name]
-    return program ? withClient(client, (folder) => t.test(name, () => session(name, program(folder)))) : []
+    return program
+      ? withClient(client, (directory) => t.test(name, () => session(name, program(directory))))
+      : []
   })
   for (const result of await Promise.allSettled([curl, ...generated]))
     if (result.status === 'rejected') throw result.reason

@@ -30,7 +30,7 @@ const functions = [
 /** Describes one of the two ways to run Compose projects: Docker Compose or Skep. */
 interface Way {
   readonly name: string
-  /** The first host has the project's folder and the user's shell. */
+  /** The first host has the project's directory and the user's shell. */
   readonly hosts: readonly [Host, ...Host[]]
   readonly dockerHost: string
   readonly up: string
@@ -51,7 +51,7 @@ class ProjectRunner {
     this.#outside = outside
   }
 
-  /** Writes files into the project's folder, which no other host can see, and starts or updates the project. */
+  /** Writes files into the project's directory, which no other host can see, and starts or updates the project. */
   async up(project: string, files: Readonly<Record<string, string>>): Promise<void> {
     for (const [name, text] of Object.entries(files)) {
       const path = this.#way.hosts[0].path(`${projects}/${project}/${name}`)

@@ -198,7 +198,7 @@ projects:
     compose: { services: { a: { volumes: ['./site.conf:/etc/site.conf:ro'], deploy: *node2 } } }
     sees: [[a, cat /etc/site.conf, one]]
     update: { files: { site.conf: two }, sees: [[a, cat /etc/site.conf, two]] }
-  shipped-folder:
+  shipped-directory:
     files: { html/index.html: index, html/sub/page.html: page }
     compose: { services: { a: { volumes: ['./html:/html:ro'], deploy: *node3 } } }
     sees: [[a, cat /html/index.html /html/sub/page.html, indexpage]]

@@ -3,13 +3,13 @@ import { join } from 'node:path'
 import { condaProgram } from '../../../lib/images/packages.js'
 import { becomes, get, type Scene } from '../scene.js'
 import { Shell } from '../shell.js'
-import { outsideRecord, stacksFolder, type AppSwarm } from '../swarm.js'
+import { outsideRecord, stacksDirectory, type AppSwarm } from '../swarm.js'
 
 /** Runs Docker Compose on the second host. */
 function run(swarm: AppSwarm, line: string): Promise<string> {
   const host = swarm.hosts.host(2)
   const env = [`DOCKER_HOST=${swarm.dockerHost(host)}`, `DOCKER_CONFIG=${host.docker.config}`]
-  const file = join(stacksFolder, 'compose/compose.yaml')
+  const file = join(stacksDirectory, 'compose/compose.yaml')
   return host.exec('env', ...env, condaProgram('docker-compose', '2.40'), '--file', file, ...line.split(' '))
 }
 

@@ -6,7 +6,7 @@ import { skepPath } from '../../../lib/cluster/programs.js'
 import { failoverEvents } from './failover-events.js'
 import type { Lab, Place } from './lab.js'
 import type { Server } from '../../../lib/hosts/server.js'
-import { cacheFolder, images, scripts, type Service, type Stack } from './stack.js'
+import { cacheDirectory, images, scripts, type Service, type Stack } from './stack.js'
 
 /** What the seed has chosen for an event. */
 export interface Scene {
@@ -280,7 +280,7 @@ export const events = {
     await scene.lab.labelForBackups(scene.service, 'stop')
     await whileScaledTo0(scene, async () => {
       await lab.ok(`skep backup now ${service.name}`)
-      await home.sh(`find ${service.folder} -mindepth 1 -delete`)
+      await home.sh(`find ${service.directory} -mindepth 1 -delete`)
       await lab.ok(`skep volume restore ${service.source}`)
     })
   },
@@ -290,10 +290,10 @@ export const events = {
     const [home, target] = [lab.homeOf(db), pick(lab.servers)]
     await whileScaledTo0({ lab, service: db }, async () => {
       const archive = `${home.host.dir}/backup.tar`
-      await home.sh(`tar -C ${db.folder} -cf ${archive} .`)
+      await home.sh(`tar -C ${db.directory} -cf ${archive} .`)
       for (const server of new Set([home, target])) await removeVolume(lab, server, db.source)
       await target.docker.ok(`volume create ${db.source}`)
-      await target.sh(`tar -C ${db.folder} -xpf ${archive}`)
+      await target.sh(`tar -C ${db.directory} -xpf ${archive}`)
     })
   },
 
@@ -307,8 +307,8 @@ export const events = {
   },
 
   async 'clear-caches'({ lab, stack }) {
-    const folders = `${cacheFolder} /srv/docker/volumes/${stack.name}_cache/_data`
-    for (const server of lab.servers) await server.sh(`for d in ${folders}; do rm -f $d/file; done`)
+    const directories = `${cacheDirectory} /srv/docker/volumes/${stack.name}_cache/_data`
+    for (const server of lab.servers) await server.sh(`for d in ${directories}; do rm -f $d/file; done`)
     await lab.ok(`docker service update --detach --force ${stack.name}_cache`)
   },
 
@@ -327,7 +327,7 @@ export const events = {
     await lab.ok(`docker service update -q --mount-add ${second} parts`)
     const { code, stdout } = await lab.run('skep status parts')
     assert.equal(code, 1)
-    assert.match(stdout, /parts no longer mounts the folder a of volume parts/)
+    assert.match(stdout, /parts no longer mounts the directory a of volume parts/)
     await lab.ok('docker service rm parts')
     for (const name of ['parts', 'parts-1']) await removeVolume(lab, server, name)
   },
@@ -386,7 +386,7 @@ async function changeRole(lab: Lab, server: Server, verb: 'promote' | 'demote'):
 /** Moves a bind mount without Skep's help. */
 function moveByHand(lab: Lab, service: Service, target: Server): Promise<void> {
   return whileScaledTo0({ lab, service }, async () => {
-    const [from, to] = [lab.homeOf(service).host.path(service.folder), target.host.path(service.folder)]
+    const [from, to] = [lab.homeOf(service).host.path(service.directory), target.host.path(service.directory)]
     await rm(to, { recursive: true, force: true })
     await cp(from, to, { recursive: true })
     await lab.ok(`skep volume use ${service.source} ${target.name}`)
@@ -410,7 +410,7 @@ async function containerOf({ lab, service }: Scene): Promise<string> {
 async function prune(lab: Lab, servers: readonly Server[], flag?: '--volumes'): Promise<void> {
   await Promise.all(servers.map(({ host }) => host.docker.ok(`system prune -af ${flag ?? ''}`.trim())))
   for (const service of lab.services)
-    if (!existsSync(lab.homeOf(service).host.path(service.folder))) service.ledger.lose(0)
+    if (!existsSync(lab.homeOf(service).host.path(service.directory))) service.ledger.lose(0)
 }
 
 async function whileScaledTo0(

@@ -12,9 +12,9 @@ import { Laptop } from '../../../lib/hosts/laptop.js'
 import { Registry } from '../../../lib/servers/registry.js'
 import { parseEntries } from './ledger.js'
 import { hostOptions, registryHost, Server, type Container } from '../../../lib/hosts/server.js'
-import { cacheFolder, images, schema, Stack, type Service } from './stack.js'
+import { cacheDirectory, images, schema, Stack, type Service } from './stack.js'
 
-/** Where an administrator deploys from. A clone is in a new folder each time. */
+/** Where an administrator deploys from. A clone is in a new directory each time. */
 export type Place = 'laptop' | 'clone' | Server
 
 /** The parts of `skep status --format json` that the test reads. */
@@ -63,9 +63,9 @@ export class Lab {
     }
     await docker.ok('swarm init --dispatcher-heartbeat 1s --task-history-limit 2')
     for (const server of this.servers.slice(1)) await this.join(server)
-    // Docker's users create the folder of a bind mount on every node.
+    // Docker's users create the directory of a bind mount on every node.
     await Promise.all(
-      this.servers.map((server) => server.sh(`mkdir ${this.stacks[1].app.source} ${cacheFolder}`)),
+      this.servers.map((server) => server.sh(`mkdir ${this.stacks[1].app.source} ${cacheDirectory}`)),
     )
     await Promise.all(this.stacks.map((stack) => this.deploy(stack)))
   }
@@ -112,12 +112,12 @@ export class Lab {
     await server.docker.ok(`swarm join --token ${token} ${address}`)
   }
 
-  /** Runs a shell command in a stack's project folder, which has the current Compose file. */
+  /** Runs a shell command in a stack's project directory, which has the current Compose file. */
   async run(line: string, stack: Stack = this.stacks[0], place: Place = 'laptop'): Promise<CliResult> {
     const shell =
       place instanceof Server
         ? new Laptop(place.host, `/srv/stacks/${stack.name}`)
-        : new Laptop(this.#hosts.outside, place === 'clone' ? `/srv/ci/${++this.#clones}` : stack.folder)
+        : new Laptop(this.#hosts.outside, place === 'clone' ? `/srv/ci/${++this.#clones}` : stack.directory)
     shell.manager = this.manager.address
     shell.write('compose.yaml', stack.composeFile())
     shell.write('schema.sql', schema)
@@ -198,7 +198,7 @@ export class Lab {
     const { host } = this.homeOf(service)
     await service.ledger.compare(async () => {
       if (service.role !== 'db')
-        return parseEntries(await readFile(host.path(`${service.folder}/ledger`), 'utf8'))
+        return parseEntries(await readFile(host.path(`${service.directory}/ledger`), 'utf8'))
       const [container] = await this.containersOf(service)
       const query = "select n || ' ' || writer from ledger order by n"
       return parseEntries(await host.docker.ok(`exec -i ${container?.Id} psql -U postgres -At`, query))

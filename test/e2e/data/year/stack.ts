@@ -12,7 +12,7 @@ const script = (...names: readonly string[]) =>
 export const scripts = { db: script('db'), app: script('append', 'app'), backup: script('append', 'backup') }
 
 /** The scratch of the cache in Docker's stack. It has no label. */
-export const cacheFolder = '/srv/cache'
+export const cacheDirectory = '/srv/cache'
 
 export const schema = 'create table ledger (n int primary key, writer text);\n'
 
@@ -42,8 +42,8 @@ export class Service {
     return `${this.stack.name}_${this.key}`
   }
 
-  /** The folder of its data on a host. */
-  get folder(): string {
+  /** The directory of its data on a host. */
+  get directory(): string {
     return this.role === 'app' ? this.source : `/srv/docker/volumes/${this.source}/_data`
   }
 
@@ -60,8 +60,8 @@ export class Service {
 export class Stack {
   name: string
   readonly tool: 'skep' | 'docker'
-  /** The project's folder on the laptop. */
-  readonly folder: string
+  /** The project's directory on the laptop. */
+  readonly directory: string
   readonly db: Service
   readonly app: Service
   readonly backup: Service
@@ -69,9 +69,9 @@ export class Stack {
   constructor(name: string, tool: Stack['tool']) {
     this.name = name
     this.tool = tool
-    this.folder = `/srv/laptop/${name}`
+    this.directory = `/srv/laptop/${name}`
     this.db = new Service(this, 'db', tool === 'skep' ? `${name}-db` : `${name}-db-1`)
-    this.app = new Service(this, 'app', tool === 'skep' ? `${this.folder}/data` : `/srv/${name}`)
+    this.app = new Service(this, 'app', tool === 'skep' ? `${this.directory}/data` : `/srv/${name}`)
     this.backup = new Service(this, 'backup', `${name}-dumps`)
     if (tool === 'docker') this.app.labels = { 'skep.data': '/data' }
     // The test starts each run itself.
@@ -82,7 +82,7 @@ export class Stack {
     return [this.db, this.app, this.backup]
   }
 
-  /** The command that deploys the stack in its project folder. */
+  /** The command that deploys the stack in its project directory. */
   get command(): string {
     const program = this.tool === 'skep' ? 'skep' : 'docker stack'
     return `${program} deploy --prune -c compose.yaml ${this.name}`
@@ -123,7 +123,7 @@ export class Stack {
           command: ['sh', '-c', 'touch /cache/file; sleep 1000000'],
           stop_grace_period: '0s',
           labels: { cache: this.tool },
-          volumes: [`${this.tool === 'skep' ? 'cache' : cacheFolder}:/cache`],
+          volumes: [`${this.tool === 'skep' ? 'cache' : cacheDirectory}:/cache`],
           deploy: {
             ...server,
             restart_policy: { delay: '100ms' },

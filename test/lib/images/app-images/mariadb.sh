@@ -1,5 +1,5 @@
 #!/bin/sh
-# Like the official image's entrypoint with MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: it initialises an empty folder once.
+# Like the official image's entrypoint with MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: it initialises an empty directory once.
 set -e
 [ "$1" = mariadbd ] || exec "$@"
 chown -R mysql:mysql /var/lib/mysql

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Behaves like the official image's entrypoint. As root, it gives the folders to the user postgres, and becomes that user.
+# Behaves like the official image's entrypoint. As root, it gives the directories to the user postgres, and becomes that user.
 # If PGDATA has no database, it creates one, and runs /docker-entrypoint-initdb.d on a temporary server without TCP.
 set -eu
 case $1 in -*) set -- postgres "$@" ;; esac
@@ -26,7 +26,7 @@ echo "${POSTGRES_PASSWORD:-unused}" |
 echo "host all all all $POSTGRES_HOST_AUTH_METHOD" >>"$PGDATA/pg_hba.conf"
 echo "listen_addresses = '*'" >>"$PGDATA/postgresql.conf"
 
-# The temporary server gets the container's arguments, but its clients always use the default socket folder.
+# The temporary server gets the container's arguments, but its clients always use the default socket directory.
 sql() { PGHOST='' psql -v ON_ERROR_STOP=1 --no-password --username "$POSTGRES_USER" --dbname "$POSTGRES_DB" "$@"; }
 pg_ctl start --wait --options "$(shift; for argument; do printf "'%s' " "$argument"; done) -c listen_addresses=''"
 exists=$(sql --dbname postgres -Atc "select 1 from pg_database where datname = '$POSTGRES_DB'")

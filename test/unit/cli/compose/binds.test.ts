@@ -39,22 +39,22 @@ const entry = (path: string, data: string | Buffer): ShippedEntry => ({
   data: Buffer.from(data),
 })
 const file = (data: string | Buffer): PathContent => ({ kind: 'entries', entries: [entry('.', data)] })
-const folder = (name: string): PathContent => ({
+const directory = (name: string): PathContent => ({
   kind: 'entries',
-  entries: [{ ...entry('.', ''), kind: 'folder' }, entry(`./${name}`, 'text')],
+  entries: [{ ...entry('.', ''), kind: 'directory' }, entry(`./${name}`, 'text')],
 })
 
 const disk: Readonly<Record<string, PathContent>> = {
   'nginx.conf': file('events {}'),
   'users.json': file('{}'),
-  link: folder('key.pem'),
+  link: directory('key.pem'),
   touched: file(''),
   big: file(randomBytes(510_000)),
   half: file(randomBytes(400_000)),
   other: file(randomBytes(400_000)),
-  src: folder('main.js'),
-  nginx: folder('templates'),
-  blank: folder('.gitkeep'),
+  src: directory('main.js'),
+  nginx: directory('templates'),
+  blank: directory('.gitkeep'),
   huge: { kind: 'unshippable', reason: 'is huge' },
 }
 
@@ -186,7 +186,7 @@ test('an archive contains the mount points of nested mounts', async () => {
   const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
   assert.deepEqual(
     entries.map(({ path, kind }) => `${path} ${kind}`),
-    ['. folder', './main.js file', './conf folder', './conf/a file', './node_modules folder'],
+    ['. directory', './main.js file', './conf directory', './conf/a file', './node_modules directory'],
   )
 })
 
@@ -198,7 +198,7 @@ test('a service that reads what another one writes runs on the same node', async
   assert.deepEqual((await place(['./certs:/a', './certs:/b'])).services.map(outcome), ['created', 'created'])
 })
 
-test('a second deployment does not spread a constraint to services that share another folder', async () => {
+test('a second deployment does not spread a constraint to services that share another directory', async () => {
   const mounts = ['./src:/app, ./absent:/data', './absent:/data']
   const before = await place(mounts, { onManager: true })
   assert.deepEqual((await place(mounts, { before, onManager: true })).services, before.services)
@@ -280,7 +280,7 @@ test("after a removal, the user's own image may drop a VOLUME, unless another ta
     assert.deepEqual(afterRemoval(spec, { ...before, isRemoved }).leaveData, [])
 })
 
-test('the plan warns of data in a temporary folder of the node', async () => {
+test('the plan warns of data in a temporary directory of the node', async () => {
   const warnings = async (directory: string) => {
     return (await place(['./data:/a', './src:/b:ro', '/run/app:/c'], { directory })).warnings
   }
@@ -311,7 +311,7 @@ test('the plan says what happens to each bind mount', async () => {
     ]
   }
   const single = {
-    './absent:/a:ro': '! does not exist, so the service gets an empty folder',
+    './absent:/a:ro': '! does not exist, so the service gets an empty directory',
     './src:/a:ro': 'is shipped with the stack; later changes need a deployment',
     './src:/a': 'is on node-1, so the service runs there',
     'bound:/a': 'is on node-1, so the service runs there',
@@ -349,8 +349,8 @@ const containerOf = ({ services: [spec] }: PlacedBinds) => spec?.TaskTemplate?.C
 const constrainedTo = (constraint: string) =>
   `image: a, deploy: { placement: { constraints: ["${constraint}"], max_replicas_per_node: 3 } }`
 
-test('only a folder with nothing but placeholders is blank', () => {
-  const blank = (name: string) => isBlank(folder(name))
+test('only a directory with nothing but placeholders is blank', () => {
+  const blank = (name: string) => isBlank(directory(name))
   assert.deepEqual(['.keep', '.gitignore'].map(blank), [true, true])
   assert.deepEqual(['.keeper', 'sub./.keep'].map(blank), [false, false])
 })
@@ -438,14 +438,17 @@ test('a service without bind mounts is not changed', async () => {
 test('the name of an archive is valid, and at most 55 characters long', () => {
   assert.match(buildHashedName('shop', 'my  app.v-1', 'a'), /^shop_my-app\.v-1-[0-9a-f]{6}$/)
   assert.match(buildHashedName('shop', 'x'.repeat(60), 'a'), /^shop_x{43}-[0-9a-f]{6}$/)
-  assert.match(buildHashedName('p'.repeat(50), 'folder', 'a'), /^p{50}_-[0-9a-f]{6}$/)
+  assert.match(buildHashedName('p'.repeat(50), 'directory', 'a'), /^p{50}_-[0-9a-f]{6}$/)
 })
 
 test("an archive's name depends on its path and its mount points, but not on its files", async () => {
   const name = async (mounts: string, situation?: Situation) =>
     (await place([mounts], situation)).secrets[0]?.Name
   const usual = await name('./src:/a:ro')
-  assert.equal(await name('./src:/a:ro', { disk: { src: folder('other.js') }, directory: '/moved' }), usual)
+  assert.equal(
+    await name('./src:/a:ro', { disk: { src: directory('other.js') }, directory: '/moved' }),
+    usual,
+  )
   const others = await Promise.all(
     ['./lib/src:/a:ro', './src:/a:ro, /a/x', './src:/a:ro, /a/y'].map((mounts) => name(mounts)),
   )
@@ -457,7 +460,7 @@ test("an archive has a file as a mount point only for its own service's file", a
   const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
   assert.deepEqual(
     entries.map(({ path, kind }) => `${path} ${kind}`),
-    ['. folder', './x folder', './y folder'],
+    ['. directory', './x directory', './y directory'],
   )
 })
 
@@ -538,7 +541,7 @@ test('services that share files get a home if only one of them names a node', as
   )
 })
 
-test('nested folders of several services stay on the manager when a laptop deploys', async () => {
+test('nested directories of several services stay on the manager when a laptop deploys', async () => {
   const mounts = ['./src:/a', './src/nginx:/a']
   const before = await place(mounts, { onManager: true })
   assert.deepEqual((await place(mounts, { before })).services, before.services)
@@ -557,22 +560,22 @@ test('one service needs no home for its own nested mounts', async () => {
   assert.deepEqual(await outcomesOf(['./certs:/a, ./certs/live:/b:ro']), ['created'])
 })
 
-test('a folder joins all groups of mounts that it contains, and no others', async () => {
+test('a directory joins all groups of mounts that it contains, and no others', async () => {
   const mounts = ['./all/a:/a', './all/b:/a', './apart:/a', './all:/a', './all/a/more:/a']
   assert.deepEqual(await outcomesOf(mounts), [pinned, pinned, 'created', pinned, pinned])
 })
 
-test('a new mount below a deployed folder stays with it, and a new folder above it does not', async () => {
+test('a new mount below a deployed directory stays with it, and a new directory above it does not', async () => {
   const before = await place(['./all/absent:/a'])
   const below = await outcomesOf(['./all/absent:/a', './all/absent/src:/a'], { before })
   assert.deepEqual(below, ['n2', 'n2'])
   await assert.rejects(
-    place(['./all/absent:/a', './all:/a'], { before, disk: { all: folder('a') } }),
+    place(['./all/absent:/a', './all:/a'], { before, disk: { all: directory('a') } }),
     /node-1 does not have it/,
   )
 })
 
-test('a scratch folder of the project ties nothing, and its files are not shipped', async () => {
+test('a scratch directory of the project ties nothing, and its files are not shipped', async () => {
   const keys = 'image: a, deploy: { labels: [skep.scratch=/a] }'
   assert.deepEqual(await outcomesOf(['./src:/a', './src/sub:/b:ro'], { keys, onManager: true }), [
     'created',
@@ -653,12 +656,12 @@ test("the plan says that this machine's files are not used if the data is on ano
   }
   const stays = 'shop_s0: ./absent stays on the node that has it'
   assert.deepEqual(await note({}), [stays])
-  assert.deepEqual(await note({ onManager: true, disk: { absent: folder('rows') } }), [
+  assert.deepEqual(await note({ onManager: true, disk: { absent: directory('rows') } }), [
     `${stays}: the files on this machine are not used`,
   ])
 })
 
-test('a volume ties its services to the manager only if it binds a folder of the project', async () => {
+test('a volume ties its services to the manager only if it binds a directory of the project', async () => {
   const nodes = async (options: string, directory?: string) => {
     const text = `services:
   a: { image: a, volumes: ["v1:/a", "v2:/b"] }
@@ -674,13 +677,13 @@ volumes: { v1: { driver_opts: { ${options} } }, v2: }`
   assert.deepEqual(await nodes('o: bind, device: /srv/data', '/'), [])
 })
 
-test('a project in the root folder owns no absolute paths', async () => {
+test('a project in the root directory owns no absolute paths', async () => {
   assert.deepEqual((await place(['/srv/here:/a:ro'], { directory: '/' })).notes.map(noteText), [
     'shop_s0: /srv/here is a path of the node that runs the task',
   ])
 })
 
-test('the plan does not warn of a read-only mount in a temporary folder', async () => {
+test('the plan does not warn of a read-only mount in a temporary directory', async () => {
   const { notes } = await place(['./huge:/a:ro'], { directory: '/tmp/build', onManager: true })
   assert.deepEqual(notes.map(noteText), ['shop_s0: ./huge is on node-1, so the service runs there'])
 })

@@ -8,13 +8,13 @@ export interface ComposeCase {
   readonly projectDirectory?: string
 }
 
-/** Test projects, one per folder. Other files in a folder are read only if its Compose files refer to them. */
-export const casesFolder = 'test/unit/cli/compose/files'
+/** Test projects, one per directory. Other files in a directory are read only if its Compose files refer to them. */
+export const casesDirectory = 'test/unit/cli/compose/files'
 /** The output of `docker compose config` for each test project, in `NAME.json`. */
-export const recordingsFolder = 'test/unit/cli/compose/recordings'
+export const recordingsDirectory = 'test/unit/cli/compose/recordings'
 
 /** The path under which a test project appears, both in the recordings and in the tests. */
-export const projectFolder = '/project'
+export const caseProjectDirectory = '/project'
 export const environment = { HOME: '/home/me', TOKEN: 't0ken', FROM_SHELL: 'shell', SHELL_WINS: 'shell' }
 
 const override = { files: ['compose.yaml', 'override.yaml'] }
@@ -28,6 +28,6 @@ const options: Readonly<Record<string, Partial<ComposeCase>>> = {
   reset: override,
 }
 
-export const cases: readonly ComposeCase[] = readdirSync(casesFolder)
+export const cases: readonly ComposeCase[] = readdirSync(casesDirectory)
   .sort()
   .map((name) => ({ name, files: ['compose.yaml'], envFiles: [], profiles: [], ...options[name] }))

@@ -66,7 +66,7 @@ test('the plan names an anonymous volume by its path, and repeats no note of the
   assert.deepEqual(volumeNotes(tables, services, []), [ofDb])
 })
 
-test('the plan warns of services that share a folder, but may run on different nodes', () => {
+test('the plan warns of services that share a directory, but may run on different nodes', () => {
   const bind = (Name: string, Source: string, ReadOnly = false) =>
     service({ Name }, { Type: 'bind', Source, ReadOnly })
   const notes = volumeNotes(

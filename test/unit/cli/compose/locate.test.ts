@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isTrue, locateProject, type ComposeInvocation } from '../../../../src/cli/compose/locate.js'
 import { loadProject } from '../../../../src/cli/compose/project.js'
-import { FolderError } from '../../../../src/compose/project.js'
+import { DirectoryError } from '../../../../src/compose/project.js'
 import { projectOfText } from './stack-of.js'
 
 type Files = Readonly<Record<string, string>>
@@ -17,7 +17,7 @@ function load(files: Files, invocation: Partial<ComposeInvocation> = {}, profile
 
 const servicesOf = (...args: Parameters<typeof load>) => Object.keys(load(...args).services).join()
 
-test('the nearest folder with a Compose file is the project, with its override', () => {
+test('the nearest directory with a Compose file is the project, with its override', () => {
   const files = {
     '/compose.yaml': service('far'),
     '/My.Shop/docker-compose.yml': service('a'),
@@ -66,7 +66,7 @@ test('a service with an empty profile runs unless other profiles are chosen', ()
   assert.equal(servicesOf(files, { environment: { COMPOSE_PROFILES: 'y' } }), 'b')
 })
 
-test('the name comes from the variable, or else the file, or else the folder, and values can use it', () => {
+test('the name comes from the variable, or else the file, or else the directory, and values can use it', () => {
   const text = service('a', 'user: $COMPOSE_PROJECT_NAME')
   const nameOf = (files: Files) => {
     const { name, services } = load(files)
@@ -91,7 +91,7 @@ test('env files from flags replace the .env, and later ones win', () => {
   assert.equal(user({ environment: { COMPOSE_ENV_FILES: 'one.env, two.env,' } }), 'one-two-')
 })
 
-test('the project directory defaults to the folder of the first file', () => {
+test('the project directory defaults to the directory of the first file', () => {
   const files = {
     '/My.Shop/.env': 'A=outer',
     '/My.Shop/_-sub_1/.env': 'A=inner',
@@ -110,7 +110,7 @@ test('the last document with a name names the project, and inner underscores sta
   assert.equal(load({ '/My.Shop/compose.yaml': text }).name, 'my_shop')
 })
 
-test('a folder named .env is skipped, but a .env that cannot be read is an error', () => {
+test('a directory named .env is skipped, but a .env that cannot be read is an error', () => {
   const failing = (error: Error) => ({
     files: ['compose.yaml'],
     readFile: (path: string) => {
@@ -118,7 +118,7 @@ test('a folder named .env is skipped, but a .env that cannot be read is an error
       return Buffer.from(service('a'))
     },
   })
-  assert.equal(servicesOf({}, failing(new FolderError('.env'))), 'a')
+  assert.equal(servicesOf({}, failing(new DirectoryError('.env'))), 'a')
   assert.throws(() => load({}, failing(new Error('no access'))), /no access/)
 })
 

@@ -31,14 +31,14 @@ const named = (nodeId: string) => ({ nodeId, hostname: nodeId })
 /** Three nodes and some laptops. A task without constraints first starts on n3, and then stays with its data. */
 class World {
   #homes: readonly DataHome[] = []
-  /** The folders that have files, as `HOST:PATH`. */
+  /** The directories that have files, as `HOST:PATH`. */
   readonly files = new Set<string>()
   readonly silent = new Set<string>()
   deployed: readonly DeployedService[] = []
   others: readonly DeployedService[] = []
   notes: readonly string[] = []
   leaveData: readonly string[] = []
-  isNamedAfterFolder = false
+  isNamedAfterDirectory = false
 
   /** @param mounts the `volumes` of each service. @returns `NODE:PATH` of each service's first mount, or `shipped`. */
   async deploy({ host, directory }: Place, mounts: readonly string[], leaveData: readonly string[] = []) {
@@ -47,7 +47,7 @@ class World {
       lines.push('volumes: { bound: { driver_opts: { type: none, o: bind, device: ./data } } }')
     const project = {
       ...projectOfText(['services:', ...lines].join('\n'), { HOME: `/home/${host}` }, directory),
-      isNamedAfterFolder: this.isNamedAfterFolder,
+      isNamedAfterDirectory: this.isNamedAfterDirectory,
     }
     const file = { path: '.', kind: 'file', mode: 0o644, uid: 0, gid: 0, data: Buffer.from('text') } as const
     const manager = nodes.includes(host) ? host : 'n1'
@@ -149,9 +149,9 @@ test('files that a manager had stay in use when other machines deploy', async ()
   assert.deepEqual(world.notes, ['shop_s0: ./data stays on n1: the files on this machine are not used'])
 })
 
-test("a project does not get another's data merely because their folders have the same name", async () => {
+test("a project does not get another's data merely because their directories have the same name", async () => {
   const world = new World()
-  world.isNamedAfterFolder = true
+  world.isNamedAfterDirectory = true
   world.files.add('n1:/srv/shop/data').add('n1:/srv/shop/compose.yaml')
   for (const place of [managerA, laptop, managerB, managerA]) await world.deploy(place, ['./data:/d'])
   const namesake = { host: 'n1', directory: '/opt/shop' }
@@ -159,14 +159,14 @@ test("a project does not get another's data merely because their folders have th
     world.deploy(namesake, ['./data:/d']),
     /data of the project in \/srv\/shop,.* -p shop$/,
   )
-  world.isNamedAfterFolder = false
+  world.isNamedAfterDirectory = false
   assert.deepEqual(await world.deploy(namesake, ['./data:/d']), ['n1:/srv/shop/data'])
 })
 
-test('on another machine, a folder of the same name gets the data only if it has a name or an image in common', async () => {
+test('on another machine, a directory of the same name gets the data only if it has a name or an image in common', async () => {
   const deployAfter = async (Name: string, Image: string, place = colleague) => {
     const world = new World()
-    world.isNamedAfterFolder = true
+    world.isNamedAfterDirectory = true
     await world.deploy(laptop, ['./data:/d'])
     world.deployed = world.deployed.map((one) => ({
       ...one,
@@ -180,7 +180,7 @@ test('on another machine, a folder of the same name gets the data only if it has
   assert.equal(await deployAfter('shop_wiki', 'wiki', laptop), 'n3:/home/ann/shop/data')
 })
 
-test('a manager with data of its own in another folder is refused, until the user chooses', async () => {
+test('a manager with data of its own in another directory is refused, until the user chooses', async () => {
   const world = new World()
   await world.deploy(laptop, ['./data:/d'])
   world.files.add('n1:/srv/shop/data')
@@ -209,7 +209,7 @@ test('a second manager with data at the same path is refused, until the record n
   assert.deepEqual(world.ties, [['n2']])
 })
 
-test("a volume that binds a project's folder is not deployed from a second manager", async () => {
+test("a volume that binds a project's directory is not deployed from a second manager", async () => {
   const world = new World()
   world.files.add('n1:/srv/shop/data').add('n2:/srv/shop/data')
   await world.deploy(managerA, ['bound:/d'])
@@ -279,7 +279,7 @@ test('a service that reads what another stack writes runs on the node of the dat
   }
 })
 
-test('a service that may write to a folder above the project does not stop the shipping', async () => {
+test('a service that may write to a directory above the project does not stop the shipping', async () => {
   const world = new World()
   await world.deploy(laptop, ['/srv:/files'])
   world.startOtherStack()
@@ -287,7 +287,7 @@ test('a service that may write to a folder above the project does not stop the s
   assert.deepEqual(await world.deploy(managerA, ['./conf:/a:ro']), ['shipped'])
 })
 
-test("a stack's own data decides, even if another stack writes to a folder above it on another node", async () => {
+test("a stack's own data decides, even if another stack writes to a directory above it on another node", async () => {
   const world = new World()
   await world.deploy(laptop, ['/srv:/files'])
   world.startOtherStack()
@@ -297,7 +297,7 @@ test("a stack's own data decides, even if another stack writes to a folder above
   assert.deepEqual(world.ties, [['n1']])
 })
 
-test('two stacks from the same folder of a laptop do not share their data', async () => {
+test('two stacks from the same directory of a laptop do not share their data', async () => {
   const world = new World()
   await world.deploy(laptop, ['./data:/d'])
   world.startOtherStack()

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'
+import { stackRecordingsDirectory, stacksDirectory, type StackRecording } from './stacks.js'
 
 /**
  * Records the requests that `docker stack deploy` sends for each test stack:
@@ -19,10 +19,10 @@ const networks = [
   { Name: 'host', Id: 'host', Scope: 'local', Driver: 'host' },
 ]
 
-mkdirSync(stackRecordingsFolder, { recursive: true })
-for (const name of readdirSync(stacksFolder)) {
+mkdirSync(stackRecordingsDirectory, { recursive: true })
+for (const name of readdirSync(stacksDirectory)) {
   const recording = await record(name)
-  writeFileSync(join(stackRecordingsFolder, `${name}.json`), JSON.stringify(recording, undefined, 2))
+  writeFileSync(join(stackRecordingsDirectory, `${name}.json`), JSON.stringify(recording, undefined, 2))
 }
 
 async function record(name: string): Promise<Record<keyof StackRecording, readonly unknown[]>> {
@@ -58,7 +58,7 @@ async function record(name: string): Promise<Record<keyof StackRecording, readon
   const { port } = server.address() as AddressInfo
   const args = ['stack', 'deploy', '--detach', '--resolve-image=never', '-c', 'compose.yaml', 'shop']
   const child = spawn(resolve(program), args, {
-    cwd: join(stacksFolder, name),
+    cwd: join(stacksDirectory, name),
     env: { DOCKER_HOST: `tcp://127.0.0.1:${port}`, DOCKER_CONFIG: config, HOME: config },
     stdio: ['ignore', 'ignore', 'inherit'],
   })

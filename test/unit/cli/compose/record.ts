@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { cases, casesFolder, environment, projectFolder, recordingsFolder } from './cases.js'
+import { cases, casesDirectory, environment, caseProjectDirectory, recordingsDirectory } from './cases.js'
 
 /**
  * Records the output of `docker compose config` for each test project:
@@ -10,11 +10,11 @@ import { cases, casesFolder, environment, projectFolder, recordingsFolder } from
  */
 const [, , program = 'docker-compose'] = process.argv
 
-mkdirSync(recordingsFolder, { recursive: true })
+mkdirSync(recordingsDirectory, { recursive: true })
 for (const { name, files, envFiles, profiles, projectDirectory } of cases) {
   const root = mkdtempSync(join(tmpdir(), 'skep-compose-'))
-  const folder = join(root, projectFolder)
-  cpSync(join(casesFolder, name), folder, { recursive: true })
+  const directory = join(root, caseProjectDirectory)
+  cpSync(join(casesDirectory, name), directory, { recursive: true })
   const args = [
     ...files.flatMap((file) => ['--file', file]),
     ...envFiles.flatMap((file) => ['--env-file', file]),
@@ -22,7 +22,7 @@ for (const { name, files, envFiles, profiles, projectDirectory } of cases) {
     ...(projectDirectory === undefined ? [] : ['--project-directory', projectDirectory]),
   ]
   const done = spawnSync(program, [...args, 'config', '--format', 'json'], {
-    cwd: folder,
+    cwd: directory,
     env: environment,
     encoding: 'utf8',
   })
@@ -30,7 +30,7 @@ for (const { name, files, envFiles, profiles, projectDirectory } of cases) {
   if (done.status !== 0) throw new Error(`${name}: ${done.stderr}`)
   // Compose prints `$` escaped as in a file, and its paths are specific to this run. Normalize both.
   writeFileSync(
-    join(recordingsFolder, `${name}.json`),
+    join(recordingsDirectory, `${name}.json`),
     done.stdout.replaceAll('$$', () => '$').replaceAll(root, ''),
   )
 }

@@ -7,10 +7,10 @@ import { loadProject } from '../../../../src/cli/compose/project.js'
 import type { Environment } from '../../../../src/compose/model.js'
 import {
   cases,
-  casesFolder,
+  casesDirectory,
   environment,
-  projectFolder,
-  recordingsFolder,
+  caseProjectDirectory,
+  recordingsDirectory,
   type ComposeCase,
 } from './cases.js'
 import { differences } from './differences.js'
@@ -19,20 +19,21 @@ import { projectOfFiles as load, projectOfText, stackOf, stackOfText, type Files
 
 for (const one of cases) {
   test(`${one.name} is resolved as Docker Compose does`, () => {
-    const recording: unknown = JSON.parse(readFileSync(join(recordingsFolder, `${one.name}.json`), 'utf8'))
+    const recording: unknown = JSON.parse(readFileSync(join(recordingsDirectory, `${one.name}.json`), 'utf8'))
     assert.deepEqual(differences(resolve(one), recording), [])
   })
 }
 
 function resolve({ name, files, envFiles, profiles, projectDirectory }: ComposeCase): unknown {
-  const absolute = (file: string) => posix.join(projectFolder, file)
+  const absolute = (file: string) => posix.join(caseProjectDirectory, file)
   return loadProject({
     files: files.map(absolute),
     envFiles: envFiles.map(absolute),
     profiles,
     environment,
     ...(projectDirectory === undefined ? {} : { directory: absolute(projectDirectory) }),
-    readFile: (path) => readProjectFile(join(casesFolder, name, posix.relative(projectFolder, path))),
+    readFile: (path) =>
+      readProjectFile(join(casesDirectory, name, posix.relative(caseProjectDirectory, path))),
   }).model
 }
 
@@ -78,7 +79,7 @@ test('a resource is kept only if a service uses it as that kind', () => {
   assert.deepEqual([Object.keys(model.networks), Object.keys(model.volumes)], [['data'], []])
 })
 
-test('only a leading ~/ means the home folder', () => {
+test('only a leading ~/ means the home directory', () => {
   const sources = (environment: Environment) =>
     projectOfText(
       'services: { a: { image: a, volumes: ["~:/a", "~/b:/b", "~c:/c", "./~/d:/d", "/e/../e:/e"] } }',

@@ -14,25 +14,25 @@ import {
   type Mount,
   type ServiceSpec,
 } from '../../../../src/model/spec/index.js'
-import { FolderError, type ReadFile } from '../../../../src/compose/project.js'
+import { DirectoryError, type ReadFile } from '../../../../src/compose/project.js'
 import { readProjectFile } from './project-files.js'
 import { projectOfText, stackOf, stackOfText } from './stack-of.js'
-import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'
+import { stackRecordingsDirectory, stacksDirectory, type StackRecording } from './stacks.js'
 
-for (const name of readdirSync(stacksFolder)) {
+for (const name of readdirSync(stacksDirectory)) {
   test(`${name} becomes what docker stack deploy sends`, () => {
-    const text = readFileSync(join(stackRecordingsFolder, `${name}.json`), 'utf8')
+    const text = readFileSync(join(stackRecordingsDirectory, `${name}.json`), 'utf8')
     // Docker treats null like an absent field.
     const recording = JSON.parse(text, (_, value: unknown) => value ?? undefined) as StackRecording
     assert.deepEqual(
-      comparable(deployed(join(stacksFolder, name))),
+      comparable(deployed(join(stacksDirectory, name))),
       comparable({ ...recording, dependencies: [] }),
     )
   })
 }
 
-function deployed(folder: string): Stack {
-  return stackOf((path) => readProjectFile(join(folder, posix.relative('/project', path))))
+function deployed(directory: string): Stack {
+  return stackOf((path) => readProjectFile(join(directory, posix.relative('/project', path))))
 }
 
 test('keys that only Compose has become labels, which Skep accepts', () => {
@@ -295,8 +295,8 @@ test('a secret whose data cannot be read is refused with the reason', () => {
   assert.throws(() => secretOf('file: key'), /:2: secrets.s: cannot find \/project\/key$/)
   assert.throws(() => secretOf('file: key', failing(new Error('no access'))), /:2: secrets.s: no access$/)
   assert.throws(
-    () => secretOf('file: key', failing(new FolderError('key'))),
-    /:2: secrets.s: key is a folder, not a file; list the folder under the `volumes`/,
+    () => secretOf('file: key', failing(new DirectoryError('key'))),
+    /:2: secrets.s: key is a directory, not a file; list the directory under the `volumes`/,
   )
 })
 

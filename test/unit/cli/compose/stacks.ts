@@ -1,9 +1,9 @@
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../../../src/model/spec/index.js'
 
-/** Test projects that `docker stack deploy` can also read, one per folder. */
-export const stacksFolder = 'test/unit/cli/compose/stacks'
+/** Test projects that `docker stack deploy` can also read, one per directory. */
+export const stacksDirectory = 'test/unit/cli/compose/stacks'
 /** The requests that `docker stack deploy` sends for each test stack, in `NAME.json`. */
-export const stackRecordingsFolder = 'test/unit/cli/compose/recordings/stacks'
+export const stackRecordingsDirectory = 'test/unit/cli/compose/recordings/stacks'
 
 /** Bodies of the requests that create something. */
 export interface StackRecording {

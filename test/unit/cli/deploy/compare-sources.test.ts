@@ -57,7 +57,7 @@ test('an override file must not go missing, and comes in by itself only if it is
   assert.equal(differences({}, { ...found, namesFiles: true }), '')
 })
 
-test('a file with the same name in another folder of the project is another file', () => {
+test('a file with the same name in another directory of the project is another file', () => {
   const other = '/ci/shop/live/compose.yaml'
   assert.match(differences({ repositoryPath: 'live' }, { repository: '/ci/shop' }, other), /live\/compose/)
   assert.match(differences({ directory: '/ci/shop/live' }, {}, other), /live\/compose/)

@@ -28,7 +28,7 @@ test("the errors of skep.backup.before go to the node's log, and not to the lead
   const backups = new NodeBackups({
     env: withSystemIo(env),
     engine,
-    swarmFolder: '',
+    swarmDirectory: '',
     archiveState: () => assert.fail(),
   })
   const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine)))

@@ -243,7 +243,7 @@ test('a snapshot from the future is restored only if the user names a time', () 
   assert.equal(chooseSnapshot(snapshots, Infinity, 9 * dayMs - 60_000), snapshots[1])
 })
 
-test('a restored folder takes along the subfolders that other services mount', async () => {
+test('a restored directory takes along the subdirectories that other services mount', async () => {
   const { create, place, restore } = await setUp()
   await create('shop_db', ['/srv/shop'])
   await place('shop_db.1', 'a', ['/srv/shop'])
@@ -305,7 +305,7 @@ test('a replica starts on no backup of the data that skep.backup.paths leaves ou
 test('a backup replaces lost data only if no node has its files', async () => {
   const { store, view, place } = await setUp()
   await place('shop_db.1', 'a', ['data'])
-  const marker = { id: 'folder', atMs: 1000 }
+  const marker = { id: 'directory', atMs: 1000 }
   const [nothing, files] = [
     { isLocal: true, exists: false },
     { isLocal: true, exists: true, hasFiles: true },
@@ -351,7 +351,7 @@ test('a frequent backup is overdue sooner than a daily one', async () => {
   assert.equal(minutesFor('* * * * *'), 30)
 })
 
-test('a REST server gets its own variables, and one folder for each repository', () => {
+test('a REST server gets its own variables, and one directory for each repository', () => {
   const url = 'rest:https://host/me'
   const credentials = 'RESTIC_REST_USERNAME=me\r\nexport RESTIC_REST_PASSWORD="a b"'
   assert.deepEqual(toEnvironment({ url, credentials }), [

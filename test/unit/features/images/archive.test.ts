@@ -54,9 +54,9 @@ test("an engine's archive gives its layers with their compression, and a known b
 })
 
 function newStore(context: TestContext): BlobStore {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-upload-'))
-  context.after(() => rmSync(folder, { recursive: true }))
-  return new BlobStore({ ...systemEnv(silentLog), files: systemFiles }, folder)
+  const directory = mkdtempSync(join(tmpdir(), 'skep-upload-'))
+  context.after(() => rmSync(directory, { recursive: true }))
+  return new BlobStore({ ...systemEnv(silentLog), files: systemFiles }, directory)
 }
 
 const uploadTo = (blobs: BlobStore, archive: Readable, count: (bytes: number) => void = () => undefined) =>

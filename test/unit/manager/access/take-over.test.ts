@@ -118,7 +118,7 @@ for (const path of [
     )
   })
 
-test('a writable folder cannot be granted', async () => {
+test('a writable directory cannot be granted', async () => {
   const { admin } = await Shop.open()
   const granted = admin.changeGrants({ stack: 'shop', add: ['mount=shop_db:/srv/db'], remove: [] })
   await assert.rejects(granted, /add :ro, or move the files into a volume/)

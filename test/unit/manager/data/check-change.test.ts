@@ -76,7 +76,7 @@ const drops: Readonly<Record<string, readonly [before: ServiceSpec, after: Servi
   'another subpath': [
     db,
     service('db', volume('data', '/data', { VolumeOptions: { Subpath: 'x' } })),
-    /the folder x of data/,
+    /the directory x of data/,
   ],
   'another path': [
     service('db', bind('/srv/db')),
@@ -211,10 +211,10 @@ test('data that the user has given up no longer counts as left behind', async ()
   assert.deepEqual(droppedIn(fixture), [])
 })
 
-test('a deployment that returns to left data is not advised to stay with the new folder', async () => {
+test('a deployment that returns to left data is not advised to stay with the new directory', async () => {
   const required = (path: string) => service('db', bind(path))
   const fixture = await new DataFixture().run(required('/home/ann/shop/data'))
-  // `docker stack deploy` from another folder updates the service without a check, and its task writes there.
+  // `docker stack deploy` from another directory updates the service without a check, and its task writes there.
   await fixture.write((tx) => {
     for (const { id, spec } of tx.services.list())
       recordTask(

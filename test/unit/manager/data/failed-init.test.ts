@@ -10,7 +10,7 @@ import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 const volume = { type: 'volume', source: 'data' } as const
-const marker = { id: 'folder', atMs: 1 }
+const marker = { id: 'directory', atMs: 1 }
 
 const spec = { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/var/lib/mysql' }] } }
 
@@ -59,7 +59,7 @@ test('the problem outlasts tasks and moves, and ends with an empty start or a re
   assert.ok(!hasProblem())
 })
 
-test('a database runs its init until it listens, unless it leaves its folder empty', () => {
+test('a database runs its init until it listens, unless it leaves its directory empty', () => {
   const runs = (fields: Partial<TaskStatus>, hasFiles: boolean) => {
     const markers = [{ index: 0, marker: { ...marker, hasFiles }, init: 'begun' }] as const
     const status = { state: TaskState.Running, timestampMs: 0, message: '', data: { markers }, ...fields }

@@ -20,15 +20,15 @@ import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.j
 import { eventually } from '../../../lib/eventually.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
-import { FolderNode } from '../../worker/transfer/folder-node.js'
+import { DirectoryNode } from '../../worker/transfer/directory-node.js'
 
 /** Nodes a, b and c. Slot db.1 has its volume `data` on a. The mover runs only during `until`. */
 async function setUp(t: TestContext) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   const control = createControl(env, store)
-  const folder = mkdtempSync(join(tmpdir(), 'skep-moves-'))
-  const [a, b] = [new FolderNode(env, join(folder, 'a')), new FolderNode(env, join(folder, 'b'))]
+  const directory = mkdtempSync(join(tmpdir(), 'skep-moves-'))
+  const [a, b] = [new DirectoryNode(env, join(directory, 'a')), new DirectoryNode(env, join(directory, 'b'))]
   const mover = volumeMoverLoop(listNodeObstacles, (nodeId) => (nodeId === 'a' ? a : b).callee)
   let leader: LoopRunner | undefined
   const changeLeader = async () => {
@@ -38,7 +38,7 @@ async function setUp(t: TestContext) {
   }
   t.after(async () => {
     await leader?.stop()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
   const record = (source: string, nodeId: string, ...users: string[]) =>
     store.update((tx) => {
@@ -164,7 +164,12 @@ test('a move fails, and the data stays, if the verified copy is pruned', async (
  * while `isCounted` is true.
  * @returns a function that tells whether the kill has happened.
  */
-function killBefore(t: TestContext, node: FolderNode, step: number, isCounted: () => boolean): () => boolean {
+function killBefore(
+  t: TestContext,
+  node: DirectoryNode,
+  step: number,
+  isCounted: () => boolean,
+): () => boolean {
   let steps = 0
   node.beforeChange = () => {
     if (isCounted() && ++steps === step) node.isDead = true
@@ -395,7 +400,7 @@ test('a move does not replace the files of another replica, whether it runs or n
 
 test('a move takes the marker along, and marks the source as an old copy', async (t) => {
   const { store, move } = await setUp(t)
-  const marker = { id: 'folder', atMs: 7, hasFiles: true }
+  const marker = { id: 'directory', atMs: 7, hasFiles: true }
   const copyOf = (nodeId: string) => findCopy(store.view, { type: 'volume', source: 'data' }, nodeId)
   await store.update((tx) => tx.update('localVolumes', copyOf('a')?.id ?? '', { marker }))
   await move()
@@ -483,9 +488,9 @@ test('a move fails before any stop if its target is drained or gets files during
   )
 })
 
-test('a folder moves with the volumes of its replica and the folders below it, which are copied once', async (t) => {
+test('a directory moves with the volumes of its replica and the directories below it, which are copied once', async (t) => {
   const { record, records, start, until, a, b } = await setUp(t)
-  // Both nodes see this folder, so the target replaces it with its copy.
+  // Both nodes see this directory, so the target replaces it with its copy.
   a.write('site', 'page')
   const [below, path] = [a.path('site'), join(a.path('site'), '..')]
   await assert.rejects(start({ name: path, from: 'a' }), /no service has had its data in/)
@@ -500,7 +505,7 @@ test('a folder moves with the volumes of its replica and the folders below it, w
   assert.deepEqual([setAsideVolumes.length, a.contents()['site'], b.contents()], [1, 'page', { data: 'new' }])
 })
 
-test('a folder stays while another task has scratch in it', async (t) => {
+test('a directory stays while another task has scratch in it', async (t) => {
   const { store, record, start } = await setUp(t)
   await record('/srv/app', 'a', 'app.1')
   const Mounts = [{ Type: 'bind', Source: '/srv/app/logs', Target: '/logs' }]

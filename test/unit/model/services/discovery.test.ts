@@ -37,10 +37,19 @@ test('the usual mounts of a proxy are accepted', () => {
 })
 
 test('a mount that leads to the full API is refused, but only with the label', () => {
-  const folders = ['/', '/run', '/var', '/var/run/', '//var/./run', '/var/lib', '/srv/../run', '/proc/1/root']
+  const directories = [
+    '/',
+    '/run',
+    '/var',
+    '/var/run/',
+    '//var/./run',
+    '/var/lib',
+    '/srv/../run',
+    '/proc/1/root',
+  ]
   const others = ['/var/lib/skep/socket-mounts', '/run/containerd/containerd.sock', '/run/podman']
   const cases = [
-    ...[...folders, ...others].map((path) => [bind(path)]),
+    ...[...directories, ...others].map((path) => [bind(path)]),
     [{ Source: '/run' }],
     [volume('/run')],
     [volume('run')],

@@ -16,7 +16,7 @@ const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]
   'data that is newer than the record': [withMarker('a', 8 * day), { marker }],
   'a new volume': [missing, {}],
   'a path that has moved to NFS': [{ isLocal: false, exists: true }, { marker }],
-  'a folder that could not get a marker': [unmarked, { marker: { atMs: day, hasFiles: true } }],
+  'a directory that could not get a marker': [unmarked, { marker: { atMs: day, hasFiles: true } }],
   'a pruned volume': [missing, { marker: { atMs: 0 } }, /no longer exists/],
   "last week's snapshot": [
     withMarker('a', 1500),
@@ -29,12 +29,12 @@ const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]
   'a clone with only .gitkeep': [
     { ...unmarked, isBlank: true },
     { marker },
-    /is not the folder that was used/,
+    /is not the directory that was used/,
   ],
-  'a folder that skepd cannot see': [{ isLocal: true, exists: true }, { marker }, /is not the folder/],
+  'a directory that skepd cannot see': [{ isLocal: true, exists: true }, { marker }, /is not the directory/],
   'a pruned volume that had no files': [missing, { marker: { ...marker, hasFiles: false } }],
-  "another task's folder": [withMarker('b', 9 * day), { marker }, /is not the folder/],
-  'an emptied folder with the right marker': [{ ...same, hasFiles: false }, { marker }],
+  "another task's directory": [withMarker('b', 9 * day), { marker }, /is not the directory/],
+  'an emptied directory with the right marker': [{ ...same, hasFiles: false }, { marker }],
   'a copy that says it is old': [retired, { marker }, /is an old copy from 1970-01-09/],
   'an old copy that the user has chosen': [retired, { marker: { ...marker, retiredAtMs: 8 * day } }],
   'the mount point of a missing disk': [

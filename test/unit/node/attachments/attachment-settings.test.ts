@@ -113,7 +113,7 @@ test('on Podman, a network that needs no namespace replaces the network mode', (
   )
 })
 
-test('a label cannot name a namespace outside of the folder of namespaces', () => {
+test('a label cannot name a namespace outside of the directory of namespaces', () => {
   const host = { NetworkMode: '', Dns: [], PortBindings: {} }
   const idOf = (namespaceId: string) =>
     parseContainerRequest({ [requestLabel]: JSON.stringify({ endpoints: {}, host, namespaceId }) })

@@ -44,7 +44,7 @@ import { ManagerClient } from '../../../../src/node/membership/manager-client.js
 import { Attacker, closed } from '../../../lib/attacks/attacker.js'
 import { eventually } from '../../../lib/eventually.js'
 import { findProgram } from '../../../lib/needs.js'
-import { aManager, newNode, newRoot, temporaryFolder } from '../../ca/helpers.js'
+import { aManager, newNode, newRoot, temporaryDirectory } from '../../ca/helpers.js'
 import { realEnv as env } from '../../../lib/cluster/real-env.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { CallClient, handle, type CallContext, type Origin } from '../../../../src/wire/rpc/index.js'
@@ -441,7 +441,7 @@ test('a port that is in use is reported, and port 0 is replaced by the bound one
 test('a Raft connection opens only to the manager or witness that the member names', async (t) => {
   const dial = async (server: Partial<NodeIdentity>, addr?: string) => {
     const { address } = await listen(t, node(server))
-    const keys = await KeyReadWriter.create(env.files, temporaryFolder(t), node({ nodeId: 'dialer' }))
+    const keys = await KeyReadWriter.create(env.files, temporaryDirectory(t), node({ nodeId: 'dialer' }))
     const context = encodeMemberContext({ nodeId: 'node1', addr: addr ?? formatHostPort(address) })
     const connection = await dialMember(stillEnv(), keys)({ id: 'm1', kind: 'voter', context })
     connection.close(1000, '')
@@ -476,7 +476,7 @@ test('a malformed root is refused, and a failed handler reveals nothing', async 
 test('a node asks a manager with an expired certificate for its own only if it knows that manager', async (t) => {
   const keys = await KeyReadWriter.create(
     env.files,
-    temporaryFolder(t),
+    temporaryDirectory(t),
     node({ nodeId: 'w', role: 'worker' }),
   )
   const cases = [

@@ -33,10 +33,10 @@ const clusterId = 'cluster1'
 const ignore = () => Promise.resolve()
 const noWrites = {
   ...realEnv.files,
-  makeFolder: () => undefined,
+  makeDirectory: () => undefined,
   write: ignore,
   rename: ignore,
-  syncFolder: ignore,
+  syncDirectory: ignore,
 }
 
 /** Connects a real membership directly to the store and the CA, so that a test can run 80 nodes, or a whole year. */

@@ -22,8 +22,8 @@ const notes: SealedColumn = {
   context: ({ kind, id }) => `${String(kind)}/${String(id)}`,
 }
 
-async function open(t: TestContext, folder: string): Promise<DatabaseThread> {
-  const db = await DatabaseThread.open(join(folder, 'notes.db'), {
+async function open(t: TestContext, directory: string): Promise<DatabaseThread> {
+  const db = await DatabaseThread.open(join(directory, 'notes.db'), {
     schema: [
       'CREATE TABLE IF NOT EXISTS notes (kind TEXT, id INTEGER, data BLOB, PRIMARY KEY (kind, id)) WITHOUT ROWID',
     ],
@@ -55,16 +55,16 @@ async function keyIds(db: DatabaseThread, sealer: Sealer): Promise<readonly numb
   return [...new Set(ids)].sort((a, b) => a - b)
 }
 
-async function newFolder(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-data-key-'))
-  t.after(() => rmSync(folder, { recursive: true, force: true }))
+async function newDirectory(t: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-data-key-'))
+  t.after(() => rmSync(directory, { recursive: true, force: true }))
   const keys = await KeyReadWriter.create(
     realEnv.files,
-    join(folder, 'certificates'),
+    join(directory, 'certificates'),
     newNode(env, newRoot(env)),
   )
   const dataKey = await keys.createDataKey(env)
-  return { folder, keys, dataKey, sealer: dataSealer(dataKey, undefined), db: await open(t, folder) }
+  return { directory, keys, dataKey, sealer: dataSealer(dataKey, undefined), db: await open(t, directory) }
 }
 
 const store = (db: DatabaseThread, sealer: Sealer) => ({
@@ -72,7 +72,7 @@ const store = (db: DatabaseThread, sealer: Sealer) => ({
 })
 
 test('all rows are re-encrypted page by page, including later writes', async (t) => {
-  const { db, sealer } = await newFolder(t)
+  const { db, sealer } = await newDirectory(t)
   await write(db, sealer, 'a', 450)
   await db.write([{ sql: 'INSERT INTO notes VALUES (?, ?, NULL)', params: ['a', 1000] }])
   const late = write(db, sealer, 'b', 10)
@@ -86,7 +86,7 @@ test('all rows are re-encrypted page by page, including later writes', async (t)
 })
 
 test('locking the key file for the first time replaces the data key', async (t) => {
-  const { folder, keys, dataKey, sealer, db } = await newFolder(t)
+  const { directory, keys, dataKey, sealer, db } = await newDirectory(t)
   await write(db, sealer, 'a', 30)
   const rotation = new DataKeyRotation(env, keys, sealer, [store(db, sealer)])
   const unlockKey = createUnlockKey(env)
@@ -101,11 +101,11 @@ test('locking the key file for the first time replaces the data key', async (t) 
   assert.equal(await keys.setUnlockKey(undefined, 9), 'changed')
   await rotation.stop()
   assert.deepEqual(keys.dataKey, second)
-  assert.ok(!readFileSync(join(folder, 'certificates/swarm-node.key'), 'utf8').includes('pending'))
+  assert.ok(!readFileSync(join(directory, 'certificates/swarm-node.key'), 'utf8').includes('pending'))
 })
 
 test('an interrupted rotation continues at the next start', async (t) => {
-  const { keys, sealer, db } = await newFolder(t)
+  const { keys, sealer, db } = await newDirectory(t)
   await write(db, sealer, 'a', 300)
   const stuck = { reseal: () => Promise.reject(new Error('the process ends')) }
   const errors = logged(t, env, 'error')
@@ -129,7 +129,7 @@ test('an interrupted rotation continues at the next start', async (t) => {
 })
 
 test('a rotation that had not begun before a restart begins after it', async (t) => {
-  const { keys, sealer, db } = await newFolder(t)
+  const { keys, sealer, db } = await newDirectory(t)
   await write(db, sealer, 'a', 10)
   await keys.setUnlockKey(createUnlockKey(env), 7)
   assert.equal(keys.dataKey?.id, 1)
@@ -140,7 +140,7 @@ test('a rotation that had not begun before a restart begins after it', async (t)
 })
 
 test('a stop aborts a rotation without an error, and no rotation begins afterwards', async (t) => {
-  const { keys, sealer } = await newFolder(t)
+  const { keys, sealer } = await newDirectory(t)
   const errors = logged(t, env, 'error')
   const signals: AbortSignal[] = []
   const slow = {

@@ -22,9 +22,9 @@ const env = new SimulatedEnv(9)
 const nowMs = env.nowMs()
 
 async function found(t: TestContext, CAConfig: CAConfig) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-founding-'))
-  t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const directory = new SwarmDirectory(realEnv.files, folder)
+  const root = mkdtempSync(join(tmpdir(), 'skep-founding-'))
+  t.after(() => rmSync(root, { recursive: true, force: true }))
+  const directory = new SwarmDirectory(realEnv.files, root)
   directory.create()
   const plan = planInit({ ListenAddr: '0.0.0.0:2377', Spec: { CAConfig } })
   const { keys, newCluster } = await bootstrapCluster(env, directory, plan)

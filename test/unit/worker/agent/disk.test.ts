@@ -18,7 +18,7 @@ const taskOf = (Image: string, state: TaskState, containerId?: string, timestamp
 /** A node with a disk of 100 GiB. Each image takes 4 GiB. */
 class FakeNode implements EngineDisk {
   readonly env = new SimulatedEnv()
-  readonly folders = { root: '/engine', images: '/engine' }
+  readonly directories = { root: '/engine', images: '/engine' }
   readonly removed: string[] = []
   readonly keeper: DiskKeeper
   isPulling = false

@@ -129,9 +129,9 @@ test('a manager cannot send any other request to the engine', async (context) =>
 /** Starts an exec with an upgrade and some input. Returns all that an engine receives if it answers with `response`. */
 async function sentToEngine(context: TestContext, response: string): Promise<string> {
   const { engine, node } = await start(context)
-  const folder = mkdtempSync(join(tmpdir(), 'skep-engine-'))
-  context.after(() => rmSync(folder, { recursive: true }))
-  const socketPath = join(folder, 'engine.sock')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-engine-'))
+  context.after(() => rmSync(directory, { recursive: true }))
+  const socketPath = join(directory, 'engine.sock')
   const received = new Promise<string>((resolve) => {
     const server = createServer((socket) => {
       let bytes = ''

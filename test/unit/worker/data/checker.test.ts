@@ -30,7 +30,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
       disk.asked = names.map(({ source }) => source).join()
       return Promise.resolve([{ isLocal: false, exists: true }, disk.data])
     },
-    async createFolder() {
+    async createDirectory() {
       disk.data = { isLocal: true, exists: true, hasFiles: false }
     },
     isBlank: () => Promise.resolve(disk.data.hasFiles === false),
@@ -162,7 +162,7 @@ test('scratch gets neither a check nor a marker, until it becomes data', async (
   await manager.close()
 })
 
-test('a folder that the engine would create has a marker before the first start', async () => {
+test('a directory that the engine would create has a marker before the first start', async () => {
   const bind = (Source: string) => ({ Type: 'bind', Source, BindOptions: { CreateMountpoint: true } })
   const spec = { ContainerSpec: { Image: 'busybox', Mounts: [bind('/nfs'), bind('/srv/uploads')] } }
   const { env, manager, stored } = setUp(missing, { spec, ...firstStart })
@@ -204,7 +204,7 @@ test('a volume that the engine has refilled gets a marker of its own, so that no
   disk.data = { isLocal: true, exists: true, hasFiles: true, isBlank: false }
   manager.update({ ...task, desiredState: TaskState.Running })
   await runFor(env, 1000)
-  // With the recorded marker as its second argument, the folder would count as the replacement.
+  // With the recorded marker as its second argument, the directory would count as the replacement.
   assert.deepEqual(mark.mock.calls[0]?.arguments, [disk.data])
   await manager.close()
 })
@@ -296,7 +296,7 @@ test('an init has failed only if the task has written the first files, and has f
   assert.equal(await initAfter({ Target: '/srv' }), undefined)
 })
 
-test('a folder on a tmpfs ties its task to the node, but does not hold it back after a reboot', async () => {
+test('a directory on a tmpfs ties its task to the node, but does not hold it back after a reboot', async () => {
   const { env, manager } = setUp({ isLocal: false, exists: false, medium: 'memory' })
   await runFor(env, 1000)
   const { state, data } = manager.status
@@ -308,7 +308,7 @@ for (const [remedy, data, shareMounts] of [
   ['the share is mounted', { isLocal: false, exists: true, medium: 'share' }, [1]],
   ['its volume is removed', missing, undefined],
   ['its volume is a plain one', { isLocal: true, exists: true, hasFiles: false, isPlain: true }, undefined],
-  ['the folder has files', { isLocal: true, exists: true, hasFiles: true }, undefined],
+  ['the directory has files', { isLocal: true, exists: true, hasFiles: true }, undefined],
 ] as const) {
   test(`a task waits on the empty mount point of its share until ${remedy}`, async () => {
     const empty = { isLocal: true, exists: true, hasFiles: false }

@@ -9,10 +9,10 @@ import { DataInspector, inspectPath } from '../../../../src/worker/data/inspecto
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
-/** An inspector on a fake engine. It uses /var/tmp, because the default temporary folder may be a tmpfs. */
+/** An inspector on a fake engine. It uses /var/tmp, because the default temporary directory may be a tmpfs. */
 function setUp(t: TestContext) {
-  const folder = mkdtempSync('/var/tmp/skep-mounts-')
-  t.after(() => rmSync(folder, { recursive: true }))
+  const directory = mkdtempSync('/var/tmp/skep-mounts-')
+  t.after(() => rmSync(directory, { recursive: true }))
   const engine = { Volumes: [] as object[], containers: [] as object[] }
   const call = ({ path }: { readonly path: string }) => {
     const body = Buffer.from(JSON.stringify(path === '/volumes' ? engine : engine.containers))
@@ -24,7 +24,7 @@ function setUp(t: TestContext) {
     'thisnode',
   )
   return {
-    folder,
+    directory,
     engine,
     inspector,
     inspect: (...names: string[]) =>
@@ -51,7 +51,7 @@ test('the innermost and latest mount decides whether a path is local', () => {
 test("a tmpfs and a share have a service's files, but /run has the host's", async () => {
   for (const [path, type, medium] of [
     ['/var/tmp', 'tmpfs', 'memory'],
-    ['/no-such-folder', 'tmpfs', 'memory'],
+    ['/no-such-directory', 'tmpfs', 'memory'],
     ['/run/app', 'tmpfs', undefined],
     ['/var/tmp', 'nfs4', 'share'],
     ['/var/tmp', 'ext4', undefined],
@@ -59,7 +59,7 @@ test("a tmpfs and a share have a service's files, but /run has the host's", asyn
     assert.equal((await inspectPath(path, `20 1 8:1 / / rw - ${type} source rw`)).medium, medium, path)
 })
 
-test('a share of /etc/fstab is missing until something is mounted there, whatever its folder holds', async () => {
+test('a share of /etc/fstab is missing until something is mounted there, whatever its directory holds', async () => {
   const root = '20 1 8:1 / / rw - ext4 /dev/sda1 rw\n'
   for (const [path, line, mounted, medium] of [
     ['/etc', 'nas:/a /etc nfs defaults 0 0', '', 'unmounted share'],
@@ -80,11 +80,15 @@ test('a share of /etc/fstab is missing until something is mounted there, whateve
   }
 })
 
-test('a new folder does not wait for a share whose mount point is a link', async (t) => {
-  const { folder } = setUp(t)
-  symlinkSync('/etc', join(folder, 'nas'))
+test('a new directory does not wait for a share whose mount point is a link', async (t) => {
+  const { directory } = setUp(t)
+  symlinkSync('/etc', join(directory, 'nas'))
   const mountInfo = '20 1 8:1 / / rw - ext4 disk rw\n21 20 0:30 / /etc rw - nfs4 source rw'
-  const found = await inspectPath(join(folder, 'nas/new'), mountInfo, `nas:/a ${folder}/nas nfs defaults`)
+  const found = await inspectPath(
+    join(directory, 'nas/new'),
+    mountInfo,
+    `nas:/a ${directory}/nas nfs defaults`,
+  )
   assert.deepEqual([found.medium, found.exists], [undefined, false])
 })
 
@@ -95,22 +99,22 @@ test('a bind mount on the same disk is a mount point', () => {
 })
 
 test('the actual volumes and files decide what is local, exists and has files', async (t) => {
-  const { folder, engine, inspect } = setUp(t)
-  execFileSync('mkfifo', [join(folder, 'pipe')])
-  symlinkSync('/dev/shm', join(folder, 'link'))
-  mkdirSync(join(folder, 'empty'))
-  writeFileSync(join(folder, 'file'), '')
+  const { directory, engine, inspect } = setUp(t)
+  execFileSync('mkfifo', [join(directory, 'pipe')])
+  symlinkSync('/dev/shm', join(directory, 'link'))
+  mkdirSync(join(directory, 'empty'))
+  writeFileSync(join(directory, 'file'), '')
   const volumes = {
-    plain: { Mountpoint: join(folder, 'empty') },
+    plain: { Mountpoint: join(directory, 'empty') },
     unseen: {},
     nfs: { Options: { type: 'nfs', device: ':/export' } },
     plugin: { Driver: 'rexray' },
     memory: { Options: { type: 'none', o: 'rw,bind', device: '/dev/shm' } },
-    disk: { Options: { type: 'none', o: 'bind', device: folder } },
+    disk: { Options: { type: 'none', o: 'bind', device: directory } },
   }
   for (const [Name, more] of Object.entries(volumes))
     engine.Volumes.push({ Name, Driver: 'local', Mountpoint: '/nowhere', ...more })
-  const paths = ['empty', 'file', 'pipe', 'link', 'missing'].map((name) => join(folder, name))
+  const paths = ['empty', 'file', 'pipe', 'link', 'missing'].map((name) => join(directory, name))
   const facts = await inspect(...Object.keys(volumes), 'missing', ...paths)
   assert.deepEqual(
     facts.map(({ isLocal, exists, hasFiles }) => (isLocal ? exists && (hasFiles ?? 'unknown') : 'elsewhere')),
@@ -131,24 +135,24 @@ test('the actual volumes and files decide what is local, exists and has files', 
   )
 })
 
-test('lost+found, dot files and empty folders leave a folder blank', async (t) => {
-  const { folder, inspect } = setUp(t)
+test('lost+found, dot files and empty directories leave a directory blank', async (t) => {
+  const { directory, inspect } = setUp(t)
   const isBlankWith = async (...files: string[]) => {
     for (const file of files) {
-      mkdirSync(dirname(join(folder, file)), { recursive: true })
-      writeFileSync(join(folder, file), '')
+      mkdirSync(dirname(join(directory, file)), { recursive: true })
+      writeFileSync(join(directory, file), '')
     }
-    return (await inspect(folder))[0]?.isBlank
+    return (await inspect(directory))[0]?.isBlank
   }
   assert.equal(await isBlankWith('lost+found/#12', '.gitkeep', 'pg/.gitkeep', '.git/HEAD'), true)
   assert.equal(await isBlankWith('pg/PG_VERSION'), false)
 })
 
-test('a running container counts as a writer under any name of the folder, unless it is a live task of this node', async (t) => {
-  const { folder, engine, inspect } = setUp(t)
-  const data = join(folder, 'data')
+test('a running container counts as a writer under any name of the directory, unless it is a live task of this node', async (t) => {
+  const { directory, engine, inspect } = setUp(t)
+  const data = join(directory, 'data')
   mkdirSync(data)
-  symlinkSync(data, join(folder, 'link'))
+  symlinkSync(data, join(directory, 'link'))
   engine.Volumes.push({ Name: 'data', Driver: 'local', Mountpoint: data })
   const writerWith = async (Mount: object, more: object = {}) => {
     engine.containers = [{ Id: '1', Names: ['/web/db', '/box'], State: 'running', Mounts: [Mount], ...more }]
@@ -159,7 +163,7 @@ test('a running container counts as a writer under any name of the folder, unles
     Labels: { 'com.docker.swarm.node.id': id, 'com.docker.swarm.task.id': task },
   })
   assert.equal(await writerWith(volume), 'box,box')
-  assert.equal(await writerWith({ Source: join(folder, 'link'), RW: true }), 'box,box')
+  assert.equal(await writerWith({ Source: join(directory, 'link'), RW: true }), 'box,box')
   mkdirSync(join(data, 'pg'))
   assert.equal(await writerWith({ Source: join(data, 'pg'), RW: true }), 'box,box')
   assert.equal(await writerWith(volume, ofNode('former-node')), 'box,box')
@@ -170,9 +174,9 @@ test('a running container counts as a writer under any name of the folder, unles
   assert.equal(await writerWith({ Source: '/', RW: true }), '-,-')
 })
 
-test('a link that replaces an inspected folder leads the marker nowhere', async (t) => {
-  const { folder, inspect, inspector } = setUp(t)
-  const [own, foreign] = [join(folder, 'db'), join(folder, 'foreign')]
+test('a link that replaces an inspected directory leads the marker nowhere', async (t) => {
+  const { directory, inspect, inspector } = setUp(t)
+  const [own, foreign] = [join(directory, 'db'), join(directory, 'foreign')]
   for (const path of [own, foreign]) mkdirSync(path, { recursive: true })
   const [data = assert.fail()] = await inspect(own)
   rmSync(own, { recursive: true })

@@ -11,15 +11,15 @@ const schema = Type.Object({ addresses: Type.Array(Type.String()) })
 const fileAt = (path: string) => new BootFile({ log: silentLog }, path, schema)
 const state = { addresses: ['242.0.0.2'] }
 
-let folder: string
+let directory: string
 let path: string
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'skep-boot-'))
-  path = join(folder, 'file')
+  directory = mkdtempSync(join(tmpdir(), 'skep-boot-'))
+  path = join(directory, 'file')
 })
 
-afterEach(() => rmSync(folder, { recursive: true }))
+afterEach(() => rmSync(directory, { recursive: true }))
 
 test('the next skepd reads what the last one wrote, unless the host has rebooted', async () => {
   await fileAt(path).write(state)
@@ -44,7 +44,7 @@ test('a missing file is no error, and one that is damaged or unreadable is only 
   const warn = t.mock.method(silentLog, 'warn')
   await fileAt(path).remove()
   assert.deepEqual([await fileAt(path).read(), warn.mock.callCount()], [undefined, 0])
-  assert.deepEqual([await fileAt(folder).read(), warn.mock.callCount()], [undefined, 1])
+  assert.deepEqual([await fileAt(directory).read(), warn.mock.callCount()], [undefined, 1])
   await fileAt(path).write(state)
   const [boot] = readFileSync(path, 'utf8').split('\n')
   for (const text of ['{"addr', 'null', '{"addresses":7}']) {

@@ -696,28 +696,28 @@ test('parts report their changes to the observer, and only namespaces without a 
 /** Fakes a host on which `NodeNetwork` passes every check as root, and gets the lock unless `isLocked`. */
 function aNode(t: TestContext, { uid = 0, isLocked = false } = {}) {
   const env = new SimulatedEnv()
-  const folder = mkdtempSync(join(tmpdir(), 'skep-node-network-'))
-  t.after(() => rmSync(folder, { recursive: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-node-network-'))
+  t.after(() => rmSync(directory, { recursive: true }))
   const trials = 'vxlan bridge veth nftables rules'.replaceAll(' ', '\n')
   const kernel = new ScriptedKernel({ 'unshare --net sh': trials })
   for (const name of ['run', 'list'] as const) t.mock.method(hostKernel, name, kernel[name].bind(kernel))
   t.mock.method(process as Required<typeof process>, 'getuid', () => uid)
-  if (isLocked) t.after(lockHostNetwork(folder) ?? assert.fail('the lock is taken'))
+  if (isLocked) t.after(lockHostNetwork(directory) ?? assert.fail('the lock is taken'))
   void new FakeNetlink(t)
   const stop = t.mock.fn()
   const plugin = t.mock.method(NetworkPlugin, 'start', () => Promise.resolve({ stop }))
   return {
     env,
-    folder,
+    directory,
     kernel,
     isUnlocked: () => {
-      const release = lockHostNetwork(folder)
+      const release = lockHostNetwork(directory)
       release?.()
       return release !== undefined
     },
     plugin,
     stop,
-    open: () => NodeNetwork.open(env, join(folder, 'a/b'), folder),
+    open: () => NodeNetwork.open(env, join(directory, 'a/b'), directory),
   }
 }
 
@@ -728,7 +728,7 @@ test('a host that cannot have a data path reports the reason, and changes nothin
     [{}, /the socket is taken/],
   ] as const) {
     await t.test(problem.source, async (t) => {
-      const { folder, kernel, plugin, open } = aNode(t, host)
+      const { directory, kernel, plugin, open } = aNode(t, host)
       plugin.mock.mockImplementation(() =>
         Promise.reject(new SwarmError('FailedPrecondition', 'the socket is taken')),
       )
@@ -739,7 +739,7 @@ test('a host that cannot have a data path reports the reason, and changes nothin
       await node.setTables(tables)
       await node.remove()
       await node.close()
-      assert.deepEqual([kernel.take(), statSync(join(folder, 'a/b')).mode & 0o777], [[], 0o700])
+      assert.deepEqual([kernel.take(), statSync(join(directory, 'a/b')).mode & 0o777], [[], 0o700])
     })
   }
 })

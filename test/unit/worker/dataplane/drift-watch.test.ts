@@ -273,7 +273,7 @@ test('a changed sysctl is restored after its notification, or by the sweep if it
 test('a sysctl that cannot be read leads to a comparison', async (t) => {
   const { root, kernel, within } = await watching(t)
   root.remove(sysctlFile('rp_filter'))
-  root.write(sysctlFile('rp_filter/folder'))
+  root.write(sysctlFile('rp_filter/directory'))
   kernel.notify('route', netns, setting(5))
   assert.deepEqual(await within(), ['repair web'])
 })

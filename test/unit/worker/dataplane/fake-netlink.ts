@@ -39,7 +39,7 @@ export class FakeNetlink {
   getsockopt: (level: number, option: number, value: Buffer) => number = () => 0
   /** Matches the socket options that the process may not set. */
   forbidden = /^$/
-  readonly #folder = realpathSync(mkdtempSync(join(tmpdir(), 'skep-netlink-')))
+  readonly #directory = realpathSync(mkdtempSync(join(tmpdir(), 'skep-netlink-')))
   readonly #byFd = new Map<number, FakeSocket>()
   #namespace: string | undefined
 
@@ -56,7 +56,7 @@ export class FakeNetlink {
       return work()
     },
     socket: (...kind: number[]) => {
-      const path = join(this.#folder, String(this.sockets.length))
+      const path = join(this.#directory, String(this.sockets.length))
       const socket = { kind, path, namespace: this.#namespace, options: [], inbox: [] }
       const fd = openSync(path, 'a')
       this.sockets.push(socket)
@@ -85,11 +85,11 @@ export class FakeNetlink {
     const real = { ...libc }
     Object.assign(libc, this.#calls)
     t.after(() => Object.assign(libc, real))
-    t.after(() => rmSync(this.#folder, { recursive: true }))
+    t.after(() => rmSync(this.#directory, { recursive: true }))
   }
 
   get openSockets(): number {
-    return openFiles().filter((path) => path.startsWith(this.#folder)).length
+    return openFiles().filter((path) => path.startsWith(this.#directory)).length
   }
 
   /** Sends notifications to the sockets in a namespace that have joined a multicast group. */

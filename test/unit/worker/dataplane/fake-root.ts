@@ -8,8 +8,8 @@ import type { TestContext } from 'node:test'
 const kernelFiles = /^\/(run\/(docker\/)?netns|run\/firewalld|proc\/(sys|thread-self\/net|net)|dev\/net)\b/
 
 /**
- * Redirects the files of namespaces, sysctls and devices to an empty folder, until the test ends. A file with the text
- * `namespace` counts as a mounted namespace.
+ * Redirects the files of namespaces, sysctls and devices to an empty directory, until the test ends. A file with the
+ * text `namespace` counts as a mounted namespace.
  */
 export function fakeRoot(t: TestContext) {
   const root = fs.realpathSync(fs.mkdtempSync(join(tmpdir(), 'skep-root-')))

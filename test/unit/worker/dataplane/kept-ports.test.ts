@@ -18,7 +18,7 @@ async function aHost(sockets: string) {
       files: {
         read: () => host.file,
         write: async (_, text) => void (typeof text === 'string' && (host.file = text)),
-        syncFolder: async () => undefined,
+        syncDirectory: async () => undefined,
         rename: async () => undefined,
       },
       path: 'kept',
@@ -72,7 +72,7 @@ test("a socket of skepd is not another program's while a new child still shares 
 test('a damaged file keeps no port, and does not stop skepd', () => {
   for (const text of ['[["22/tcp",{"addr', '{}', '[["22/tcp",null]]']) {
     const unused = () => assert.fail()
-    const files = { read: () => text, write: unused, syncFolder: unused, rename: unused }
+    const files = { read: () => text, write: unused, syncDirectory: unused, rename: unused }
     const kept = new KeptPorts({ env: new SimulatedEnv(), listeners: unused, files, path: 'kept' })
     assert.equal(kept.has(ssh, '0.0.0.0'), false)
   }

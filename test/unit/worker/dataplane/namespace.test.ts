@@ -271,7 +271,7 @@ test("a namespace's deleted or unmounted file is restored from the open one", as
   await namespace.close()
   assert.deepEqual(root.openFiles(), [])
   root.remove(path)
-  root.write(`${path}/folder`)
+  root.write(`${path}/directory`)
   await assert.rejects(namespace.apply(emptyNamespace), { code: 'EISDIR' })
 })
 

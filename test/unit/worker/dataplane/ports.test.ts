@@ -211,7 +211,7 @@ test('a UDP port is reserved with a UDP socket', async (t) => {
 
 /** A controller whose proxy process is a server in this process, which responds with the next of `responses`. */
 function aProxy(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
   const [requests, responses]: [string[], string[]] = [[], []]
   const control = createServer({ allowHalfOpen: true }, (socket) => {
     let request = ''
@@ -240,10 +240,10 @@ function aProxy(t: TestContext) {
   const timeout = t.mock.method(Socket.prototype, 'setTimeout', () => undefined)
   t.after(() => {
     control.close()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
-  const open = () => new Ipv6Proxy(new SimulatedEnv(), folder)
-  return { folder, control, timeout, requests, responses, starts: () => spawn.mock.callCount(), open }
+  const open = () => new Ipv6Proxy(new SimulatedEnv(), directory)
+  return { directory, control, timeout, requests, responses, starts: () => spawn.mock.callCount(), open }
 }
 
 const sockets = (['tcp', 'udp'] as const).map((protocol) => ({
@@ -268,7 +268,7 @@ test('the IPv6 proxy starts with its first port, gets only changes, and ends wit
 })
 
 test('a failure of the IPv6 proxy is reported for each socket, and a proxy that has died is started again', async (t) => {
-  const { folder, control, timeout, responses, starts, open } = aProxy(t)
+  const { directory, control, timeout, responses, starts, open } = aProxy(t)
   const proxy = open()
   const failed = (reason: string) => sockets.map(() => `cannot set up the IPv6 proxy: ${reason}`)
   assert.deepEqual(await proxy.update(sockets), failed('it closed the connection'))
@@ -277,19 +277,19 @@ test('a failure of the IPv6 proxy is reported for each socket, and a proxy that 
   responses.splice(0, Infinity, '\n\n', '\n\n', '\n\n')
   assert.deepEqual([await proxy.update(sockets), await proxy.hasDied(), starts()], [['', ''], false, 1])
   await once(control.close(), 'close')
-  writeFileSync(join(folder, 'ipv6-proxy.sock'), '')
+  writeFileSync(join(directory, 'ipv6-proxy.sock'), '')
   assert.deepEqual([await proxy.hasDied(), await proxy.update(sockets), starts()], [true, ['', ''], 2])
 })
 
 test("the proxy's program keeps the sockets that stay, refuses invalid requests, and ends after an empty one", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
-  const path = join(folder, 'control')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
+  const path = join(directory, 'control')
   const [cwd, { title }] = [process.cwd(), process]
-  process.chdir(folder)
+  process.chdir(directory)
   t.after(() => {
     process.chdir(cwd)
     process.title = title
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   const timer = t.mock.method(globalThis, 'setTimeout', () => undefined)
   const exit = t.mock.method(process, 'exit', () => undefined)
@@ -318,12 +318,12 @@ test("the proxy's program keeps the sockets that stay, refuses invalid requests,
   assert.deepEqual(bound(), [':: 1 only', ':: 2 only'])
   for (const target of ['::/1/name/80', '10.0.0.1/1/10.0.0.2/80', '::/x/10.0.0.2/80', '::/1/10.0.0.2/65536'])
     assert.match(await ask(`tcp/${target}\nend\n`), /^invalid socket.*\n$/)
-  const checkFolder = () => timer.mock.calls.at(-1)?.arguments[0]?.()
-  checkFolder()
+  const checkDirectory = () => timer.mock.calls.at(-1)?.arguments[0]?.()
+  checkDirectory()
   assert.deepEqual([timer.mock.callCount(), exit.mock.callCount()], [2, 0])
   restoreClose()
   assert.deepEqual([await ask('end\n'), fs.existsSync(path)], ['', false])
-  rmSync(folder, { recursive: true })
-  checkFolder()
+  rmSync(directory, { recursive: true })
+  checkDirectory()
   assert.deepEqual([timer.mock.callCount(), exit.mock.callCount()], [2, 1])
 })

@@ -9,14 +9,14 @@ import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/app
 import { shareBuiltinMocks } from './builtin-mocks.js'
 
 test('a killed program causes no delay, even if its children keep running', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-programs-'))
-  const ended = join(folder, 'ended')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-programs-'))
+  const ended = join(directory, 'ended')
   const script = '(sleep 20; : >"$1") & kill -KILL $$'
   await assert.rejects(new HostPrograms().run('sh', ['-c', script, 'sh', ended]), {
     message: /killed by SIGKILL$/,
   })
   assert.ok(!existsSync(ended))
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
 })
 
 test('programs run concurrently, with large inputs and outputs', async () => {
@@ -49,7 +49,7 @@ test('only a program that cannot start is missing', async () => {
   assert.equal(new ProgramError('sh', 'exit code 1', 1, '\n').message, 'sh: exit code 1')
 })
 
-test('a program gets the C locale and the system folders in its PATH', async () => {
+test('a program gets the C locale and the system directories in its PATH', async () => {
   const output = await new HostPrograms().run('/bin/sh', ['-c', 'echo "$LC_ALL $PATH"'])
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
 })

@@ -8,9 +8,9 @@ import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { ipv4Gateway } from '../../../lib/network/gateway.js'
 
 test("the engine's settings replace a damaged file", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-gateway-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const path = join(folder, 'gateway.json')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-gateway-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const path = join(directory, 'gateway.json')
   const start = () => new SavedGateway(new SimulatedEnv(), path, () => Promise.resolve())
   for (const text of ['', '{}', '{"Config":[{"Subnet":"x"}],"Options":{}}']) {
     writeFileSync(path, text)

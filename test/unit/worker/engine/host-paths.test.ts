@@ -10,7 +10,7 @@ import { plantLinks } from '../transfer/planted-links.js'
 test('a planted link cannot cause much work', async (t) => {
   const { at } = plantLinks(t)
   symlinkSync('inner/../'.repeat(400), at('shared/long'))
-  await assert.rejects(followPath(at('shared/long')), /too many folders/)
+  await assert.rejects(followPath(at('shared/long')), /too many directories/)
 })
 
 test('all paths on a dead file server block only one thread together', async (t) => {
@@ -29,7 +29,7 @@ test('all paths on a dead file server block only one thread together', async (t)
   assert.equal(blocked.length, 1)
 })
 
-test('volumes count as the folders that they lead to', () => {
+test('volumes count as the directories that they lead to', () => {
   const plain = (Name: string) => ({ Name, Driver: 'local', Mountpoint: `/volumes/${Name}` })
   const volumes = [plain('other'), { ...plain('media'), Options: { o: 'ro,bind', device: '/srv' } }]
   const mount = { Type: 'volume', Source: 'media', Target: '/m', VolumeOptions: { Subpath: '../pub' } }

@@ -8,20 +8,20 @@ import { SimJournal } from '../../../../src/worker/engine/sim/journal.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 describe('journal of a simulated engine', () => {
-  let folder = ''
+  let directory = ''
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'skep-journal-'))
+    directory = mkdtempSync(join(tmpdir(), 'skep-journal-'))
   })
-  afterEach(() => rmSync(folder, { recursive: true, force: true }))
+  afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
   /** Simulates a daemon start at the time `startMs`. */
   const open = async (startMs: number) => {
     const env = new SimulatedEnv(startMs % 1000, { startMs })
     const world = new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1 })
-    const journal = await SimJournal.open(env, world, folder)
+    const journal = await SimJournal.open(env, world, directory)
     return { env, world, journal }
   }
-  const file = () => join(folder, 'simulated-engine.jsonl')
+  const file = () => join(directory, 'simulated-engine.jsonl')
   const t0 = Date.UTC(2026, 0, 1)
 
   it('restores containers as if they had kept running', async () => {

@@ -65,9 +65,9 @@ describe('an engine outage', () => {
     await engine.close()
     await simulated.close()
     if (server.listening) await down()
-    // The executor keeps a folder for secrets in shared memory, which is named after its data root.
+    // The executor keeps a directory for secrets in shared memory, which is named after its data root.
     const secrets = `/dev/shm/skep-${createHash('sha256').update(dir).digest('hex').slice(0, 16)}`
-    for (const folder of [dir, secrets]) rmSync(folder, { recursive: true, force: true })
+    for (const directory of [dir, secrets]) rmSync(directory, { recursive: true, force: true })
   })
 
   const running = async (spec: ContainerSpec) => {

@@ -7,7 +7,7 @@ test('a daemon answers for its own containers, and for those of a data root that
   const owner = new Owner('/data', 'machine')
   const labels = {
     own: owner.label,
-    'deleted data root': new Owner('/no/such/folder', 'machine').label,
+    'deleted data root': new Owner('/no/such/directory', 'machine').label,
     'another daemon': new Owner(tmpdir(), 'machine').label,
     'a daemon in another container': new Owner('/data', 'container').label,
     'no label': undefined,

@@ -17,7 +17,7 @@ import { readPath } from '../../../../src/cli/deploy/read-path.js'
 import { FileStore } from '../../../../src/worker/executor/dockerd/file-store.js'
 import { withCreatedSources } from '../../../../src/worker/executor/dockerd/old-engines.js'
 import {
-  emptyFolder,
+  emptyDirectory,
   packFiles,
   shippingLimits,
   unpackFiles,
@@ -26,10 +26,10 @@ import {
 } from '../../../../src/model/stacks/shipped-files.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
-function temporaryFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-shipped-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  return folder
+function temporaryDirectory(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-shipped-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  return directory
 }
 
 function entriesOf(path: string): readonly ShippedEntry[] {
@@ -39,10 +39,10 @@ function entriesOf(path: string): readonly ShippedEntry[] {
 }
 
 test(
-  'a folder arrives with its modes, links, empty files and empty folders',
+  'a directory arrives with its modes, links, empty files and empty directories',
   { skip: process.getuid?.() !== 0 && 'needs root' },
   async (t) => {
-    const project = temporaryFolder(t)
+    const project = temporaryDirectory(t)
     mkdirSync(join(project, 'sub/empty'), { recursive: true })
     writeFileSync(join(project, 'sub/blank'), '')
     writeFileSync(join(project, 'key'), Buffer.from([0, 255, 10]), { mode: 0o600 })
@@ -55,7 +55,7 @@ test(
     )
 
     const store = new FileStore(new SimulatedEnv(), {
-      path: temporaryFolder(t),
+      path: temporaryDirectory(t),
       mount: () => Promise.resolve(),
       isMounted: () => Promise.resolve(true),
     })
@@ -78,26 +78,26 @@ test(
   },
 )
 
-test("a folder gets mount points for the image's volumes, but not behind a symbolic link", () => {
-  const link = { ...emptyFolder, path: './link', kind: 'link' } as const
+test("a directory gets mount points for the image's volumes, but not behind a symbolic link", () => {
+  const link = { ...emptyDirectory, path: './link', kind: 'link' } as const
   const volumes = ['/app/a/b/', 'app/c', '/app/link/d', '/app/../e', '/app', '/application']
   assert.deepEqual(
-    withMountPoints([emptyFolder, link], '/app/', volumes).map(({ path, kind }) => `${path} ${kind}`),
-    ['. folder', './link link', './a folder', './a/b folder', './c folder'],
+    withMountPoints([emptyDirectory, link], '/app/', volumes).map(({ path, kind }) => `${path} ${kind}`),
+    ['. directory', './link link', './a directory', './a/b directory', './c directory'],
   )
 })
 
-test("a file of the node replaces an empty folder as a mount point, but not the project's files", () => {
-  const entries = ['.', './empty', './full', './full/a'].map((path) => ({ ...emptyFolder, path }))
+test("a file of the node replaces an empty directory as a mount point, but not the project's files", () => {
+  const entries = ['.', './empty', './full', './full/a'].map((path) => ({ ...emptyDirectory, path }))
   const files = ['/app/empty', '/app/full']
   assert.deepEqual(
     withMountPoints(entries, '/app', [], files).map(({ kind }) => kind),
-    ['folder', 'file', 'folder', 'folder'],
+    ['directory', 'file', 'directory', 'directory'],
   )
 })
 
 test('an archive does not depend on file times or the umask', (t) => {
-  const file = join(temporaryFolder(t), 'a')
+  const file = join(temporaryDirectory(t), 'a')
   writeFileSync(file, 'text', { mode: 0o644 })
   const before = packFiles(entriesOf(file))
   utimesSync(file, 1, 1)
@@ -116,16 +116,16 @@ test('an archive cannot write outside its root', async () => {
     gid: 0,
     data: Buffer.from('/'),
   })
-  const root = entry('.', 'folder')
+  const root = entry('.', 'directory')
   const attacks = [
     [entry('.', 'link')],
     [entry('../a', 'file')],
     ...['..', './..', './../a', '/a', './a/../../b', '.', './.', './'].map((path) => [
       root,
-      entry(path, 'folder'),
+      entry(path, 'directory'),
     ]),
     [root, entry('./a', 'link'), entry('./a/b', 'file')],
-    [root, entry('./a', 'link'), entry('./a', 'folder')],
+    [root, entry('./a', 'link'), entry('./a', 'directory')],
   ]
   for (const entries of attacks)
     await assert.rejects(unpackFiles(packFiles(entries)), /outside/, entries.at(-1)?.path)

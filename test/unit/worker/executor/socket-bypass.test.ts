@@ -10,7 +10,7 @@ import { findBypass } from '../../../../src/worker/executor/socket-mounts/bypass
 test('a node finds the paths that lead to its API, whatever their names', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'skep-bypass-'))
   const at = (path: string) => `${root}/${path}`
-  for (const folder of ['run/other', 'data/swarm', 'srv']) mkdirSync(at(folder), { recursive: true })
+  for (const directory of ['run/other', 'data/swarm', 'srv']) mkdirSync(at(directory), { recursive: true })
   const server = createServer().listen(at('run/engine.sock'))
   t.after(() => server.close(() => rmSync(root, { recursive: true })))
   await once(server, 'listening')

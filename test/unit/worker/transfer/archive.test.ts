@@ -35,14 +35,14 @@ import { unpack } from '../../../../src/worker/transfer/archive/unpack.js'
 import { describeTree, fillTree } from '../../../lib/hosts/file-tree.js'
 
 const { S_IFDIR, S_IFREG, S_IFLNK, S_IFIFO } = constants
-let folder: string
-const at = (path: string) => join(folder, path)
+let directory: string
+const at = (path: string) => join(directory, path)
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'skep-archive-'))
+  directory = mkdtempSync(join(tmpdir(), 'skep-archive-'))
   mkdirSync(at('source'))
 })
-afterEach(() => rmSync(folder, { recursive: true }))
+afterEach(() => rmSync(directory, { recursive: true }))
 
 function withArchive(flags: 'r' | 'w', work: (fd: number) => void): void {
   const fd = openSync(at('archive'), flags)
@@ -110,15 +110,15 @@ function scanUnderAttack(name: string, attack: () => void): string {
   return sent
 }
 
-for (const moment of ['folder', 'a', 'b']) {
-  test(`nothing outside the source is sent if a link replaces a folder when the scan is at "${moment}"`, () => {
-    for (const [path, text] of Object.entries({ 'source/folder': 'own', host: 'secret' })) {
+for (const moment of ['directory', 'a', 'b']) {
+  test(`nothing outside the source is sent if a link replaces a directory when the scan is at "${moment}"`, () => {
+    for (const [path, text] of Object.entries({ 'source/directory': 'own', host: 'secret' })) {
       mkdirSync(at(path))
       for (const name of ['a', 'b', text]) writeFileSync(at(`${path}/${name}`), text)
     }
     const sent = scanUnderAttack(moment, () => {
-      renameSync(at('source/folder'), at('source/away'))
-      symlinkSync(at('host'), at('source/folder'))
+      renameSync(at('source/directory'), at('source/away'))
+      symlinkSync(at('host'), at('source/directory'))
     })
     assert.doesNotMatch(sent, /secret/)
   })
@@ -173,16 +173,16 @@ test('a hostile archive changes nothing outside its root', () => {
   const root = entry(0, 'root', S_IFDIR)
   const data = { type: 'data', offset: 0, length: 4 } as const
   const link = (name: string, linkId: number) => ({ type: 'link', depth: 1, name, linkId }) as const
-  const toFolder = entry(1, 'x', S_IFLNK, at('source'))
+  const toDirectory = entry(1, 'x', S_IFLNK, at('source'))
   const toFile = entry(1, 'x', S_IFLNK, victim)
   const names = ['..', '.', '', '../source/new', at('source/new'), '..\u012fsource\u012fnew', '..\0']
   const attacks: (readonly [RegExp, ...ArchiveRecord[]])[] = [
     ...names.map((name) => [/invalid/, root, entry(1, name, S_IFREG), data] as const),
     [/invalid/, root, toFile, link('../source/new', 1)],
-    [/no directory/, { ...toFolder, depth: 0 }, entry(1, 'new', S_IFREG)],
-    [/no directory/, root, toFolder, entry(2, 'new', S_IFREG)],
-    [/no directory/, root, toFolder, link('y', 1), entry(2, 'new', S_IFREG)],
-    [/EEXIST/, root, toFolder, entry(1, 'x', S_IFDIR), entry(2, 'new', S_IFREG)],
+    [/no directory/, { ...toDirectory, depth: 0 }, entry(1, 'new', S_IFREG)],
+    [/no directory/, root, toDirectory, entry(2, 'new', S_IFREG)],
+    [/no directory/, root, toDirectory, link('y', 1), entry(2, 'new', S_IFREG)],
+    [/EEXIST/, root, toDirectory, entry(1, 'x', S_IFDIR), entry(2, 'new', S_IFREG)],
     [/EEXIST/, root, toFile, entry(1, 'x', S_IFREG), data],
     [/EEXIST/, root, root],
     [/data has no file/, root, toFile, data],

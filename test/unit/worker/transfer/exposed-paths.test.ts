@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { resolveHostPath } from '../../../../src/worker/transfer/volumes/exposed-paths.js'
 import { realEnv } from '../../../lib/cluster/real-env.js'
-import { FolderNode } from './folder-node.js'
+import { DirectoryNode } from './directory-node.js'
 import { plantLinks } from './planted-links.js'
 
 test("a path follows an administrator's links, but none that a container can change", async (t) => {
@@ -19,7 +19,7 @@ test("a path follows an administrator's links, but none that a container can cha
 })
 
 test('a node measures its volumes unless the caller needs no sizes', async (t) => {
-  const node = new FolderNode(realEnv, plantLinks(t).at('node'))
+  const node = new DirectoryNode(realEnv, plantLinks(t).at('node'))
   node.write('data', 'rows')
   for (const skipSizes of [false, true]) {
     const [volume] = await node.callee.call(volumeCalls.list, { paths: [], skipSizes })
@@ -27,9 +27,9 @@ test('a node measures its volumes unless the caller needs no sizes', async (t) =
   }
 })
 
-test('a restore creates and deletes nothing in a folder that a container writes to', async (t) => {
+test('a restore creates and deletes nothing in a directory that a container writes to', async (t) => {
   const { at } = plantLinks(t)
-  const node = new FolderNode(realEnv, at('node'))
+  const node = new DirectoryNode(realEnv, at('node'))
   const copy = { moveId: 'm1', name: at('shared/new') }
   const staging = `${copy.name}.skep-restore-m1`
   const check = () =>
@@ -42,12 +42,12 @@ test('a restore creates and deletes nothing in a folder that a container writes 
   const cleanUp = () => node.callee.call(volumeCalls.cleanUp, { ...copy, undo: false })
   const web = { Id: '1', Names: ['/web'], State: 'running', Mounts: [{ Source: at('shared'), RW: true }] }
   node.containers = [web]
-  await assert.rejects(check(), /container web writes to a folder above/)
+  await assert.rejects(check(), /container web writes to a directory above/)
   await cleanUp()
   assert.equal(existsSync(staging), false)
   node.containers = []
   await check()
   node.containers = [web]
-  await assert.rejects(cleanUp(), /container web writes to a folder above/)
+  await assert.rejects(cleanUp(), /container web writes to a directory above/)
   assert.equal(existsSync(staging), true)
 })

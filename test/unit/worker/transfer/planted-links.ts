@@ -8,7 +8,7 @@ export function plantLinks(t: TestContext) {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'skep-paths-')))
   t.after(() => rmSync(root, { recursive: true }))
   const at = (path: string) => join(root, path)
-  for (const folder of ['shared/inner', 'disk']) mkdirSync(at(folder), { recursive: true })
+  for (const directory of ['shared/inner', 'disk']) mkdirSync(at(directory), { recursive: true })
   const links = {
     'shared/planted': '/etc',
     data: 'disk',

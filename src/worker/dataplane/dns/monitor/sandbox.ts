@@ -22,7 +22,7 @@ import { bindUdp, isLoopbackUp, listenTcp } from './sockets.js'
 const pollEveryMs = 2
 /**
  * How often to poll for the network namespace's file while inotify is also watching for it. This is a safety net,
- * because inotify misses the file if its folder is replaced.
+ * because inotify misses the file if its directory is replaced.
  */
 const watchedPollEveryMs = 500
 const appearWithinMs = 60_000
@@ -152,7 +152,7 @@ export class ServedSandbox {
 
 /**
  * Watches for a file to appear, and calls `listener` whenever it may have been created.
- * @returns a function that stops watching, or undefined if the file already exists or its folder cannot be watched.
+ * @returns a function that stops watching, or undefined if the file already exists or its directory cannot be watched.
  */
 function awaitFile(path: string, listener: () => void): (() => void) | undefined {
   if (existsSync(path)) return undefined
@@ -163,7 +163,7 @@ function awaitFile(path: string, listener: () => void): (() => void) | undefined
     if (!existsSync(path)) return () => watcher.close()
     watcher.close()
   } catch {
-    // The folder is missing too, or the host has run out of inotify watches. The caller falls back to polling.
+    // The directory is missing too, or the host has run out of inotify watches. The caller falls back to polling.
   }
   return undefined
 }

@@ -72,9 +72,9 @@ test('applying the changes yields the same configuration as planning it', () => 
 })
 
 function newFile(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const path = join(folder, 'dns.json')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const path = join(directory, 'dns.json')
   return { path, file: new BootFile<DnsConfig>(new SimulatedEnv(), path, DnsConfigSchema) }
 }
 

@@ -44,7 +44,7 @@ const address = (text: string, internal = false) => ({
 })
 
 function aMonitor(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-monitor-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-dns-monitor-'))
   const env = new SimulatedEnv()
   const kernel = {
     interfaces: { lo: [address('127.0.0.1', true)] } as Record<string, readonly object[]>,
@@ -83,7 +83,7 @@ function aMonitor(t: TestContext) {
   })
   const monitor = new DnsMonitor(env, near)
 
-  const path = join(folder, 'ns')
+  const path = join(directory, 'ns')
   const sandbox = {
     path,
     taskId: 't',
@@ -97,7 +97,7 @@ function aMonitor(t: TestContext) {
   const remove = () => monitor.change({ zones, sandboxes: { put: [], removed: [path] } })
   t.after(async () => {
     await remove()
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
   shareBuiltinMocks(t)
   return {
@@ -334,25 +334,25 @@ test("the redirect is one transaction that sends the container's own queries to 
 
 /** Lets a program run in this process: its IPC channel, its event handlers, its timers and its exit are recorded. */
 function aProgram(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-program-'))
+  const directory = mkdtempSync(join(tmpdir(), 'skep-dns-program-'))
   const cwd = process.cwd()
-  process.chdir(folder)
+  process.chdir(directory)
   const [parent, own] = [new ChildProcess(), new EventEmitter()]
   Object.assign(parent, { send: (message: unknown, socket: unknown) => own.emit('message', message, socket) })
   Object.assign(process, { send: (message: unknown) => parent.emit('message', message) })
   t.after(() => {
     delete process.send
     process.chdir(cwd)
-    rmSync(folder, { recursive: true })
+    rmSync(directory, { recursive: true })
   })
   t.mock.method(process, 'on', own.on.bind(own))
   const exit = t.mock.method(process, 'exit', () => undefined)
   const exitCodes = () => exit.mock.calls.map((call) => call.arguments[0])
-  return { folder, own, exitCodes, channel: new Channel<DnsServerRequest, unknown>(parent) }
+  return { directory, own, exitCodes, channel: new Channel<DnsServerRequest, unknown>(parent) }
 }
 
 test("the server's program drops its privileges, serves the sockets that it gets, and ends with the monitor", async (t) => {
-  const { folder, own, exitCodes, channel } = aProgram(t)
+  const { directory, own, exitCodes, channel } = aProgram(t)
   for (const name of ['setgroups', 'setgid', 'setuid'] as const)
     t.mock.method(process as Required<typeof process>, name, (id: unknown) =>
       systemCalls.push(`${name} ${JSON.stringify(id)}`),
@@ -363,7 +363,7 @@ test("the server's program drops its privileges, serves the sockets that it gets
   systemCalls.length = 0
   await import('../../../../../src/worker/dataplane/dns/dns-server.js')
   assert.deepEqual(
-    [systemCalls.splice(0), readdirSync(folder)],
+    [systemCalls.splice(0), readdirSync(directory)],
     [['chroot', 'setgroups []', 'setgid 65520', 'setuid 65520'], []],
   )
 
@@ -429,9 +429,9 @@ test("the monitor's program isolates the server, and exits when it is idle and s
 })
 
 test("the host's resolvers are the first three in its current file, or else the host itself", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-resolvers-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const path = join(folder, 'resolv.conf')
+  const directory = mkdtempSync(join(tmpdir(), 'skep-resolvers-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const path = join(directory, 'resolv.conf')
   assert.deepEqual(hostResolvers(path), ['127.0.0.1'])
   writeFileSync(
     path,

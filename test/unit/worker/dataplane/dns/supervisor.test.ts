@@ -38,17 +38,17 @@ const inputWith = (...sandboxes: string[]): DnsInput => ({
   announced: new Set(),
 })
 
-function aFolder(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  return folder
+function aDirectory(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skep-dns-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  return directory
 }
 
 function aSupervisor(t: TestContext) {
-  // The supervisor writes in the background, so it must stop before its folder goes.
+  // The supervisor writes in the background, so it must stop before its directory goes.
   t.after(() => supervisor.close())
-  const [env, folder] = [new SimulatedEnv(), aFolder(t)]
-  const supervisor = new DnsSupervisor(env, folder)
+  const [env, directory] = [new SimulatedEnv(), aDirectory(t)]
+  const supervisor = new DnsSupervisor(env, directory)
   const changes: DnsChange[] = []
   const monitor = {
     isAlive: true,
@@ -64,13 +64,13 @@ function aSupervisor(t: TestContext) {
     const failure = failures.shift()
     return failure === undefined ? Promise.resolve(monitor) : Promise.reject(failure)
   })
-  return { env, folder, changes, monitor, failures, start, supervisor }
+  return { env, directory, changes, monitor, failures, start, supervisor }
 }
 
 test('the DNS server starts with the first network, and each change is sent and stored once', async (t) => {
-  const { folder, changes, monitor, start, supervisor } = aSupervisor(t)
+  const { directory, changes, monitor, start, supervisor } = aSupervisor(t)
   await supervisor.update({ ...inputWith(), networks: new Map() })
-  assert.deepEqual([start.mock.callCount(), readdirSync(folder)], [0, []])
+  assert.deepEqual([start.mock.callCount(), readdirSync(directory)], [0, []])
   await supervisor.update(inputWith())
   assert.equal(start.mock.callCount(), 1)
   for (const sandboxes of [['a'], ['a', 'b'], ['a', 'b']]) await supervisor.update(inputWith(...sandboxes))
@@ -78,17 +78,17 @@ test('the DNS server starts with the first network, and each change is sent and 
     [start.mock.callCount(), changes.map(({ sandboxes }) => sandboxes.put.length)],
     [1, [1, 1]],
   )
-  const file = new BootFile<DnsConfig>(new SimulatedEnv(), join(folder, 'dns.json'), DnsConfigSchema)
+  const file = new BootFile<DnsConfig>(new SimulatedEnv(), join(directory, 'dns.json'), DnsConfigSchema)
   await eventually('both containers in the file', async () => (await file.read())?.sandboxes.length === 2)
-  assert.equal(statSync(join(folder, 'dns.json')).mode & 0o777, 0o600)
+  assert.equal(statSync(join(directory, 'dns.json')).mode & 0o777, 0o600)
   await supervisor.remove()
-  assert.deepEqual([monitor.release.mock.callCount(), readdirSync(folder)], [1, []])
+  assert.deepEqual([monitor.release.mock.callCount(), readdirSync(directory)], [1, []])
 })
 
 for (const damage of ['{"zones":[{"netw', '{}', '{"zones":[null],"sandboxes":[]}'])
   test(`DNS works although dns.json holds ${damage}, and the file is replaced`, async (t) => {
-    const { env, folder, start, supervisor } = aSupervisor(t)
-    const path = join(folder, 'dns.json')
+    const { env, directory, start, supervisor } = aSupervisor(t)
+    const path = join(directory, 'dns.json')
     const file = new BootFile<DnsConfig>(env, path, DnsConfigSchema)
     await file.write({ zones: [], sandboxes: [] })
     writeFileSync(path, readFileSync(path, 'utf8').replace(/\n.*/, `\n${damage}`))
@@ -136,7 +136,7 @@ test('a failed monitor is replaced without an update, and a closed supervisor st
 /** Replaces the monitor's process with an object that responds while `isResponding` is true. */
 function aMonitorProcess(t: TestContext) {
   const env = new SimulatedEnv()
-  const path = join(aFolder(t), 'dns.json')
+  const path = join(aDirectory(t), 'dns.json')
   const child = Object.assign(new ChildProcess(), {
     isResponding: true,
     requests: [] as string[],
@@ -223,7 +223,7 @@ test('a monitor that does not start is reported with the best reason there is', 
   }
 })
 
-test('earlier monitors of the same folder stand by, and are stopped once the new one serves', async (t) => {
+test('earlier monitors of the same directory stand by, and are stopped once the new one serves', async (t) => {
   const { env, path, child, processes, start } = aMonitorProcess(t)
   const commandLines = new Map([
     ['/proc/11/cmdline', `node\0/old/dns-monitor.js\0${path}\0`],

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 
-/** Unmounts everything below a folder. */
+/** Unmounts everything below a directory. */
 export function unmountBelow(dir: string): void {
   if (!existsSync('/proc/self/mounts')) return
   const mounts = readFileSync('/proc/self/mounts', 'utf8').split('\n')
@@ -9,8 +9,8 @@ export function unmountBelow(dir: string): void {
   for (const path of paths.reverse()) spawnSync('umount', ['--lazy', path])
 }
 
-/** Deletes a folder that may contain mounts, such as a data root with the secrets of tasks. */
-export function removeFolder(dir: string): void {
+/** Deletes a directory that may contain mounts, such as a data root with the secrets of tasks. */
+export function removeDirectory(dir: string): void {
   unmountBelow(dir)
   rmSync(dir, { recursive: true, force: true })
 }

@@ -7,35 +7,39 @@ const uid = process.getuid?.()
 /** The path of an SSH control socket below it must fit into 104 bytes, and `ssh` must find no syntax in it. */
 const usableHome = /^[\w./-]{1,26}$/
 /** Not in `TMPDIR`, because that of macOS is too long for a socket's path. */
-let temporaryFolder = `/tmp/skep-ssh-${uid}`
+let temporaryDirectory = `/tmp/skep-ssh-${uid}`
 
 /**
- * Returns the folder for the sockets, scripts and settings that `skep` gives to other programs. It is in `~/.ssh`, where
- * anyone who can write already runs code as this user. `/tmp` is the second choice, because containers often mount it.
+ * Returns the directory for the sockets, scripts and settings that `skep` gives to other programs. It is in `~/.ssh`,
+ * where anyone who can write already runs code as this user. `/tmp` is the second choice, because containers often
+ * mount it.
  */
-export function userFolder(): string {
+export function userDirectory(): string {
   if (uid === undefined) return tmpdir()
   // systemd may have cleaned `/tmp` since the last call.
-  return folderInHome() ?? (temporaryFolder = privateFolder(temporaryFolder))
+  return directoryInHome() ?? (temporaryDirectory = privateDirectory(temporaryDirectory))
 }
 
 /** Returns undefined if the home is another user's, as it can be under `sudo`, or cannot be used. */
-function folderInHome(): string | undefined {
+function directoryInHome(): string | undefined {
   try {
     const home = homedir()
     if (!usableHome.test(home) || statSync(home).uid !== uid) return undefined
-    const folder = join(home, '.ssh/skep')
-    mkdirSync(folder, { recursive: true, mode: 0o700 })
-    accessSync(folder, constants.W_OK)
-    return isPrivate(folder) ? folder : undefined
+    const directory = join(home, '.ssh/skep')
+    mkdirSync(directory, { recursive: true, mode: 0o700 })
+    accessSync(directory, constants.W_OK)
+    return isPrivate(directory) ? directory : undefined
   } catch {
     // CI often has no home, or mounts `~/.ssh` read-only.
     return undefined
   }
 }
 
-/** Returns `path` as a folder that only this user can enter. If somebody else has prepared it, returns a new folder. */
-export function privateFolder(path: string): string {
+/**
+ * Returns `path` as a directory that only this user can enter. If somebody else has prepared it, returns a new
+ * directory.
+ */
+export function privateDirectory(path: string): string {
   if (lstatSync(path, { throwIfNoEntry: false }) === undefined)
     mkdirSync(path, { recursive: true, mode: 0o700 })
   return isPrivate(path) ? path : mkdtempSync(`${path}-`)

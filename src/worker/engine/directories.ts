@@ -4,33 +4,39 @@ import type { Files } from '../../env/io.js'
 import { stripAlgorithm } from '../../model/images/local-images.js'
 import type { EngineInfo } from '../../client/responses.js'
 
-/** The folders in which an engine keeps its data. They may be on different file systems. */
-export interface EngineFolders {
+/** The directories in which an engine keeps its data. They may be on different file systems. */
+export interface EngineDirectories {
   /** Holds containers, logs and volumes. */
   readonly root: string
   readonly images: string
 }
 
-/** Finds the engine's folders. The API does not name the folder of a containerd that dockerd has not started itself. */
-export function engineFolders(
+/**
+ * Finds the engine's directories. The API does not name the directory of a containerd that dockerd has not started
+ * itself.
+ */
+export function engineDirectories(
   files: Pick<Files, 'read' | 'size'>,
   { DockerRootDir: root = '', DriverStatus }: Pick<EngineInfo, 'DockerRootDir' | 'DriverStatus'>,
-): EngineFolders {
+): EngineDirectories {
   const usesContainerd = DriverStatus?.some(([, value]) => value?.startsWith('io.containerd.snapshotter'))
   if (usesContainerd !== true || files.size(`${root}/containerd/daemon`) !== undefined)
     return { root, images: root }
-  const images = hostContainerdFolder(files)
+  const images = hostContainerdDirectory(files)
   return { root, images: files.size(images) === undefined ? root : images }
 }
 
 /**
- * Removes the empty folder `swarm` that dockerd creates at each start. A backup job from Docker's swarm then fails,
+ * Removes the empty directory `swarm` that dockerd creates at each start. A backup job from Docker's swarm then fails,
  * instead of saving nothing. Never rejects.
  */
-export async function removeSwarmFolder({ log }: Pick<Env, 'log'>, { root }: EngineFolders): Promise<void> {
+export async function removeSwarmDirectory(
+  { log }: Pick<Env, 'log'>,
+  { root }: EngineDirectories,
+): Promise<void> {
   if (root === '') return
   await rmdir(`${root}/swarm`).catch((err: NodeJS.ErrnoException) => {
-    if (err.code !== 'ENOENT') log.debug({ err }, "could not remove the folder of Docker's swarm")
+    if (err.code !== 'ENOENT') log.debug({ err }, "could not remove the directory of Docker's swarm")
   })
 }
 
@@ -48,13 +54,13 @@ export function manifestPaths(
   const blob = `io.containerd.content.v1.content/blobs/sha256/${stripAlgorithm(digest)}`
   return [
     `${root}/containerd/daemon/${blob}`,
-    `${hostContainerdFolder(files)}/${blob}`,
+    `${hostContainerdDirectory(files)}/${blob}`,
     `${root}/content/data/blobs/sha256/${stripAlgorithm(digest)}`,
     `${root}/${Driver}-images/${stripAlgorithm(imageId)}/=${Buffer.from(`manifest-${digest}`).toString('base64')}`,
   ]
 }
 
-function hostContainerdFolder(files: Pick<Files, 'read'>): string {
+function hostContainerdDirectory(files: Pick<Files, 'read'>): string {
   const settings = files.read('/etc/containerd/config.toml') ?? ''
   return /^root\s*=\s*["'](.+?)["']/m.exec(settings)?.[1] ?? '/var/lib/containerd'
 }

@@ -4,33 +4,34 @@ import { SwarmDirectory } from '../../node/membership/state-file.js'
 import type { MigrationSettings } from '../protocol.js'
 
 /**
- * The folders in which dockerd and skepd keep their swarm state. A host migrates with two renames: Docker's folder is
- * moved aside, and then Skep's is moved into place. So after a reboot at any point, at most one daemon is in a swarm.
+ * The directories in which dockerd and skepd keep their swarm state. A host migrates with two renames: Docker's
+ * directory is moved aside, and then Skep's is moved into place. So after a reboot at any point, at most one daemon is
+ * in a swarm.
  */
-export class SwarmFolders {
-  /** The folder from which dockerd loads its swarm state. */
+export class SwarmDirectories {
+  /** The directory from which dockerd loads its swarm state. */
   readonly docker: string
   /** Where dockerd's swarm state is moved when the host migrates to Skep. An undo moves it back. */
   readonly saved: string
-  /** The folder from which skepd loads its swarm state. */
+  /** The directory from which skepd loads its swarm state. */
   readonly skep: SwarmDirectory
   /** Where skepd's swarm state is prepared, before `activate` moves it into place. */
   readonly staged: SwarmDirectory
   readonly #files: Files
 
-  constructor(files: Files, settings: Pick<MigrationSettings, 'dataRoot' | 'folder'>, dockerRoot: string) {
+  constructor(files: Files, settings: Pick<MigrationSettings, 'dataRoot' | 'directory'>, dockerRoot: string) {
     this.#files = files
     this.docker = join(dockerRoot, 'swarm')
     this.saved = join(dockerRoot, 'swarm.before-skep')
     this.skep = new SwarmDirectory(files, settings.dataRoot)
-    this.staged = new SwarmDirectory(files, settings.folder)
+    this.staged = new SwarmDirectory(files, settings.directory)
   }
 
   get isSaved(): boolean {
     return this.#files.list(this.saved).length > 0
   }
 
-  /** The current location of dockerd's swarm state: its usual folder, or `saved` if it has been moved aside. */
+  /** The current location of dockerd's swarm state: its usual directory, or `saved` if it has been moved aside. */
   get ofDockerSwarm(): string {
     return this.isSaved ? this.saved : this.docker
   }
@@ -53,6 +54,6 @@ export class SwarmFolders {
   async #replace(from: string, to: string): Promise<void> {
     await this.#files.remove(to)
     await this.#files.rename(from, to)
-    for (const path of [from, to]) await this.#files.syncFolder(dirname(path))
+    for (const path of [from, to]) await this.#files.syncDirectory(dirname(path))
   }
 }

@@ -1,8 +1,8 @@
-const databaseFolder =
+const databaseDirectory =
   /^\/((var\/lib|bitnami)\/(postgresql|pgsql|mysql|mariadb|mongodb|clickhouse)|data\/db)(\/|$)/
 
 /**
  * Whether the common images of a database keep their files at this path. They run their init scripts only if they find
  * no database there, and open their port only afterwards.
  */
-export const isDatabaseFolder = (target: string): boolean => databaseFolder.test(target)
+export const isDatabaseDirectory = (target: string): boolean => databaseDirectory.test(target)

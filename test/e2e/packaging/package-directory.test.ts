@@ -9,11 +9,20 @@ import { Skepd } from '../../lib/cluster/skepd.js'
 
 const run = (path: string, ...args: string[]) => execFileSync(path, args, { encoding: 'utf8' })
 
-test('the files of the packages work in any folder, without the project', async (t) => {
-  const out = mkdtempSync(join(tmpdir(), 'skep-folder-'))
+test('the files of the packages work in any directory, without the project', async (t) => {
+  const out = mkdtempSync(join(tmpdir(), 'skep-directory-'))
   t.after(() => rmSync(out, { recursive: true }))
-  run(process.execPath, 'packaging/build.mjs', '--running-node', '--version', '1.2.3', '--out', out, 'folder')
-  const usr = join(out, 'folder/usr')
+  run(
+    process.execPath,
+    'packaging/build.mjs',
+    '--running-node',
+    '--version',
+    '1.2.3',
+    '--out',
+    out,
+    'directory',
+  )
+  const usr = join(out, 'directory/usr')
 
   // A symlink must start the package's Node.js and keep its own name, because the name `dockerd` changes the defaults.
   symlinkSync(join(usr, 'bin/skepd'), join(out, 'dockerd'))

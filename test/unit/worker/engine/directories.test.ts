@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { engineFolders } from '../../../../src/worker/engine/folders.js'
+import { engineDirectories } from '../../../../src/worker/engine/directories.js'
 
-test('the images are in the folder of containerd only if dockerd uses the store of a separate one', () => {
+test('the images are in the directory of containerd only if dockerd uses the store of a separate one', () => {
   const imagesWith = (driver: string, texts: Record<string, string>) =>
-    engineFolders(
+    engineDirectories(
       { read: (path) => texts[path], size: (path) => texts[path]?.length },
       { DockerRootDir: '/docker', DriverStatus: [['driver-type', driver]] },
     ).images

@@ -11,8 +11,8 @@ import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volume
 import { calleeServing } from '../../../lib/fakes/calls.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
-/** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain folders. */
-export class FolderNode {
+/** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain directories. */
+export class DirectoryNode {
   containers: readonly object[] = []
   hostPaths: readonly string[] = []
   securityOptions: readonly string[] = []
