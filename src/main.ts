@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { loadConfig } from './daemon/config.js'
 import { cleanHost, runDaemon, validateEngine } from './daemon/daemon.js'
 import { isHostError } from './daemon/fatal-errors.js'
-import { detectProgram } from './daemon/program.js'
+import { detectDaemonName } from './daemon/daemon-name.js'
 import * as features from './features/index.js'
 import { findDockerd } from './worker/engine/spawn/find-dockerd.js'
 import { packageVersion } from './env/package-version.js'
@@ -12,13 +12,13 @@ import { stackTrace } from './env/stack-trace.js'
 import { SwarmError } from './model/errors.js'
 import { OptionError, parseCommandLine, usage } from './daemon/options.js'
 
-const program = detectProgram(process.argv[1])
+const daemonName = detectDaemonName(process.argv[1])
 /** The path of the real dockerd. The search skips links named `dockerd` that point to this file. */
 const dockerd = findDockerd(process.env['PATH'], [process.argv[1] ?? '', fileURLToPath(import.meta.url)])
 
 /** Returns the `--version` output. When run as dockerd, it starts with the engine's own version. */
 function versionLine(): string {
-  if (program === 'skepd') return `skepd version ${packageVersion()}`
+  if (daemonName === 'skepd') return `skepd version ${packageVersion()}`
   const line = dockerd === undefined ? '' : spawnSync(dockerd, ['--version'], { encoding: 'utf8' }).stdout
   return `${line.trim() === '' ? 'Docker' : line.trim()} (Skep ${packageVersion()})`
 }
@@ -29,11 +29,11 @@ async function main(): Promise<number> {
     console.log(line.action === 'help' ? usage() : versionLine())
     return 0
   }
-  const machine = { program, isRoot: process.getuid?.() === 0, environment: process.env }
+  const machine = { daemonName, isRoot: process.getuid?.() === 0, environment: process.env }
   const load = () => loadConfig(line.options, machine)
   const config = load()
   const invocation = {
-    program,
+    daemonName,
     version: packageVersion(),
     features: Object.values(features),
     dockerd,
@@ -52,6 +52,6 @@ try {
   process.exitCode = await main()
 } catch (error) {
   const isExpected = error instanceof OptionError || error instanceof SwarmError || isHostError(error)
-  console.error(isExpected ? `${program}: ${error.message}` : stackTrace(error))
+  console.error(isExpected ? `${daemonName}: ${error.message}` : stackTrace(error))
   process.exit(1)
 }

@@ -28,7 +28,7 @@ import { SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/cluster-port/addresses.js'
 import { Node } from '../node/node.js'
 import { SwarmDirectory } from '../node/membership/state-file.js'
-import { translatorProgram } from '../deploy/program.js'
+import { translatorScript } from '../deploy/translator-script.js'
 import type { DaemonFeature } from './feature.js'
 import type { Metrics } from './metrics/index.js'
 import type { Callers } from '../routes/access/access-check.js'
@@ -53,7 +53,7 @@ import { Listeners } from './listeners.js'
 import { createLog } from './log.js'
 import { serveMetrics } from './metrics-server.js'
 import { OptionError } from './options.js'
-import type { Program } from './program.js'
+import type { DaemonName } from './daemon-name.js'
 import type { SpawnConfig } from './spawn-settings.js'
 import { StateDump } from './state-dump.js'
 import { notifySystemd, stopScope } from './systemd.js'
@@ -86,7 +86,7 @@ class Cleanup {
 
 /** Details of how this program was started, other than its configuration. */
 export interface Invocation {
-  readonly program: Program
+  readonly daemonName: DaemonName
   readonly version: string
   readonly features: readonly DaemonFeature[]
   /** The dockerd found in `PATH`, if any. It is used when `--engine spawn` gives no path. */
@@ -306,7 +306,7 @@ async function start(
   env: Env,
   config: DaemonConfig,
   prepared: Prepared,
-  { program, version, features }: Invocation,
+  { daemonName, version, features }: Invocation,
   cleanup: Cleanup,
   { dump, metrics }: { readonly dump: StateDump; readonly metrics: Metrics | undefined },
 ): Promise<void> {
@@ -331,7 +331,7 @@ async function start(
       labels: config.labels,
     },
     examine: () => doctor.examine(),
-    translatorProgram,
+    translatorScript,
     userPortProblem: () => userPort.problem,
   }
   const app = createApp(env, backend, {
@@ -383,7 +383,7 @@ async function start(
   }
   if (engine instanceof DockerEngine && isSystemService() && prepared.spawned === undefined)
     cleanup.add('the offer to migrate', offerMigration(env, config, { engine, network, node }))
-  if (program === 'skepd') {
+  if (daemonName === 'skepd') {
     const started = {
       version,
       engine: engine.description,

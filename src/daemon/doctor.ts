@@ -1,6 +1,6 @@
 import { arch, release, type } from 'node:os'
-import { missingPrograms } from '../worker/dataplane/apply/probe.js'
-import { HostPrograms } from '../worker/dataplane/apply/programs.js'
+import { missingCommands } from '../worker/dataplane/apply/probe.js'
+import { HostCommandRunner } from '../worker/dataplane/apply/command-runner.js'
 import { gatewayNetworkName } from '../worker/dataplane/gateway.js'
 import type { NodeNetwork } from '../worker/dataplane/node-network.js'
 import { replyTimeoutMs, type Facts } from '../worker/doctor/facts.js'
@@ -36,13 +36,13 @@ export interface DoctorTarget {
 
 /** Creates the `skep doctor` checks for this daemon's engine, network and node. */
 export function createDoctor(env: Env, { config, engine, network, examiner, node }: DoctorTarget): Doctor {
-  const programs = new HostPrograms()
+  const runner = new HostCommandRunner()
   const dataPath = network?.dataPath
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''
   const gauges: Gauges = {
     engine: () => engineState(env, engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
-    network: async () => network && networkState(programs, network, node),
+    network: async () => network && networkState(runner, network, node),
     dataPathConditions: () => Promise.resolve(dataPath?.conditions ?? []),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
@@ -51,12 +51,12 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
         host: '0.0.0.0',
         port: defaultClusterPort,
       }
-      return { port: address.port, isNeeded: isManager, ...(await findPortOwner(programs, 'tcp', address)) }
+      return { port: address.port, isNeeded: isManager, ...(await findPortOwner(runner, 'tcp', address)) }
     },
     async dataPort() {
       if (network === undefined) return undefined
       const port = network.port ?? defaultDataPort
-      const owner = await findPortOwner(programs, 'udp', { host: '0.0.0.0', port })
+      const owner = await findPortOwner(runner, 'udp', { host: '0.0.0.0', port })
       return { port, isNeeded: node.membership !== undefined, ...owner }
     },
     packets: async () => examiner?.examine(),
@@ -95,11 +95,11 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
           `Node.js ${process.versions.node}`,
         ].join(', '),
       ),
-    missedRules: () => findMissedRules(programs, dataPath?.publishedPorts ?? []),
+    missedRules: () => findMissedRules(runner, dataPath?.publishedPorts ?? []),
     clashes() {
       const gateway = dataPath?.gateway
       const overlays = dataPath?.networks() ?? []
-      return findClashes(programs, [
+      return findClashes(runner, [
         ...overlays,
         ...(gateway ? [{ ...gateway, name: gatewayNetworkName }] : []),
       ])
@@ -108,18 +108,18 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
   return new Doctor(env, gauges, () => dataPath?.networks().map(({ id }) => id) ?? [])
 }
 
-async function findPortOwner(programs: HostPrograms, protocol: 'tcp' | 'udp', address: HostPort) {
-  const owner = await findListener(programs, protocol, address)
+async function findPortOwner(runner: HostCommandRunner, protocol: 'tcp' | 'udp', address: HostPort) {
+  const owner = await findListener(runner, protocol, address)
   return owner && { owner }
 }
 
 async function networkState(
-  programs: HostPrograms,
+  runner: HostCommandRunner,
   network: NodeNetwork,
   node: Node,
 ): Promise<Facts['network']> {
   const { problem, cause } = { ...node.dataPath, ...network.description }
-  const missing = await missingPrograms(programs)
+  const missing = await missingCommands(runner)
   return {
     missingPackages: [...new Set(missing.values())],
     ...(problem !== undefined && { problem }),

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { getRuntimeDirectory, type SpawnSettings } from '../worker/engine/index.js'
-import type { Defaults, Machine } from './program.js'
+import type { Defaults, Machine } from './daemon-name.js'
 import { OptionError, type RawOptions } from './options.js'
 
 /** Settings for the engine that `--engine spawn` starts. */

@@ -7,7 +7,7 @@ import { basename, dirname } from 'node:path'
 import type { Env } from './env.js'
 import { newId } from './id.js'
 
-export interface DetachedProgram {
+export interface DetachedProcess {
   /** The program's name, used in its systemd scope and in errors. */
   readonly name: string
   readonly description: string
@@ -20,20 +20,20 @@ export interface DetachedProgram {
  * Starts a program that outlives this process, and waits for its first output on stdout. It must write nothing later.
  * @throws {Error} with the program's stderr if it exits before that.
  */
-export async function startDetached(env: Env, program: DetachedProgram): Promise<void> {
+export async function startDetached(env: Env, options: DetachedProcess): Promise<void> {
   const [command = '', ...args] = [
-    ...ownScope(env, program),
+    ...ownScope(env, options),
     process.execPath,
     '--max-semi-space-size=1',
-    ...program.args,
+    ...options.args,
   ]
-  const child = spawn(command, args, { cwd: program.cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
+  const child = spawn(command, args, { cwd: options.cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   child.stderr.on('data', (chunk: Buffer) => (output += chunk.toString()))
   await new Promise((resolve, reject) => {
     child.stdout.once('data', resolve)
     child.once('error', reject)
-    child.once('close', () => reject(new Error(`the ${program.name} exited: ${output.trim()}`)))
+    child.once('close', () => reject(new Error(`the ${options.name} exited: ${output.trim()}`)))
   })
   child.stdout.destroy()
   child.stderr.destroy()
@@ -47,7 +47,7 @@ export const isSystemService = (): boolean =>
 /** Returns a command prefix that runs a program outside skepd's systemd service, so it survives `systemctl kill`. */
 export function ownScope(
   env: Env,
-  { name, description }: Pick<DetachedProgram, 'name' | 'description'>,
+  { name, description }: Pick<DetachedProcess, 'name' | 'description'>,
 ): readonly string[] {
   if (!isSystemService()) return []
   const unit = [`--unit=skep-${name}-${newId(env)}`, `--description=${description}`]

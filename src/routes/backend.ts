@@ -32,7 +32,7 @@ export interface Backend {
   readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
   /** The path of the program that translates Compose models. */
-  readonly translatorProgram: string
+  readonly translatorScript: string
   /** Returns why this manager's port for users is closed, although the swarm asks for it. */
   readonly userPortProblem?: () => string | undefined
   /** Runs the `skep doctor` checks on this node. Never rejects. */

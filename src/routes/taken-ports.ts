@@ -57,11 +57,11 @@ export async function checkPortsAreFree(
     const [first] = all
     if (first === undefined || (isHostMode && new Set(all.map(({ node }) => node)).size < nodes.length))
       continue
-    const { program, address, isContainer } = first.port
+    const { processName, address, isContainer } = first.port
     // Only administrators may learn what runs on a host.
     const owner = isContainer
       ? 'a container'
-      : (access.restriction === undefined && printable(program)) || 'a program'
+      : (access.restriction === undefined && printable(processName)) || 'a program'
     const text = `port ${portText(port)} is already in use by ${owner} on ${getHostname(first.node)}, at ${address}; stop it, or publish another port or address`
     throw new SwarmError('InvalidArgument', `service ${name}: ${text}`, {
       details: { kind: 'service', name, field: 'EndpointSpec.Ports', text },

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execSync } from 'node:child_process'
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
+import { HostCommandRunner } from '../../src/worker/dataplane/apply/command-runner.js'
 import { getNamespaceName, type DataPath } from '../../src/worker/dataplane/interface.js'
 import { gatewayNetworkId } from '../../src/worker/dataplane/local-endpoint.js'
 import { openDataPath } from '../../src/worker/dataplane/node-network.js'
@@ -235,7 +235,7 @@ test('a port is published at an interface when its cable is plugged in', { skip 
 })
 
 test('the host probe rule is restored exactly once', { skip }, async () => {
-  const responder = new ProbeResponder(timers.env, new HostPrograms())
+  const responder = new ProbeResponder(timers.env, new HostCommandRunner())
   await responder.respondAs({ nodeId: 'node1', port: 4789 })
   sh('nft delete table inet skep_probe')
   await eventually('the table', () => sh('nft list tables').includes('skep_probe'))

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
+import { HostCommandRunner } from '../../src/worker/dataplane/apply/command-runner.js'
 import { Prober } from '../../src/worker/doctor/packets/prober.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/runner/own-network.js'
@@ -16,7 +16,7 @@ async function probeDropping(match: string) {
   execFileSync('ip', ['link', 'set', 'lo', 'up', 'mtu', '1500'])
   const chain = `type filter hook input priority 0; icmp type echo-request ${match} drop;`
   execFileSync('nft', [`flush ruleset; table ip path { chain input { ${chain} }; }`])
-  const [result] = await new Prober(systemEnv(silentLog), new HostPrograms(), 'test').run([
+  const [result] = await new Prober(systemEnv(silentLog), new HostCommandRunner(), 'test').run([
     { goal: 'node', target: 'node-2', packets: [{ protocol: 'icmp', address: '127.0.0.1', bytes: 'full' }] },
   ])
   return [result?.outcome, result?.largestBytes]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HostPrograms } from '../../src/worker/dataplane/apply/programs.js'
+import { HostCommandRunner } from '../../src/worker/dataplane/apply/command-runner.js'
 import { Ruleset } from '../../src/worker/dataplane/apply/ruleset.js'
 import { broadcastRules } from '../../src/worker/dataplane/plan/broadcast.js'
 import { nftSet } from '../../src/worker/dataplane/plan/nft.js'
@@ -13,7 +13,7 @@ import { enterOwnNetwork } from '../lib/runner/own-network.js'
 const skip = needs('nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
-const programs = new HostPrograms()
+const programs = new HostCommandRunner()
 const log = { ...silentLog, warn: (fields: object) => assert.fail(JSON.stringify(written(fields))) }
 
 /** Loads each body directly, because skepd's fallback to a full reload would hide a change that `nft` refuses. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { open } from 'node:fs/promises'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { removeLeftovers } from '../../src/migrate/host/leftovers.js'
-import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
+import { HostCommandRunner, type CommandRunner } from '../../src/worker/dataplane/apply/command-runner.js'
 import { Machine } from '../lib/hosts/machine.js'
 import { needs } from '../lib/needs.js'
 import { ScriptedKernel } from '../unit/worker/dataplane/scripted-kernel.js'
@@ -13,8 +13,8 @@ const namespace = '/run/docker/netns/1-cti7ydymgz'
 
 suite("removing the leftovers of Docker's swarm", { skip: needs('nftables') }, () => {
   let machine: Machine
-  const host = new HostPrograms()
-  const programs: Programs = { run: (program, args) => host.run(...machine.wrap(program, ...args)) }
+  const host = new HostCommandRunner()
+  const programs: CommandRunner = { run: (program, args) => host.run(...machine.wrap(program, ...args)) }
   const addDevice = (name = device, id = 4097) =>
     machine.run(`ip link add ${name} type vxlan id ${id} dstport 4789`)
 

@@ -12,7 +12,7 @@ import { isSameTag } from '../../model/images/image-reference.js'
 import { builtImageLabel } from '../../model/images/local-images.js'
 import type { ManagerImages, ShowStep } from '../../deploy/manager-images.js'
 import type { ImageBuilder } from '../../deploy/context.js'
-import { buildProgram } from './build-program.js'
+import { findBuildCommand } from './build-command.js'
 
 /** Builds images with the user's docker CLI. */
 export class Builder implements ImageBuilder {
@@ -119,7 +119,7 @@ export class Builder implements ImageBuilder {
   async #run(build: ImageBuild, signal: AbortSignal, onLine?: (line: string) => void): Promise<void> {
     const { tags, call } = build
     const own = [...tags.map((tag) => `--tag=${tag}`), `--label=${builtImageLabel}=true`]
-    const { path, variables } = buildProgram(this.#environment)
+    const { path, variables } = findBuildCommand(this.#environment)
     const docker = spawn(path, ['build', ...own, ...call.args], {
       cwd: call.directory,
       env: { ...variables, ...call.variables },

@@ -1,5 +1,5 @@
 import type { DaemonClient } from '../../client/daemon-client.js'
-import { followedImage, isFollowed, type ImageProgram } from '../../model/images/programs.js'
+import { followedImage, isFollowed, type SystemImage } from '../../model/images/system-images.js'
 import { askRegistry } from '../../deploy/registry.js'
 import { pullHeaders } from '../deploy/registry-headers.js'
 import { getPrinter, type HostPlan, type PlanOptions, type SshStep } from './plan.js'
@@ -19,7 +19,7 @@ export interface ImagePlan extends HostPlan<ImageStep> {
  */
 export type PlanImage = (
   api: DaemonClient,
-  nextImage: (program: ImageProgram, current: string) => Promise<string>,
+  nextImage: (systemImage: SystemImage, current: string) => Promise<string>,
   options: PlanOptions,
 ) => Promise<Omit<ImageStep, 'destination'> | undefined>
 
@@ -35,10 +35,10 @@ export async function planImages(api: DaemonClient, options: UpgradeOptions): Pr
   const notes: string[] = []
   const unchecked: string[] = []
 
-  async function nextImage(program: ImageProgram, current: string): Promise<string> {
-    const keeps = `${program.name} keeps the image ${current}`
-    const wanted = followedImage(program, current)
-    if (!isFollowed(program, current)) {
+  async function nextImage(systemImage: SystemImage, current: string): Promise<string> {
+    const keeps = `${systemImage.name} keeps the image ${current}`
+    const wanted = followedImage(systemImage, current)
+    if (!isFollowed(systemImage, current)) {
       notes.push(`${keeps}, which you chose. Skep would follow ${wanted}.`)
       return current
     }

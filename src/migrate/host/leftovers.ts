@@ -1,7 +1,7 @@
 import { BlockList } from 'node:net'
 import { forgetConnections } from '../../worker/dataplane/apply/connections.js'
 import { enter, KernelError, type ConnectionTable } from '../../worker/dataplane/apply/kernel.js'
-import { ProgramError, type Programs } from '../../worker/dataplane/apply/programs.js'
+import { CommandError, type CommandRunner } from '../../worker/dataplane/apply/command-runner.js'
 
 /**
  * Removes what Docker's swarm mode left in the kernel: the firewall rules of the routing mesh and of encrypted
@@ -9,44 +9,44 @@ import { ProgramError, type Programs } from '../../worker/dataplane/apply/progra
  * dockerd is stopped. Calling it again is safe.
  *
  * Behaviour: moby libnetwork, service_linux.go, and encryption.go and ov_network.go in drivers/overlay.
- * @throws {ProgramError | KernelError} when a listing or a removal fails. A missing program or kernel feature is not an error.
+ * @throws {CommandError | KernelError} when a listing or a removal fails. A missing program or kernel feature is not an error.
  */
-export async function removeLeftovers(programs: Programs, table: ConnectionTable): Promise<void> {
+export async function removeLeftovers(runner: CommandRunner, table: ConnectionTable): Promise<void> {
   const [rules, rules6, states, policies, mounts, addresses] = await Promise.all([
-    list(programs, 'iptables-save'),
-    list(programs, 'ip6tables-save'),
+    list(runner, 'iptables-save'),
+    list(runner, 'ip6tables-save'),
     // The output includes IPsec keys, so list only Docker's SAs. This process must not see other tunnels' keys.
-    list(programs, 'ip', '-o', 'xfrm', 'state', 'list', 'reqid', String(dockerMark)),
-    list(programs, 'ip', '-o', 'xfrm', 'policy', 'list'),
-    list(programs, 'cat', '/proc/mounts'),
-    list(programs, 'ip', '-o', '-4', 'address', 'show'),
+    list(runner, 'ip', '-o', 'xfrm', 'state', 'list', 'reqid', String(dockerMark)),
+    list(runner, 'ip', '-o', 'xfrm', 'policy', 'list'),
+    list(runner, 'cat', '/proc/mounts'),
+    list(runner, 'ip', '-o', '-4', 'address', 'show'),
   ])
   const namespaces = [...new Set(captures(mounts, swarmNamespace))]
-  await Promise.all([undefined, ...namespaces].map((namespace) => removeVxlanDevices(programs, namespace)))
+  await Promise.all([undefined, ...namespaces].map((namespace) => removeVxlanDevices(runner, namespace)))
   const commands = [
     ...ruleRemovals('iptables', rules),
     ...ruleRemovals('ip6tables', rules6),
     ...ipsecRemovals(states, policies),
     ...namespaceRemovals(namespaces),
   ]
-  for (const command of commands) await programs.run(...command)
+  for (const command of commands) await runner.run(...command)
   // List conntrack entries only now: Docker's NAT rules kept creating new ones until they were removed above.
   await forgetFormerTasks(table, addresses)
 }
 
 /** Returns the lines that a program prints, or none if the host lacks the program or its kernel feature. */
-async function list(programs: Programs, program: string, ...args: string[]): Promise<Lines> {
+async function list(runner: CommandRunner, command: string, ...args: string[]): Promise<Lines> {
   try {
-    return (await programs.run(program, args)).split('\n')
+    return (await runner.run(command, args)).split('\n')
   } catch (error) {
-    if (error instanceof ProgramError && (error.isMissing || error.stderr.includes('not supported')))
+    if (error instanceof CommandError && (error.isMissing || error.stderr.includes('not supported')))
       return []
     throw error
   }
 }
 
 type Lines = readonly string[]
-type Command = Parameters<Programs['run']>
+type Command = Parameters<CommandRunner['run']>
 
 /** Docker marks the packets of encrypted networks with this number, and uses it as the `reqid` of its IPsec states. */
 const dockerMark = 0xd0c4e3
@@ -68,7 +68,7 @@ const dockerRule = new RegExp(
   ].join('|')})$`,
 )
 
-function ruleRemovals(program: string, saved: Lines): readonly Command[] {
+function ruleRemovals(command: string, saved: Lines): readonly Command[] {
   const tables = saved.join('\n').match(/^\*.*?^COMMIT$/gms) ?? []
   const script = tables.flatMap((table) => {
     const [name = '', ...lines] = table.split('\n')
@@ -78,7 +78,7 @@ function ruleRemovals(program: string, saved: Lines): readonly Command[] {
     if (table.includes(`\n:${ingressChain} `) && !isUsed) changes.push(`-X ${ingressChain}`)
     return changes.length === 0 ? [] : [name, ...changes, 'COMMIT']
   })
-  return batch(`${program}-restore`, ['--noflush', '-w', '10'], script)
+  return batch(`${command}-restore`, ['--noflush', '-w', '10'], script)
 }
 
 const dockerState = new RegExp(`^(src \\S+ dst \\S+)\\\\\\s+(proto esp spi \\w+) reqid ${dockerMark} `)
@@ -108,11 +108,11 @@ const anyDevice = /^\d+: ([\w-]+)/
  * to the host before it deletes it, and may be killed in between.
  * @param namespace the path of one of Docker's namespaces, or undefined for the host's.
  */
-async function removeVxlanDevices(programs: Programs, namespace: string | undefined): Promise<void> {
-  const [program, args] = enter(namespace, 'ip', ['-o', 'link'])
-  const links = await list(programs, program, ...args, 'show', 'type', 'vxlan')
+async function removeVxlanDevices(runner: CommandRunner, namespace: string | undefined): Promise<void> {
+  const [command, args] = enter(namespace, 'ip', ['-o', 'link'])
+  const links = await list(runner, command, ...args, 'show', 'type', 'vxlan')
   for (const name of captures(links, namespace === undefined ? dockerDevice : anyDevice))
-    await programs.run(program, [...args, 'delete', name])
+    await runner.run(command, [...args, 'delete', name])
 }
 
 function namespaceRemovals(paths: Lines): readonly Command[] {
@@ -143,5 +143,5 @@ async function forgetFormerTasks(table: ConnectionTable, addresses: Lines): Prom
 const captures = (lines: Lines, pattern: RegExp): Lines =>
   lines.flatMap((line) => pattern.exec(line)?.slice(1).join(' ') ?? [])
 
-const batch = (program: string, args: Lines, script: Lines): readonly Command[] =>
-  script.length === 0 ? [] : [[program, args, `${script.join('\n')}\n`]]
+const batch = (command: string, args: Lines, script: Lines): readonly Command[] =>
+  script.length === 0 ? [] : [[command, args, `${script.join('\n')}\n`]]

@@ -7,7 +7,7 @@ import { filtersQuery } from '../../model/filters.js'
 import { Shape } from '../../model/validation/shape.js'
 import { FindingSchema } from '../../routes/schema/doctor.js'
 import { isIpv6 } from '../../worker/dataplane/addresses.js'
-import { HostPrograms } from '../../worker/dataplane/apply/programs.js'
+import { HostCommandRunner } from '../../worker/dataplane/apply/command-runner.js'
 import type { Verdict } from '../../worker/doctor/finding.js'
 import { nodeProbe } from '../../worker/doctor/packets/plan.js'
 import type { PathProbe } from '../../worker/doctor/packets/probe.js'
@@ -43,7 +43,7 @@ export async function faultsBeforeSwitch(
   tunnelPeers: readonly string[],
 ): Promise<readonly string[]> {
   try {
-    const prober = new Prober(env, new HostPrograms(), 'migrate')
+    const prober = new Prober(env, new HostCommandRunner(), 'migrate')
     const outward = prober.outwardProbes((await readNetwork(dockerd, 'docker_gwbridge')).namespace)
     const overlays = await dockerd.get(`/networks?${filtersQuery({ driver: ['overlay'] })}`, listShape)
     const between = await Promise.all(overlays.map(({ Id }) => overlayProbes(dockerd, Id)))

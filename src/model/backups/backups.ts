@@ -11,7 +11,7 @@ import {
   type VolumeName,
 } from '../volumes/local-volumes.js'
 import type { BackupTarget, Service } from '../objects.js'
-import { followedImage, programs } from '../images/programs.js'
+import { followedImage, systemImages } from '../images/system-images.js'
 import type { ServiceSpec } from '../spec/index.js'
 import { formatTime } from '../text/time.js'
 import { errorWithRemedies, option } from '../problems/remedies.js'
@@ -19,7 +19,7 @@ import { errorWithRemedies, option } from '../problems/remedies.js'
 /** The names, settings and secrets of backups. See `src/features/backups/DESIGN.md`. */
 
 export const backupLabel = 'skep.backup'
-export const defaultResticImage = followedImage(programs.restic)
+export const defaultResticImage = followedImage(systemImages.restic)
 /** The repository with the swarm's state and built images. Only managers get its password. */
 export const swarmRepository = 'swarm'
 /** The ID of the backup job that writes to `swarmRepository`. No service can have this name. */

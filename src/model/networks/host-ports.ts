@@ -13,7 +13,7 @@ export interface TakenPort extends Omit<WantedPort, 'at'> {
   /** `0.0.0.0` and `::` stand for all addresses of one family, and `*` for both. */
   readonly address: string
   /** Empty for a socket of the kernel. */
-  readonly program: string
+  readonly processName: string
   /** True if the program runs in a container, or holds the port for one. */
   readonly isContainer: boolean
 }

@@ -51,7 +51,7 @@ export class Translator {
       try {
         await this.#occupy(job, user, signal)
         return await runTranslator(
-          backend.translatorProgram,
+          backend.translatorScript,
           job,
           (question) => this.#answer(access, question, signal),
           signal,

@@ -15,7 +15,7 @@ export const portsCall = defineNodeCall({
       Type.Object({
         ...port,
         address: Type.String({ pattern: '^[0-9a-f.:*]{1,45}$' }),
-        program: Type.String({ maxLength: 64 }),
+        processName: Type.String({ maxLength: 64 }),
         isContainer: Type.Boolean(),
       }),
     ),

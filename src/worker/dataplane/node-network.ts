@@ -108,7 +108,7 @@ export class NodeNetwork {
         protocol,
         port,
         address,
-        program: 'skepd',
+        processName: 'skepd',
         isContainer: true,
       }))
     return listenersInTheWay(wanted, [...(await hostListeners(hostKernel)), ...held], networkInterfaces())

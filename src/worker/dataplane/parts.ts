@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { Namespace, type Applied } from './apply/namespace.js'
 import type { Kernel } from './apply/kernel.js'
-import { firstError } from './apply/programs.js'
+import { firstError } from './apply/command-runner.js'
 import type { StaleConnections } from './apply/stale-connections.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { getNamespaceName, type Drift } from './interface.js'

@@ -68,7 +68,7 @@ export interface NetworkState {
 export interface PortState {
   readonly port: number
   /** The program that is using the port, unless that is skepd itself. */
-  readonly owner?: { readonly program: string; readonly pid: number }
+  readonly owner?: { readonly processName: string; readonly pid: number }
   /** True if this node needs the port now, rather than only after it joins a swarm or is promoted. */
   readonly isNeeded: boolean
 }

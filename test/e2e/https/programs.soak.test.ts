@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { defaultResticImage } from '../../../src/model/backups/backups.js'
-import { followedImage, programs } from '../../../src/model/images/programs.js'
+import { followedImage, systemImages } from '../../../src/model/images/system-images.js'
 import type { BackupList } from '../../../src/routes/schema/backups.js'
 import { importAppImage } from '../../lib/images/app-images.js'
 import { BackupLab } from '../../lib/labs/backup-lab.js'
@@ -10,8 +10,8 @@ import { needs } from '../../lib/needs.js'
 import { Registry } from '../../lib/servers/registry.js'
 
 const mirror = '127.0.0.1:5000'
-const traefik = followedImage(programs.traefik, `${mirror}/traefik`)
-const restic = followedImage(programs.restic, `${mirror}/restic`)
+const traefik = followedImage(systemImages.traefik, `${mirror}/traefik`)
+const restic = followedImage(systemImages.restic, `${mirror}/restic`)
 const update = 'skep host upgrade --images --yes'
 
 describe(

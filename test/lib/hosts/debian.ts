@@ -28,7 +28,7 @@ export interface DebianOptions {
   readonly port?: { readonly at: Switch; readonly number: number }
 }
 
-const enginePrograms = [
+const engineProcesses = [
   ...['dockerd', 'docker-proxy', 'runc'].map((name) => `sbin/${name}`),
   ...['containerd', 'containerd-shim-runc-v2'].map((name) => `bin/${name}`),
 ]
@@ -134,7 +134,7 @@ export class Debian {
     this.#dir = dir
     this.#root = root
     this.#port = port
-    for (const path of currentDocker === true ? enginePrograms : [])
+    for (const path of currentDocker === true ? engineProcesses : [])
       cpSync(join(currentDockerUsr(), path), join(this.#dir, 'upper/usr', path))
     this.#process = this.#spawn()
   }

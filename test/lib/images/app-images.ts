@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, chownSync, cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { programs as shipped } from '../../../src/model/images/programs.js'
+import { systemImages as shipped } from '../../../src/model/images/system-images.js'
 import { cachedFile, toolCaches } from '../runner/cache.js'
 import { request } from '../clients/http-client.js'
 import { ImageRoot, type ImageConfig } from './image.js'

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { followedImage, type ImageProgram } from '../../../src/model/images/programs.js'
+import { followedImage, type SystemImage } from '../../../src/model/images/system-images.js'
 import { cachedFile } from '../runner/cache.js'
 import { online } from '../runner/sandbox.js'
 
@@ -8,7 +8,7 @@ import { online } from '../runner/sandbox.js'
 export const usesShippedImages = process.env['SKEP_TEST_IMAGES'] === 'shipped'
 
 /** Returns the path of an archive with today's image of a program. It has Skep's tag, and also `latest`. */
-export function shippedImage(program: ImageProgram): string {
+export function shippedImage(program: SystemImage): string {
   const image = followedImage(program)
   return cachedFile('shipped.tar', [image, new Date().toDateString()], (scratch) => {
     const archive = join(scratch, 'image.tar')

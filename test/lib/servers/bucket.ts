@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defaultResticImage } from '../../../src/model/backups/backups.js'
-import { programs } from '../../../src/model/images/programs.js'
+import { systemImages } from '../../../src/model/images/system-images.js'
 import { cachedFile } from '../runner/cache.js'
 import type { DaemonProcess } from '../cluster/daemon-process.js'
 import { eventually } from '../eventually.js'
@@ -24,8 +24,8 @@ export const rclonePath = (): string => condaProgram('rclone', '1.73')
 export async function importRestic(socketPath: string): Promise<void> {
   const ssh = findProgram('ssh')
   const archive = usesShippedImages
-    ? shippedImage(programs.restic)
-    : cachedFile('restic.tar', [programs.restic.tag, String(ssh)], (scratch) => {
+    ? shippedImage(systemImages.restic)
+    : cachedFile('restic.tar', [systemImages.restic.tag, String(ssh)], (scratch) => {
         const root = new ImageRoot()
         root.add(resticPath(), '/bin/restic')
         if (ssh !== undefined) root.add(ssh, '/bin/ssh')

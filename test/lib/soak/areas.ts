@@ -56,7 +56,7 @@ export const areas: Readonly<Record<string, Area>> = {
   },
   hosts: { code: ['src/cli/host/'], tests: ['e2e/docs/'] },
   https: {
-    code: ['src/features/https/', 'src/model/images/programs.ts'],
+    code: ['src/features/https/', 'src/model/images/system-images.ts'],
     tests: ['sim/cluster/https', 'sim/cluster/canary', 'e2e/attacks/challenges'],
   },
   images: { code: ['src/features/images/'] },

@@ -4,10 +4,10 @@ import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { loadConfig, type DaemonConfig } from '../../../src/daemon/config.js'
-import type { Machine } from '../../../src/daemon/program.js'
+import type { Machine } from '../../../src/daemon/daemon-name.js'
 import { OptionError, parseCommandLine, usage } from '../../../src/daemon/options.js'
 
-const machine: Machine = { program: 'skepd', isRoot: true, environment: {} }
+const machine: Machine = { daemonName: 'skepd', isRoot: true, environment: {} }
 
 function configOf(...args: string[]): DaemonConfig {
   const line = parseCommandLine(args)

@@ -6,15 +6,15 @@ import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import { loadConfig, type DaemonConfig } from '../../../src/daemon/config.js'
 import { OptionError, parseCommandLine } from '../../../src/daemon/options.js'
-import { detectProgram, type Machine, type Program } from '../../../src/daemon/program.js'
+import { detectDaemonName, type Machine, type DaemonName } from '../../../src/daemon/daemon-name.js'
 import { engineCommand } from '../../../src/worker/engine/index.js'
 import { findDockerd } from '../../../src/worker/engine/spawn/find-dockerd.js'
 import { findProgram, needs } from '../../lib/needs.js'
 
-function configOf(program: Program, ...args: string[]): DaemonConfig {
+function configOf(daemonName: DaemonName, ...args: string[]): DaemonConfig {
   const line = parseCommandLine(args)
   assert.ok('options' in line)
-  const machine: Machine = { program, isRoot: true, environment: {} }
+  const machine: Machine = { daemonName, isRoot: true, environment: {} }
   return loadConfig(line.options, machine)
 }
 
@@ -123,8 +123,8 @@ describe("dockerd's flags", () => {
 
 describe('the name of the program', () => {
   test("started through a link named dockerd, skepd uses dockerd's defaults", () => {
-    assert.equal(detectProgram('/usr/local/bin/dockerd'), 'dockerd')
-    assert.equal(detectProgram('/opt/skep/main.js'), 'skepd')
+    assert.equal(detectDaemonName('/usr/local/bin/dockerd'), 'dockerd')
+    assert.equal(detectDaemonName('/opt/skep/main.js'), 'skepd')
     const config = configOf('dockerd', '--config-file', fileWith({}))
     assert.deepEqual(config.listeners, [{ kind: 'unix', path: '/var/run/docker.sock' }])
     assert.equal(config.pidfile, '/var/run/docker.pid')

@@ -27,7 +27,7 @@ import { documented } from '../../lib/api/documented-responses.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import type { NodeStatus } from '../../../src/node/status.js'
 import { unreachableCallee } from '../../lib/fakes/calls.js'
-import { translatorProgram } from '../../../src/deploy/program.js'
+import { translatorScript } from '../../../src/deploy/translator-script.js'
 
 /** Returns a store without Raft: each proposal is applied in the next turn of the event loop. */
 function soloStore(env: Env): Store {
@@ -281,7 +281,7 @@ export function testApp(
       debug: false,
       labels: [],
     },
-    translatorProgram,
+    translatorScript,
     examine: () => Promise.resolve([finding]),
   }
   const app = createApp(env, backend, { ...options, featureRoutes: routes })

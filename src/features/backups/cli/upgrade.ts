@@ -1,10 +1,10 @@
 import { call } from '../../../routes/call.js'
 import type { PlanImage } from '../../../cli/host/images.js'
-import { programs } from '../../../model/images/programs.js'
+import { systemImages } from '../../../model/images/system-images.js'
 
 export const planResticImage: PlanImage = async (api, nextImage) => {
   const { image: current } = await call(api, 'GET /skep/v1/backups')
-  const image = current && (await nextImage(programs.restic, current))
+  const image = current && (await nextImage(systemImages.restic, current))
   if (image === current) return undefined
   return {
     text: `update backups to ${image}`,

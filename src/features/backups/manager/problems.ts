@@ -3,7 +3,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { whyUnconfirmed } from '../../../manager/data/choose.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { suggestDataWaitRemedies } from '../../../manager/problems/data.js'
-import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
+import { unsafeText, updateCommand } from '../../../manager/problems/system-images.js'
 import { backupLabel } from '../../../model/backups/backups.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import { formatSecond } from '../../../model/volumes/data-check.js'
@@ -20,9 +20,9 @@ import {
   followedImage,
   isFollowed,
   isUnsafe,
-  programs,
+  systemImages,
   versionInTag,
-} from '../../../model/images/programs.js'
+} from '../../../model/images/system-images.js'
 import { argv } from '../../../model/text/shell.js'
 import { isRunning } from '../../../model/tasks/task-predicates.js'
 import type { View } from '../../../store/schema.js'
@@ -45,7 +45,7 @@ import {
   type Warning,
 } from '../../../manager/problems/problem.js'
 
-const { restic } = programs
+const { restic } = systemImages
 
 /** Finds the backups that have failed, are overdue, cannot run at all, or wait for the end of a rebuild. */
 export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[] {

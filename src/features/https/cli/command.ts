@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError } from 'commander'
 import { parseDuration, second } from '../../../model/text/duration.js'
 import { subnets as subnetList } from '../../../model/labels/http.js'
-import { followedImage, programs } from '../../../model/images/programs.js'
+import { followedImage, systemImages } from '../../../model/images/system-images.js'
 import { proxyName } from '../../../model/services/sites.js'
 import type { ServiceResponse } from '../../../routes/schema/types.js'
 import { call } from '../../../routes/call.js'
@@ -13,7 +13,7 @@ import { proxyPorts, proxySpec } from './proxy-service.js'
 import { siteLines, listSites } from '../../../cli/status/site-table.js'
 import { connect } from '../../../cli/target.js'
 
-const defaultImage = followedImage(programs.traefik)
+const defaultImage = followedImage(systemImages.traefik)
 
 export const httpCommand = new Command('http')
   .summary('Serve the services with the label skep.http over HTTPS')

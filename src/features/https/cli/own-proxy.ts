@@ -3,7 +3,7 @@ import type { PlanImage } from '../../../cli/host/images.js'
 import type { DaemonClient } from '../../../client/daemon-client.js'
 import { getImage } from '../../../deploy/choose-image.js'
 import { usesLocalImage } from '../../../model/images/local-images.js'
-import { programs } from '../../../model/images/programs.js'
+import { systemImages } from '../../../model/images/system-images.js'
 import { isProxy, proxyName } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { call } from '../../../routes/call.js'
@@ -34,7 +34,7 @@ export const planProxyImage: PlanImage = async (api, nextImage, { format }) => {
   const proxy = (await call(api, 'GET /services')).find(isOwnProxy)
   if (proxy === undefined) return undefined
   const current = getImage(proxy.Spec)
-  const image = usesLocalImage(proxy.Spec.Labels) ? current : await nextImage(programs.traefik, current)
+  const image = usesLocalImage(proxy.Spec.Labels) ? current : await nextImage(systemImages.traefik, current)
   const spec = { ...proxy.Spec, TaskTemplate: proxyTemplate({ image }, proxy.Spec) }
   if (isDeepStrictEqual(spec, proxy.Spec)) return undefined
   return {

@@ -1,5 +1,5 @@
 import { formatDuration, second } from '../../../model/text/duration.js'
-import { followedImage, programs, versionInTag } from '../../../model/images/programs.js'
+import { followedImage, systemImages, versionInTag } from '../../../model/images/system-images.js'
 import { defaultProxyMemoryBytes, proxyDirectory, proxyName } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { aliasFlag, isAliasFlag, knowsAliasFlag } from '../alias-headers.js'
@@ -45,7 +45,7 @@ const defaultSpec: ServiceSpec = {
   Labels: { 'skep.http.proxy': 'true', 'skep.placement.strategy': 'spread', 'skep.rebalance': 'auto' },
   TaskTemplate: {
     ContainerSpec: {
-      Image: followedImage(programs.traefik),
+      Image: followedImage(systemImages.traefik),
       ReadOnly: true,
       CapabilityDrop: ['ALL'],
       CapabilityAdd: ['CAP_NET_BIND_SERVICE'],
@@ -99,7 +99,7 @@ export function proxyTemplate(
   { TaskTemplate: task = {} }: ServiceSpec,
 ): NonNullable<ServiceSpec['TaskTemplate']> {
   const { Args: present = [], Env = [], ...container } = task.ContainerSpec ?? {}
-  const version = versionInTag(programs.traefik, image ?? container.Image ?? '')
+  const version = versionInTag(systemImages.traefik, image ?? container.Image ?? '')
   const isTooOld = version !== undefined && !knowsAliasFlag(version)
   const kept = present.filter((arg) => !formerArgs.includes(arg) && !(isTooOld && isAliasFlag(arg)))
   // A user's own flags for Prometheus make Traefik count too, and ours would change their metrics.

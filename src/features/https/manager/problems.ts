@@ -7,16 +7,16 @@ import {
   type ProblemFacts,
   type Warning,
 } from '../../../manager/problems/problem.js'
-import { unsafeText, updateCommand } from '../../../manager/problems/programs.js'
+import { unsafeText, updateCommand } from '../../../manager/problems/system-images.js'
 import { grantsOfKind } from '../../../model/access/access.js'
 import { getHostname, type HostCertificate, type Service, type Task } from '../../../model/objects.js'
 import {
   followedImage,
   isFollowed,
   isUnsafe,
-  programs,
+  systemImages,
   versionInTag,
-} from '../../../model/images/programs.js'
+} from '../../../model/images/system-images.js'
 import { argv, inline } from '../../../model/text/shell.js'
 import {
   challengePath,
@@ -265,7 +265,7 @@ export function proxyProblems(view: View): readonly Problem[] {
     }))
 }
 
-const { traefik } = programs
+const { traefik } = systemImages
 
 /** Finds a proxy whose tasks run a Traefik with known vulnerabilities. A node's report counts more than the tag. */
 export function proxyWarnings(view: View, { id, spec: { Name: name, Labels } }: Service): readonly Warning[] {

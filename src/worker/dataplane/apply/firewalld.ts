@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { Coalescer } from '../coalescer.js'
-import { firstError, ProgramError, type Programs } from './programs.js'
+import { firstError, CommandError, type CommandRunner } from './command-runner.js'
 
 /** firewalld creates this directory when it starts. Testing it spares other hosts a program. */
 const runtimeDirectory = '/run/firewalld'
@@ -14,15 +14,15 @@ const zones = ['docker', 'trusted']
  * configuration, and leaves an interface in the zone that the user chose for it.
  */
 export class Firewalld {
-  readonly #programs: Programs
+  readonly #runner: CommandRunner
   readonly #updates = new Coalescer(() => this.#update())
   #desired: readonly string[] = []
   /** The interfaces of the last update. */
   #devices: readonly string[] = []
   #problem: string | undefined
 
-  constructor(programs: Programs) {
-    this.#programs = programs
+  constructor(runner: CommandRunner) {
+    this.#runner = runner
   }
 
   /** The error of the last `update`, if it failed. */
@@ -44,7 +44,7 @@ export class Firewalld {
       if (devices.length + gone.length > 0 && existsSync(runtimeDirectory)) await this.#change(devices, gone)
       this.#problem = undefined
     } catch (error) {
-      if (!(error instanceof ProgramError)) throw error
+      if (!(error instanceof CommandError)) throw error
       const isOff = error.isMissing || notRunning.includes(error.exitCode ?? 0)
       this.#problem = isOff
         ? undefined
@@ -53,7 +53,7 @@ export class Firewalld {
   }
 
   async #change(devices: readonly string[], gone: readonly string[]): Promise<void> {
-    const run = (...args: readonly string[]) => this.#programs.run('firewall-cmd', args)
+    const run = (...args: readonly string[]) => this.#runner.run('firewall-cmd', args)
     const bound =
       (await run('--get-active-zones'))
         .match(/(?<=interfaces:).*/g)

@@ -1,5 +1,5 @@
 import type { Iptables } from './iptables.js'
-import type { Programs } from './programs.js'
+import type { CommandRunner } from './command-runner.js'
 
 const ipv6Forwarding = 'net.ipv6.conf.all.forwarding'
 
@@ -10,14 +10,14 @@ const ipv6Forwarding = 'net.ipv6.conf.all.forwarding'
  * @param sysctls the values before forwarding is enabled.
  */
 export async function prepareForwarding(
-  programs: Programs,
+  runner: CommandRunner,
   iptables: Iptables,
   sysctls: ReadonlyMap<string, string>,
 ): Promise<void> {
   if (sysctls.get('net.ipv4.ip_forward') === '0') await iptables.closeForwarding(4)
   if (sysctls.get(ipv6Forwarding) !== '0') return
   await iptables.closeForwarding(6)
-  await programs.run('sh', ['-c', keepAdvertisements])
+  await runner.run('sh', ['-c', keepAdvertisements])
 }
 
 /** Changes `accept_ra` from 1 (accept unless forwarding) to 2 (accept even when forwarding). */

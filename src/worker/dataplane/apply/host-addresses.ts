@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { formatIpSubnet, parseIpOrSubnet, type IpSubnet } from '../../../model/networks/ip.js'
 import type { Underlay } from '../plan/underlay.js'
-import type { Programs } from './programs.js'
+import type { CommandRunner } from './command-runner.js'
 
 const usualMtu = 1500
 
@@ -25,18 +25,18 @@ interface Route {
  * @param peer the address of another node, if there is one.
  */
 export async function findUnderlay(
-  programs: Programs,
+  runner: CommandRunner,
   address: string,
   peer: string | undefined,
 ): Promise<Underlay> {
-  const interfaces = await ask<Interface>(programs, 'addr', 'show')
+  const interfaces = await ask<Interface>(runner, 'addr', 'show')
   const owner = interfaces.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))
   // Without a peer, the route to the NAT's outer address reveals the source. The lookup fails if there is no route.
   const target = peer ?? address
   const towardsPeer =
     owner !== undefined || target === ''
       ? []
-      : await ask<Route>(programs, 'route', 'get', target).catch(() => [])
+      : await ask<Route>(runner, 'route', 'get', target).catch(() => [])
   const leaving = interfaces.find(({ ifname }) => ifname === towardsPeer[0]?.dev)
   return {
     address: owner === undefined ? (towardsPeer[0]?.prefsrc ?? address) : address,
@@ -55,8 +55,8 @@ interface HostRoute {
 const minRoutePrefix = 8
 
 /** Lists the subnets to which this host has a route, in any table. Omits default routes and Skep's own devices. */
-export async function hostRoutes(programs: Programs): Promise<readonly HostRoute[]> {
-  const routes = await ask<Route>(programs, 'route', 'show', 'table', 'all', 'type', 'unicast')
+export async function hostRoutes(runner: CommandRunner): Promise<readonly HostRoute[]> {
+  const routes = await ask<Route>(runner, 'route', 'show', 'table', 'all', 'type', 'unicast')
   return routes.flatMap(({ dst, dev: device = '', flags }) => {
     const subnet = parseIpOrSubnet(dst)
     if (subnet === undefined || subnet.prefixLength < minRoutePrefix || device.startsWith('sk')) return []
@@ -65,8 +65,8 @@ export async function hostRoutes(programs: Programs): Promise<readonly HostRoute
 }
 
 /** Lists the IPv4 routes, widest first. Omits Docker's bridges, which change often and lead to no other host. */
-export async function routedSubnets(programs: Programs): Promise<readonly string[]> {
-  const subnets = (await hostRoutes(programs))
+export async function routedSubnets(runner: CommandRunner): Promise<readonly string[]> {
+  const subnets = (await hostRoutes(runner))
     .flatMap(({ subnet, device }) => (subnet.family === 4 && !/^br-[\da-f]{12}$/.test(device) ? subnet : []))
     .sort((a, b) => a.prefixLength - b.prefixLength || Number(a.base - b.base))
   return [...new Set(subnets.map(formatIpSubnet))]
@@ -78,8 +78,8 @@ export function isIpv6Enabled(): boolean {
   return existsSync(path) && readFileSync(path, 'utf8').trim() === '0'
 }
 
-async function ask<T>(programs: Programs, ...args: readonly string[]): Promise<readonly T[]> {
-  const output = await programs.run('ip', ['-j', ...args])
+async function ask<T>(runner: CommandRunner, ...args: readonly string[]): Promise<readonly T[]> {
+  const output = await runner.run('ip', ['-j', ...args])
   return output.trim() === '' ? [] : (JSON.parse(output) as readonly T[])
 }
 

@@ -25,7 +25,7 @@ import { addLink, deleteLink, getLink, listEntries, listLinks, encodeRequest } f
 import { decodeLinkEvent, decodeRouteEvent } from '../netlink/route-events.js'
 import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { KernelError, namespacePath, sysctlPath, type Kernel, type Listing } from './kernel.js'
-import { HostPrograms } from './programs.js'
+import { HostCommandRunner } from './command-runner.js'
 import { ticklePacket, type Tickle } from './tickle.js'
 
 const RTNLGRP_LINK = 1
@@ -46,7 +46,7 @@ type WithSocket = <T>(
  * Reaches the kernel through netlink and `/proc/sys`. Netlink requests take one global lock, which the engine often
  * holds for many milliseconds. So they run in libuv's thread pool, on at most three of its four threads.
  */
-class HostKernel extends HostPrograms implements Kernel {
+class HostKernel extends HostCommandRunner implements Kernel {
   readonly #routes = new SerialQueue()
   readonly #withSocket: WithSocket = (...args) =>
     this.#routes.run(() => createSocketRunner({ protocol: 'route' })(...args))

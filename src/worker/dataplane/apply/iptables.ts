@@ -1,13 +1,13 @@
 import type { DesiredIptablesRule } from '../plan/desired.js'
-import { firstError, ProgramError, type Programs } from './programs.js'
+import { firstError, CommandError, type CommandRunner } from './command-runner.js'
 
 /** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other programs share. */
 export class Iptables {
-  readonly #programs: Programs
+  readonly #runner: CommandRunner
   #refused: string | undefined
 
-  constructor(programs: Programs) {
-    this.#programs = programs
+  constructor(runner: CommandRunner) {
+    this.#runner = runner
   }
 
   /** The reason why `ip6tables` does not work on this host, if the last `repair` needed it. IPv4 works regardless. */
@@ -21,7 +21,7 @@ export class Iptables {
    */
   async repair(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
     const found = await this.#compare(desired)
-    for (const { program, missing, foreign, present } of found) {
+    for (const { command, missing, foreign, present } of found) {
       const kept = present.filter((line) => !foreign.includes(line))
       // Positions refer to the chain without the new rules, so the rules for its start come last.
       const lines = [
@@ -35,7 +35,7 @@ export class Iptables {
       ]
       if (lines.length === 0) continue
       const script = ['*filter', ...lines, 'COMMIT', '']
-      await this.#programs.run(`${program}-restore`, ['--noflush', '-w', lockSeconds], script.join('\n'))
+      await this.#runner.run(`${command}-restore`, ['--noflush', '-w', lockSeconds], script.join('\n'))
     }
     if (!desired.some(({ family }) => family === 6)) this.#refused = undefined
     return found.flatMap(describe)
@@ -48,43 +48,42 @@ export class Iptables {
 
   /** Sets the FORWARD policy to DROP, so that the host forwards only packets that a rule accepts. */
   async closeForwarding(family: 4 | 6): Promise<void> {
-    const program = programs[family]
-    if ((await this.#read(program)) === undefined) return
-    await this.#programs.run(program, ['-w', lockSeconds, '-P', 'FORWARD', 'DROP'])
+    const command = runner[family]
+    if ((await this.#read(command)) === undefined) return
+    await this.#runner.run(command, ['-w', lockSeconds, '-P', 'FORWARD', 'DROP'])
   }
 
   async #compare(desired: readonly DesiredIptablesRule[]): Promise<readonly Comparison[]> {
     const compared = await Promise.all(
       ([4, 6] as const).map(async (family) => {
-        const program = programs[family]
-        const present = await this.#read(program)
+        const command = runner[family]
+        const present = await this.#read(command)
         if (present === undefined) return []
         const ours = [...desired, ...userJumps(present, desired)].filter(
           (rule) => rule.family === family && hasChains(present, rule),
         )
-        return [{ program, present, ...compare(present, ours) }]
+        return [{ command, present, ...compare(present, ours) }]
       }),
     )
     return compared.flat()
   }
 
   /** Lists the current rules. Returns undefined if the program is unusable, in which case Skep adds no rules. */
-  async #read(program: string): Promise<readonly string[] | undefined> {
-    if (program === programs[6]) this.#refused = undefined
+  async #read(command: string): Promise<readonly string[] | undefined> {
+    if (command === runner[6]) this.#refused = undefined
     try {
-      return (await this.#programs.run(program, ['-w', lockSeconds, '-S'])).split('\n')
+      return (await this.#runner.run(command, ['-w', lockSeconds, '-S'])).split('\n')
     } catch (error) {
-      if (!(error instanceof ProgramError)) throw error
+      if (!(error instanceof CommandError)) throw error
       if (error.isMissing) return undefined
-      if (program === programs[4] || error.exitCode === undefined || error.stderr.includes('lock'))
-        throw error
+      if (command === runner[4] || error.exitCode === undefined || error.stderr.includes('lock')) throw error
       this.#refused = firstError(error)
       return undefined
     }
   }
 }
 
-const programs = { 4: 'iptables', 6: 'ip6tables' } as const
+const runner = { 4: 'iptables', 6: 'ip6tables' } as const
 
 /** How long to wait for the iptables lock, which engines and firewalls hold while they change rules. */
 const lockSeconds = '10'
@@ -127,7 +126,7 @@ function hasChains(present: readonly string[], { chain, target }: DesiredIptable
 }
 
 interface Comparison {
-  readonly program: string
+  readonly command: string
   readonly present: readonly string[]
   readonly missing: readonly DesiredIptablesRule[]
   /** Skep's rules that are no longer desired or in the wrong place, as lines of `iptables -S`. */
@@ -151,7 +150,7 @@ function compare(
   }
 }
 
-const describe = ({ program, missing, foreign }: Comparison): readonly string[] => [
-  ...missing.map((rule) => `missing ${program} rule ${rule.chain} ${formatRule(rule)}`),
-  ...foreign.map((line) => `foreign ${program} rule ${line}`),
+const describe = ({ command, missing, foreign }: Comparison): readonly string[] => [
+  ...missing.map((rule) => `missing ${command} rule ${rule.chain} ${formatRule(rule)}`),
+  ...foreign.map((line) => `foreign ${command} rule ${line}`),
 ]

@@ -6,14 +6,14 @@ import type { NetworkEntry, Link, KernelOperation } from '../netlink/entries.js'
 import type { EntryEvent, LinkEvent } from '../netlink/route-events.js'
 import { hostMac } from '../plan/uplink.js'
 import { indexEntries, type Entries } from './entries.js'
-import type { Programs } from './programs.js'
+import type { CommandRunner } from './command-runner.js'
 import type { Tickle } from './tickle.js'
 
 /**
  * Reads and changes network namespaces. Only firewalls, WireGuard and the files of namespaces need programs.
  * Each `namespace` is a name in `/run/netns`, a path, or undefined for the host's. Methods throw {@link KernelError}.
  */
-export interface Kernel extends Programs {
+export interface Kernel extends CommandRunner {
   /** Lists the namespace's state, with the sysctls that have these keys. It may omit the host's foreign routes. */
   list(namespace: string | undefined, sysctls?: readonly string[]): Promise<Listing>
   /**
@@ -116,10 +116,10 @@ export const sysctlPath = (key: string): string => `/proc/sys/${key.replaceAll('
 /** Returns the program and arguments that run a command in a namespace. */
 export function enter(
   name: string | undefined,
-  program: string,
+  command: string,
   args: readonly string[],
 ): [string, string[]] {
   return name === undefined
-    ? [program, [...args]]
-    : ['nsenter', [`--net=${namespacePath(name)}`, program, ...args]]
+    ? [command, [...args]]
+    : ['nsenter', [`--net=${namespacePath(name)}`, command, ...args]]
 }

@@ -2,7 +2,7 @@ import { fstatSync } from 'node:fs'
 import { open, rm, type FileHandle } from 'node:fs/promises'
 import { namespaceAt } from '../namespace-at.js'
 import { namespacePath } from './kernel.js'
-import type { Programs } from './programs.js'
+import type { CommandRunner } from './command-runner.js'
 
 /**
  * A network namespace's file in `/run/netns`. skepd holds it open, so if someone deletes or replaces the file, the
@@ -10,12 +10,12 @@ import type { Programs } from './programs.js'
  */
 export class NamespaceFile {
   readonly #name: string
-  readonly #programs: Programs
+  readonly #runner: CommandRunner
   #handle: FileHandle | undefined
 
-  constructor(name: string, programs: Programs) {
+  constructor(name: string, runner: CommandRunner) {
     this.#name = name
-    this.#programs = programs
+    this.#runner = runner
   }
 
   /** Whether the file exists, and still refers to the namespace that skepd holds open. */
@@ -30,17 +30,17 @@ export class NamespaceFile {
     const missing = !this.exists()
     if (missing) {
       // Another program may have given the name to a new namespace.
-      if (namespaceAt(path) !== undefined) await this.#programs.run('ip', ['netns', 'del', this.#name])
+      if (namespaceAt(path) !== undefined) await this.#runner.run('ip', ['netns', 'del', this.#name])
       // If someone unmounted the namespace without deleting its file, the empty mount point is still there. Remove it.
       await rm(path, { force: true })
       if (this.#handle === undefined) {
-        await this.#programs.run('ip', ['netns', 'add', this.#name])
+        await this.#runner.run('ip', ['netns', 'add', this.#name])
       } else {
         await (await open(path, 'wx')).close()
         // Bind-mount the namespace from our open descriptor. `--no-canonicalize` stops `mount` from resolving the /proc
         // symlink, which points to no real path once the namespace has lost its name.
         const held = `/proc/${process.pid}/fd/${this.#handle.fd}`
-        await this.#programs.run('mount', ['--no-canonicalize', '--bind', held, path])
+        await this.#runner.run('mount', ['--no-canonicalize', '--bind', held, path])
       }
     }
     const isHeld = this.#handle !== undefined
@@ -52,7 +52,7 @@ export class NamespaceFile {
   /** Deletes the namespace's file. The kernel frees the namespace once no process or socket uses it. */
   async remove(): Promise<void> {
     await this.close()
-    if (this.exists()) await this.#programs.run('ip', ['netns', 'del', this.#name])
+    if (this.exists()) await this.#runner.run('ip', ['netns', 'del', this.#name])
   }
 
   async close(): Promise<void> {

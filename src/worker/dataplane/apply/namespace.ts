@@ -17,7 +17,7 @@ import {
 } from './kernel.js'
 import { KnownEntries } from './known-entries.js'
 import { NamespaceFile } from './namespace-file.js'
-import { ProgramError } from './programs.js'
+import { CommandError } from './command-runner.js'
 import { Refusals } from './refusals.js'
 import { Ruleset } from './ruleset.js'
 import { StaleConnections } from './stale-connections.js'
@@ -320,4 +320,4 @@ export class Namespace {
   }
 }
 
-const isRefusal = (error: unknown) => error instanceof KernelError || error instanceof ProgramError
+const isRefusal = (error: unknown) => error instanceof KernelError || error instanceof CommandError

@@ -5,7 +5,7 @@ import type { BootFile } from '../boot-file.js'
 import { broadcastRules } from '../plan/broadcast.js'
 import { redirectSample } from '../dns/monitor/redirect.js'
 import { sampleRules } from '../plan/sample-rules.js'
-import { ProgramError, type Programs } from './programs.js'
+import { CommandError, type CommandRunner } from './command-runner.js'
 
 /** The network features of this host, found by trying them. */
 export interface HostFacts {
@@ -23,21 +23,21 @@ export type ProbeResult =
   | { readonly facts: HostFacts }
 
 /** The required programs, each with the package that error messages suggest installing. */
-const programs = {
+const runner = {
   ip: 'iproute2',
   nft: 'nftables',
   nsenter: 'util-linux',
 }
 
 /** Returns the programs that the data path needs and this host lacks, each with its package. */
-export async function missingPrograms(run: Programs): Promise<ReadonlyMap<string, string>> {
-  const names = Object.keys(programs).join(' ')
+export async function missingCommands(run: CommandRunner): Promise<ReadonlyMap<string, string>> {
+  const names = Object.keys(runner).join(' ')
   const output = await run.run('sh', [
     '-c',
     `for p in ${names}; do command -v $p >/dev/null || echo $p; done`,
   ])
   const missing = new Set(output.split('\n'))
-  return new Map(Object.entries(programs).filter(([name]) => missing.has(name)))
+  return new Map(Object.entries(runner).filter(([name]) => missing.has(name)))
 }
 
 /** Shell commands that test kernel features. They run in a temporary network namespace. */
@@ -74,7 +74,7 @@ type Passed = Static<typeof PassedSchema>
  * @param file a cache of the tests that have passed since the last boot, so that they are not repeated.
  */
 export async function probeHost(
-  run: Programs,
+  run: CommandRunner,
   file: Pick<BootFile<Passed>, 'read' | 'write'>,
 ): Promise<ProbeResult> {
   if (process.getuid?.() !== 0) {
@@ -83,7 +83,7 @@ export async function probeHost(
       cause: 'not-root',
     }
   }
-  const missing = await missingPrograms(run)
+  const missing = await missingCommands(run)
   if (missing.size > 0) {
     const packages = new Set(missing.values())
     return { problem: `${[...missing.keys()].join(', ')} not found: install ${[...packages].join(', ')}` }
@@ -105,7 +105,7 @@ export async function probeHost(
   } catch (error) {
     // Rethrow a timeout instead of reporting the features as unsupported. The host may just be overloaded, so it is
     // better to fail startup and try again.
-    if (!(error instanceof ProgramError) || (error.exitCode === undefined && !error.isMissing)) throw error
+    if (!(error instanceof CommandError) || (error.exitCode === undefined && !error.isMissing)) throw error
     return { problem: `skepd cannot make network namespaces: ${errorText(error)}` }
   }
   for (const [name, command] of open) if (lines.includes(name)) passed.add(command)
@@ -135,7 +135,7 @@ const needed = [
   ['rules', 'policy routing'],
 ] as const
 
-async function hasUserspaceWireguard(run: Programs): Promise<boolean> {
+async function hasUserspaceWireguard(run: CommandRunner): Promise<boolean> {
   try {
     await run.run('sh', ['-c', 'command -v wireguard-go && command -v wg'])
     await access('/dev/net/tun')

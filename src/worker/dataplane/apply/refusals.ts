@@ -2,7 +2,7 @@ import { isIpv6 } from '../addresses.js'
 import { getEntryId, type NetworkEntry, type KernelOperation } from '../netlink/entries.js'
 import { filterEntries, type Entries } from './entries.js'
 import { KernelError } from './kernel.js'
-import { firstError, ProgramError } from './programs.js'
+import { firstError, CommandError } from './command-runner.js'
 
 /** Collects the optional parts of one namespace that the kernel refuses, so that the rest of its plan takes effect. */
 export class Refusals {
@@ -18,14 +18,14 @@ export class Refusals {
   /**
    * Waits for `work`, and records the kernel's refusal instead of throwing.
    * @param part the words that follow "cannot" in the message.
-   * @throws {ProgramError} if a program is missing or was killed.
+   * @throws {CommandError} if a program is missing or was killed.
    */
   async tolerate(part: string, work: Promise<void>): Promise<void> {
     try {
       await work
     } catch (error) {
       const isRefusal =
-        error instanceof ProgramError ? error.exitCode !== undefined : error instanceof KernelError
+        error instanceof CommandError ? error.exitCode !== undefined : error instanceof KernelError
       if (!isRefusal) throw error
       this.#messages.set(part, `cannot ${part}: ${firstError(error)}`)
     }

@@ -14,12 +14,12 @@ import {
   type Objects,
   type NftTable,
 } from './nftables.js'
-import { ProgramError, type Programs } from './programs.js'
+import { CommandError, type CommandRunner } from './command-runner.js'
 
 /** Manages one of Skep's nftables tables in one network namespace. */
 export class Ruleset {
   readonly #name: string | undefined
-  readonly #programs: Programs
+  readonly #runner: CommandRunner
   readonly #log: Logger
   readonly #table: NftTable
   readonly #parser = new PlanParser()
@@ -32,10 +32,10 @@ export class Ruleset {
   #transactions = 0
 
   /** @param name the namespace's name, or undefined for the host's namespace. */
-  constructor(name: string | undefined, programs: Programs, log: Logger, table = mainTable) {
+  constructor(name: string | undefined, runner: CommandRunner, log: Logger, table = mainTable) {
     this.#table = table
     this.#name = name
-    this.#programs = programs
+    this.#runner = runner
     this.#log = log
   }
 
@@ -113,7 +113,7 @@ export class Ruleset {
     try {
       const args = ['--net', 'sh', '-c', `nft -f - && nft list table ${this.#table}`]
       return comparable(
-        nftObjects(await this.#programs.run('unshare', args, tableScript(objects, this.#table))),
+        nftObjects(await this.#runner.run('unshare', args, tableScript(objects, this.#table))),
       )
     } catch (error) {
       this.#log.warn(
@@ -127,16 +127,16 @@ export class Ruleset {
 
   async #list(): Promise<Objects> {
     try {
-      const [program, args] = enter(this.#name, 'nft', ['list', 'table', ...this.#table.split(' ')])
-      return nftObjects(await this.#programs.run(program, args))
+      const [command, args] = enter(this.#name, 'nft', ['list', 'table', ...this.#table.split(' ')])
+      return nftObjects(await this.#runner.run(command, args))
     } catch (error) {
-      if (error instanceof ProgramError && error.stderr.includes('No such file')) return new Map()
+      if (error instanceof CommandError && error.stderr.includes('No such file')) return new Map()
       throw error
     }
   }
 
   async #nft(script: string): Promise<void> {
-    await this.#programs.run(...enter(this.#name, 'nft', ['-f', '-']), script)
+    await this.#runner.run(...enter(this.#name, 'nft', ['-f', '-']), script)
     this.#transactions++
   }
 }

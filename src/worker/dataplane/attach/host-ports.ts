@@ -1,6 +1,6 @@
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
-import type { Programs } from '../apply/programs.js'
+import type { CommandRunner } from '../apply/command-runner.js'
 import type { PortMapping } from '../local-endpoint.js'
 import { hostListeners } from '../ports/host-listeners.js'
 import { collide, parseProtocol } from '../plan/published.js'
@@ -23,13 +23,13 @@ const lastFreePort = 60999
  */
 export async function chooseHostPorts(
   env: Env,
-  programs: Programs,
+  runner: CommandRunner,
   desired: readonly DesiredHostPort[],
   taken: readonly PortMapping[],
   bindAddress?: string,
 ): Promise<readonly PortMapping[]> {
   if (desired.length === 0) return []
-  const listeners = (await hostListeners(programs)).map(({ protocol, port, address }) => ({
+  const listeners = (await hostListeners(runner)).map(({ protocol, port, address }) => ({
     protocol: parseProtocol(protocol),
     hostPort: port,
     hostAddr: address,

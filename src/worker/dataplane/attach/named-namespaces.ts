@@ -6,7 +6,7 @@ import { withoutPrefix } from '../../../model/networks/ip.js'
 import { isIpv6, deriveMac } from '../addresses.js'
 import { offsetAddress, withPrefixLength, type Gateway, type GatewaySettings } from '../gateway.js'
 import { changeAll, type Kernel } from '../apply/kernel.js'
-import { ProgramError } from '../apply/programs.js'
+import { CommandError } from '../apply/command-runner.js'
 import { ourNamespaces } from '../apply/vxlan-owner.js'
 import type { KernelOperation } from '../netlink/entries.js'
 import { getNamespaceName, type DataPath } from '../interface.js'
@@ -157,7 +157,7 @@ export class NamedNamespaces {
     try {
       await this.#kernel.run('ip', ['netns', 'delete', getTaskNamespaceName(taskId)])
     } catch (error) {
-      if (!(error instanceof ProgramError && error.stderr.includes('No such file or directory'))) throw error
+      if (!(error instanceof CommandError && error.stderr.includes('No such file or directory'))) throw error
     }
     const used = new Set(this.#dataPath.endpoints().map(({ networkId }) => networkId))
     for (const { networkId } of endpoints) {

@@ -1,6 +1,6 @@
 import { createPrivateKey, createPublicKey } from 'node:crypto'
 import type { Env } from '../../../env/env.js'
-import { firstError, ProgramError } from '../apply/programs.js'
+import { firstError, CommandError } from '../apply/command-runner.js'
 import type { TunnelPeer, PeerState, DeviceState } from './peers.js'
 
 /** A WireGuard key pair in base64. The private key is passed only to the device, never to disk or to other nodes. */
@@ -84,7 +84,7 @@ export function peerConfig(peers: readonly TunnelPeer[]): string {
  * fails, each half is retried separately, so that one bad entry does not block the others.
  * @param run must be idempotent.
  * @returns the entries that the program rejected, each with a one-line reason.
- * @throws {ProgramError} if the program is missing or was killed.
+ * @throws {CommandError} if the program is missing or was killed.
  */
 export async function applyAndCollectErrors<T>(
   entries: readonly T[],
@@ -95,7 +95,7 @@ export async function applyAndCollectErrors<T>(
     await run(entries)
     return new Map()
   } catch (error) {
-    if (!(error instanceof ProgramError) || error.exitCode === undefined) throw error
+    if (!(error instanceof CommandError) || error.exitCode === undefined) throw error
     if (entries.length === 1) return new Map(entries.map((entry) => [entry, firstError(error)]))
     const half = entries.length >> 1
     const first = await applyAndCollectErrors(entries.slice(0, half), run)

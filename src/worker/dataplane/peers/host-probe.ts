@@ -10,7 +10,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import { tunnelPort, type NetworkTables } from '../../../model/networks/data-path.js'
 import { hasTunnels } from '../../../model/networks/encryption.js'
 import { isIpv6 } from '../addresses.js'
-import { firstError, type Programs } from '../apply/programs.js'
+import { firstError, type CommandRunner } from '../apply/command-runner.js'
 import { nftChain } from '../plan/nft.js'
 import { Paced } from '../watch/paced.js'
 import { TableWatch } from '../watch/table-watch.js'
@@ -66,7 +66,7 @@ function answerRules(node: ProbedNode): readonly string[] {
 /** Installs the nftables rule that makes this host's kernel answer `probeHost`, and restores the rule if it is lost. */
 export class ProbeResponder {
   readonly #env: Env
-  readonly #programs: Programs
+  readonly #runner: CommandRunner
   readonly #changes = new SerialQueue()
   #script: string | undefined
   readonly #check: Paced
@@ -78,9 +78,9 @@ export class ProbeResponder {
   #transactions = 0
   #cancelRetry: () => void = () => undefined
 
-  constructor(env: Env, programs: Programs) {
+  constructor(env: Env, runner: CommandRunner) {
     this.#env = env
-    this.#programs = programs
+    this.#runner = runner
     this.#check = new Paced(env, { delayMs: 50, burst: 10, perSecond: 0.2 }, () => this.#repair())
     this.#watch = new TableWatch(table, () => this.#check.request())
   }
@@ -121,7 +121,7 @@ export class ProbeResponder {
 
   /**
    * Removes the rule from the kernel.
-   * @throws {ProgramError} if `nft` fails.
+   * @throws {CommandError} if `nft` fails.
    */
   async remove(): Promise<void> {
     this.#cancelRetry()
@@ -156,7 +156,7 @@ export class ProbeResponder {
 
   #run(script: string): Promise<void> {
     return this.#changes.run(async () => {
-      await this.#programs.run('nft', ['-f', '-'], script)
+      await this.#runner.run('nft', ['-f', '-'], script)
       this.#transactions++
     })
   }

@@ -2,7 +2,7 @@ import { systemFiles } from '../../../env/system-files.js'
 import { groupBy } from '../../../env/group-by.js'
 import { portText, type TakenPort, type WantedPort } from '../../../model/networks/host-ports.js'
 import { addressesOverlap } from '../addresses.js'
-import type { Programs } from '../apply/programs.js'
+import type { CommandRunner } from '../apply/command-runner.js'
 import { localAddresses, type Interfaces } from './local-addresses.js'
 import { proxyTitle } from './sockets.js'
 
@@ -12,29 +12,29 @@ export interface HostListener extends TakenPort {
 }
 
 /** The programs with which Docker and Podman hold the ports of containers. */
-const enginePrograms = ['docker-proxy', 'dockerd', 'conmon', 'rootlessport']
+const engineProcesses = ['docker-proxy', 'dockerd', 'conmon', 'rootlessport']
 
 /**
  * Lists the listening sockets of the host, except Skep's own. Parses lines such as
  * `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:* users:(("node",pid=12,fd=20))`.
  * @throws if `ss` fails.
  */
-export async function hostListeners(programs: Pick<Programs, 'run'>): Promise<readonly HostListener[]> {
-  const lines = (await programs.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])).matchAll(
+export async function hostListeners(runner: Pick<CommandRunner, 'run'>): Promise<readonly HostListener[]> {
+  const lines = (await runner.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])).matchAll(
     /^(tcp|udp|sctp) +\S+ +\d+ +\d+ +\[?(?:::ffff:)?([\da-f.:*]+)\]?(?:%\S+)?:(\d+) (?:.*?\("(.*?)",pid=(\d+).*)?/gm,
   )
   // A program that skepd starts shares its sockets between fork and exec, and `ss` may list that child first.
   return [...lines]
     .filter(([line]) => !line.includes(`",pid=${process.pid},fd=`))
-    .map(([, protocol = '', address = '', port, program = '', pid = '0']) => ({
+    .map(([, protocol = '', address = '', port, processName = '', pid = '0']) => ({
       protocol,
       port: Number(port),
       address,
-      program,
+      processName,
       pid: Number(pid),
-      isContainer: enginePrograms.includes(program) || isInContainer(pid),
+      isContainer: engineProcesses.includes(processName) || isInContainer(pid),
     }))
-    .filter(({ program }) => program !== proxyTitle)
+    .filter(({ processName }) => processName !== proxyTitle)
 }
 
 /** Whether a process is in a nested PID namespace, in which case `NSpid` lists several IDs. */

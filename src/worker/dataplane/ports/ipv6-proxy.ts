@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { isListening, pathThrough, startDetached } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
-import { firstError } from '../apply/programs.js'
+import { firstError } from '../apply/command-runner.js'
 import type { Forwarding } from './sockets.js'
 
 /** The proxy's script, which is in the same directory as this file in both the compiled and the bundled layout. */

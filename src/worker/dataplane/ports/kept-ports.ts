@@ -68,9 +68,9 @@ export class KeptPorts {
     for (const port of this.#kept.keys()) if (!ports.has(port)) this.#kept.delete(port)
     const nowMs = env.monotonicMs()
     if (refused.some((claim) => nowMs >= this.#nextLookMs || this.#findRecord(claim) === undefined)) {
-      const programs = (await listeners()).filter(({ isContainer }) => !isContainer)
+      const owners = (await listeners()).filter(({ isContainer }) => !isContainer)
       this.#nextLookMs = nowMs + lookEveryMs
-      for (const claim of refused) this.#note(claim, programs, nowMs)
+      for (const claim of refused) this.#note(claim, owners, nowMs)
     }
     const text = JSON.stringify([...this.#kept])
     if (text === this.#saved) return
@@ -78,9 +78,9 @@ export class KeptPorts {
     this.#saved = text
   }
 
-  #note(claim: HostPortClaim, programs: readonly TakenPort[], nowMs: number): void {
+  #note(claim: HostPortClaim, owners: readonly TakenPort[], nowMs: number): void {
     const port = portText(claim)
-    const addresses = programs.filter((listener) => portText(listener) === port).map(({ address }) => address)
+    const addresses = owners.filter((listener) => portText(listener) === port).map(({ address }) => address)
     const known = this.#findRecord(claim)
     if (known !== undefined && addresses.length === 0) {
       const sinceMs = this.#freeSinceMs.get(known) ?? nowMs

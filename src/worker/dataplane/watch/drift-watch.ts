@@ -4,7 +4,7 @@ import { errorText } from '../../../model/errors.js'
 import { Iptables } from '../apply/iptables.js'
 import { namespacePath } from '../apply/kernel.js'
 import type { Applied, Namespace } from '../apply/namespace.js'
-import type { Programs } from '../apply/programs.js'
+import type { CommandRunner } from '../apply/command-runner.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
 import type { DesiredNamespace } from '../plan/desired.js'
 import { LegacyIptables } from './legacy-iptables.js'
@@ -73,10 +73,10 @@ export class DriftWatch implements PartObserver {
   #compareRound = 0
   #isClosed = false
 
-  constructor(env: Env, programs: Programs, target: DriftTarget) {
+  constructor(env: Env, runner: CommandRunner, target: DriftTarget) {
     this.#env = env
     this.#target = target
-    this.#iptables = new Iptables(programs)
+    this.#iptables = new Iptables(runner)
     this.#iptablesCheck = this.#paced(checkingIptables, () => this.#checkIptables())
     this.#hostRead = this.#paced(readingHost, () => target.refreshHost())
   }

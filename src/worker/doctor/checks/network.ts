@@ -78,7 +78,7 @@ export const networkChecks = [
 
 function judgePort(protocol: string, { port, owner, isNeeded }: PortState): Verdict {
   if (owner === undefined) return ok(`${protocol} port ${port} is free for skepd`)
-  const measured = `${owner.program} (process ${owner.pid}) uses ${protocol} port ${port}`
+  const measured = `${owner.processName} (process ${owner.pid}) uses ${protocol} port ${port}`
   const fix = `End that program: \`kill ${owner.pid}\``
   return isNeeded ? fail(measured, fix) : warn(`${measured}, which this node may need later`, fix)
 }

@@ -1,5 +1,5 @@
 import { portText } from '../../../model/networks/host-ports.js'
-import { ProgramError, type Programs } from '../../dataplane/apply/programs.js'
+import { CommandError, type CommandRunner } from '../../dataplane/apply/command-runner.js'
 import type { MappedPort } from '../../dataplane/interface.js'
 import { isOnLoopback } from '../../dataplane/ports/listening-sockets.js'
 
@@ -11,14 +11,14 @@ const otherTraffic =
  * Finds rules in DOCKER-USER that close a container's port, while no rule names its port in the routing mesh. They work
  * with Compose, but here the firewall sees the published port.
  */
-export async function findMissedRules(programs: Programs, ports: readonly MappedPort[]) {
+export async function findMissedRules(runner: CommandRunner, ports: readonly MappedPort[]) {
   const mapped = ports
     .filter(({ isHostMode, port, targetPort }) => !isHostMode && port !== targetPort)
     .filter(({ at }) => at.length === 0 || !at.every((address) => isOnLoopback({ address })))
   if (mapped.length === 0) return []
-  const listing = await programs.run('iptables', ['-w', '2', '-S', 'DOCKER-USER']).catch((error: unknown) => {
+  const listing = await runner.run('iptables', ['-w', '2', '-S', 'DOCKER-USER']).catch((error: unknown) => {
     // Exit code 1 means that the chain does not exist.
-    if (error instanceof ProgramError && (error.isMissing || error.exitCode === 1)) return ''
+    if (error instanceof CommandError && (error.isMissing || error.exitCode === 1)) return ''
     throw error
   })
   const rules = listing.split('\n').map(parseRule)

@@ -1,5 +1,5 @@
 import { hostRoutes } from '../../dataplane/apply/host-addresses.js'
-import type { Programs } from '../../dataplane/apply/programs.js'
+import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { addressesOverlap } from '../../dataplane/addresses.js'
 import { hostListeners } from '../../dataplane/ports/host-listeners.js'
 import { doSubnetsOverlap, formatIpSubnet, parseIpSubnet } from '../../../model/networks/ip.js'
@@ -11,11 +11,11 @@ import type { Address } from './managers.js'
  * @param host the address on which the port is needed.
  */
 export async function findListener(
-  programs: Programs,
+  runner: CommandRunner,
   protocol: 'tcp' | 'udp',
   { host, port }: Address,
 ): Promise<PortState['owner']> {
-  return (await hostListeners(programs)).find(
+  return (await hostListeners(runner)).find(
     (listener) =>
       listener.protocol === protocol &&
       listener.port === port &&
@@ -28,7 +28,7 @@ export async function findListener(
  * Finds networks whose subnet overlaps a host route. Containers on such a network cannot reach the routed addresses.
  */
 export async function findClashes(
-  programs: Programs,
+  runner: CommandRunner,
   networks: readonly {
     readonly name: string
     /** The host's own interface in the network. */
@@ -38,7 +38,7 @@ export async function findClashes(
 ): Promise<readonly Clash[]> {
   if (networks.length === 0) return []
   // Nothing is behind an empty bridge, such as a former fallback network.
-  const routes = (await hostRoutes(programs)).filter(
+  const routes = (await hostRoutes(runner)).filter(
     ({ device, isDown }) => !(isDown && device.startsWith('br-')),
   )
   return networks.flatMap(({ name, device: own, subnets }) =>

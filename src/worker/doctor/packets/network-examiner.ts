@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { faultSearchMs, type DataPathFault } from '../../../model/networks/data-path.js'
 import { errorText } from '../../../model/errors.js'
 import { isIpv6 } from '../../dataplane/addresses.js'
-import { HostPrograms } from '../../dataplane/apply/programs.js'
+import { HostCommandRunner } from '../../dataplane/apply/command-runner.js'
 import { getNamespaceName } from '../../dataplane/interface.js'
 import { gatewayNetworkId } from '../../dataplane/local-endpoint.js'
 import type { NodeNetwork } from '../../dataplane/node-network.js'
@@ -29,8 +29,8 @@ export class NetworkExaminer {
   #failedGoals: readonly ProbeGoal[] = []
 
   constructor(env: Env, network: NodeNetwork) {
-    const programs = new HostPrograms()
-    this.#probers = { doctor: new Prober(env, programs, 'doctor'), watch: new Prober(env, programs, 'watch') }
+    const runner = new HostCommandRunner()
+    this.#probers = { doctor: new Prober(env, runner, 'doctor'), watch: new Prober(env, runner, 'watch') }
     this.#network = network
     this.switchCheck = new SwitchCheck(env, probeNextPath(env), () => network.silentPeers)
     this.#watch = new FaultWatch(env, () => this.#findFaults())

@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { mapLimit } from '../../../env/map-limit.js'
 import { tunnelPort } from '../../../model/networks/data-path.js'
 import { errorText } from '../../../model/errors.js'
-import type { Programs } from '../../dataplane/apply/programs.js'
+import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { libc } from '../../../env/libc.js'
 import type { PathProbe, PathProbeResult } from './probe.js'
 import { sendPacket, smallBytes, type Packet } from './send.js'
@@ -26,15 +26,15 @@ export const chooseMark = (env: Env): number => 61_000 + env.randomInt(4000)
 /** Sends probes, and finds out where on this host the lost ones end. */
 export class Prober {
   readonly #env: Env
-  readonly #programs: Programs
+  readonly #runner: CommandRunner
   readonly #table: string
   #isClosed = false
   #tracing: Promise<unknown> | undefined
 
   /** @param user names the nftables table of the traces. Probers that may run at the same time need different names. */
-  constructor(env: Env, programs: Programs, user: string) {
+  constructor(env: Env, runner: CommandRunner, user: string) {
     this.#env = env
-    this.#programs = programs
+    this.#runner = runner
     this.#table = `skep_trace_${user}`
   }
 
@@ -65,7 +65,7 @@ export class Prober {
 
   /**
    * @param isWanted chooses the results to return. The others are not traced, which saves running programs.
-   * @throws {ProgramError} if a probe is lost, and `nft` cannot trace it.
+   * @throws {CommandError} if a probe is lost, and `nft` cannot trace it.
    */
   async run(
     probes: readonly PathProbe[],
@@ -80,7 +80,7 @@ export class Prober {
     const tunnelPorts = lost.some(({ probe }) => probe.isEncrypted) ? [tunnelPort] : []
     const options = { table: this.#table, mark: chooseMark(this.#env), tunnelPorts }
     const traced = new Map<PathProbeResult, PathProbeResult>()
-    this.#tracing = withTrace(this.#programs, options, async (trace) => {
+    this.#tracing = withTrace(this.#runner, options, async (trace) => {
       for (const result of lost) {
         if (this.#isClosed) return
         const packet = { ...result.probe.packets[0], bytes: result.largestBytes ? result.bytes : smallBytes }

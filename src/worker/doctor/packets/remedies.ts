@@ -21,7 +21,7 @@ export function suggestRemedy(end: PacketEnd, rule: DroppingRule): string {
   const managed = ufwCommand(end, rule, packetMatches[0]) ?? firewalldCommand(end, rule)
   if (managed !== undefined) return `If they should pass: \`${managed}\``
   const commands = packetMatches.map((match) =>
-    (rule.program === 'nft' ? nftCommand : iptablesCommand)(rule, match),
+    (rule.command === 'nft' ? nftCommand : iptablesCommand)(rule, match),
   )
   return `If they should pass: \`${commands.join(' && ')}\`. Add this to the firewall’s own configuration too`
 }
@@ -44,9 +44,9 @@ const options = (values: Readonly<Record<string, string | number | false | undef
     .flatMap(([option, value]) => (value ? `${option} ${value}` : []))
     .join(' ')
 
-function iptablesCommand({ program, table, chain }: DroppingRule, packetMatch: PacketMatch): string {
+function iptablesCommand({ command, table, chain }: DroppingRule, packetMatch: PacketMatch): string {
   const { input, output, source, protocol, port, isReply } = packetMatch
-  return `${program} ${options({
+  return `${command} ${options({
     '-t': table !== 'filter' && table,
     '-I': chain,
     '-i': input,

@@ -1,10 +1,10 @@
 // Finds the text of the firewall rule that dropped a packet.
-import { ProgramError, type Programs } from '../../dataplane/apply/programs.js'
+import { CommandError, type CommandRunner } from '../../dataplane/apply/command-runner.js'
 import type { Hook, PacketPath } from './packet-paths.js'
 
 export interface DroppingRule {
   /** The program that lists and changes the rule. */
-  readonly program: 'nft' | 'iptables' | 'ip6tables' | 'iptables-legacy'
+  readonly command: 'nft' | 'iptables' | 'ip6tables' | 'iptables-legacy'
   /** For `nft`, with the family: `inet filter`. */
   readonly table: string
   readonly chain: string
@@ -14,19 +14,19 @@ export interface DroppingRule {
 
 /** Describes a rule of nftables. If iptables has written it, this uses the syntax of iptables. */
 export async function nftablesRule(
-  programs: Programs,
+  runner: CommandRunner,
   { family, table, chain, handle }: NonNullable<PacketPath['drop']>,
 ): Promise<DroppingRule> {
-  const lines = (program: string, ...args: string[]) =>
-    programs.run(program, args).then(
+  const lines = (command: string, ...args: string[]) =>
+    runner.run(command, args).then(
       (output) => output.split('\n'),
       // Each program fails on some rules of the other, or of its own newer versions.
-      (error: unknown) => (error instanceof ProgramError ? [] : Promise.reject(error as Error)),
+      (error: unknown) => (error instanceof CommandError ? [] : Promise.reject(error as Error)),
     )
-  const program = family === 'ip6' ? 'ip6tables' : 'iptables'
+  const command = family === 'ip6' ? 'ip6tables' : 'iptables'
   const [listing, asIptables] = await Promise.all([
     lines('nft', '--handle', '--terse', '--stateless', 'list', 'table', family, table),
-    family.startsWith('ip') ? lines(program, '-t', table, '-S', chain) : [],
+    family.startsWith('ip') ? lines(command, '-t', table, '-S', chain) : [],
   ])
   const rules = listing.slice(listing.findIndex((line) => line.startsWith(`\tchain ${chain} {`)) + 1)
   const ofChain = rules.filter((line) => / # handle \d+$/.test(line))
@@ -36,7 +36,7 @@ export async function nftablesRule(
     ? asIptables.filter((line) => line.startsWith('-A '))[position]?.replace(`-A ${chain} `, '')
     : ofChain[position]?.replace(/ # handle \d+$/, '').trim()
   return {
-    ...(isIptables ? { program, table } : { program: 'nft', table: `${family} ${table}` }),
+    ...(isIptables ? { command, table } : { command: 'nft', table: `${family} ${table}` }),
     chain,
     ...(handle !== undefined && { text: found ?? `handle ${handle}` }),
   }
@@ -51,7 +51,7 @@ export function legacyRule(
   before: string,
   after: string,
   { hook, bytes }: { readonly hook: Hook; readonly bytes: number },
-): Omit<DroppingRule, 'program'> | undefined {
+): Omit<DroppingRule, 'command'> | undefined {
   const old = new Map(droppingRules(before).map(({ key, bytes }) => [key, bytes]))
   const risen = droppingRules(after)
     .map((counter) => ({ ...counter, bytes: counter.bytes - (old.get(counter.key) ?? 0) }))
@@ -73,7 +73,7 @@ function droppingRules(saved: string) {
       /^\[\d+:(?<bytes>\d+)\] -A (?<chain>\S+) (?<text>.*-j (DROP|REJECT)\b.*)/.exec(line)?.groups ??
       {}
     if (chain === undefined) return []
-    const rule: Omit<DroppingRule, 'program'> = { table, chain, ...(text !== undefined && { text }) }
+    const rule: Omit<DroppingRule, 'command'> = { table, chain, ...(text !== undefined && { text }) }
     return { key: `${at} ${chain} ${text}`, bytes: Number(bytes), rule }
   })
 }

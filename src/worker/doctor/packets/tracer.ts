@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import type { Programs } from '../../dataplane/apply/programs.js'
+import type { CommandRunner } from '../../dataplane/apply/command-runner.js'
 import { NetlinkSocket } from '../../dataplane/netlink/socket.js'
 import { hooks, decodePacketPaths, lastChain, type Header, type Hook } from './packet-paths.js'
 import { legacyRule, nftablesRule, type DroppingRule } from './rules.js'
@@ -36,19 +36,19 @@ const NFNLGRP_NFTRACE = 9
 
 /**
  * Makes the kernel trace marked packets through the host's firewall while `work` runs. This changes no packet's fate.
- * @throws {ProgramError} if `nft` fails.
+ * @throws {CommandError} if `nft` fails.
  */
 export async function withTrace<T>(
-  programs: Programs,
+  runner: CommandRunner,
   options: TraceOptions,
   work: (trace: Trace) => Promise<T>,
 ): Promise<T> {
   const { table, mark, tunnelPorts } = options
   const remove = `add table inet ${table}\ndelete table inet ${table}\n`
-  const names = await interfaceNames(programs)
+  const names = await interfaceNames(runner)
   // The file is missing if the kernel has not loaded the module of iptables-legacy.
   const hasLegacy = (await readFile('/proc/thread-self/net/ip_tables_names', 'utf8').catch(() => '')) !== ''
-  const saveLegacy = async () => (hasLegacy ? programs.run('iptables-legacy-save', ['-c']) : '')
+  const saveLegacy = async () => (hasLegacy ? runner.run('iptables-legacy-save', ['-c']) : '')
   const socket = new NetlinkSocket({
     protocol: 'netfilter',
     groups: [NFNLGRP_NFTRACE],
@@ -67,17 +67,17 @@ export async function withTrace<T>(
     const { hook, header, drop, hasPassed, chains } = packetPath
     const legacy = hasPassed ? undefined : legacyRule(before, await saveLegacy(), { hook, ...header })
     const rule = drop
-      ? await nftablesRule(programs, drop)
-      : legacy && { program: 'iptables-legacy' as const, ...legacy }
+      ? await nftablesRule(runner, drop)
+      : legacy && { command: 'iptables-legacy' as const, ...legacy }
     const [input = '', output = ''] = [names.get(packetPath.input), names.get(packetPath.output)]
     return { ...header, hook, input, output, hasPassed, chains, ...(rule && { rule }) }
   }
   try {
-    await programs.run('nft', ['-f', '-'], remove + traceTable(options))
+    await runner.run('nft', ['-f', '-'], remove + traceTable(options))
     return await work(trace)
   } finally {
     socket.close()
-    await programs.run('nft', ['-f', '-'], remove)
+    await runner.run('nft', ['-f', '-'], remove)
   }
 }
 
@@ -106,7 +106,7 @@ function traceTable({ table, mark, tunnelPorts }: TraceOptions): string {
   return `table inet ${table} {\n${chains.join('')}}\n`
 }
 
-async function interfaceNames(programs: Programs): Promise<ReadonlyMap<number, string>> {
-  const links = JSON.parse(await programs.run('ip', ['-j', 'link'])) as { ifindex: number; ifname: string }[]
+async function interfaceNames(runner: CommandRunner): Promise<ReadonlyMap<number, string>> {
+  const links = JSON.parse(await runner.run('ip', ['-j', 'link'])) as { ifindex: number; ifname: string }[]
   return new Map(links.map(({ ifindex, ifname }) => [ifindex, ifname]))
 }

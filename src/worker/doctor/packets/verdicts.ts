@@ -103,9 +103,9 @@ const interfacesText = ({ input, output }: PacketEnd) =>
   [input && `in ${input}`, output && `out ${output}`].filter((part) => part !== '').join(', ')
 
 function dropText(end: PacketEnd): string {
-  const { program, table, chain, text } = end.rule ?? {}
+  const { command, table, chain, text } = end.rule ?? {}
   const rule = text === undefined ? 'the policy' : `the rule "${text}"`
-  return `${rule} of chain ${chain} (${program}, table ${table}) drops ${packetText(end)} (${interfacesText(end)})`
+  return `${rule} of chain ${chain} (${command}, table ${table}) drops ${packetText(end)} (${interfacesText(end)})`
 }
 
 function hopText(end: PacketEnd): string {

@@ -122,27 +122,27 @@ async function askCredentialHelper(
   name: string,
   server: string,
 ): Promise<RegistryLogin | undefined> {
-  const program = `docker-credential-${name}`
-  const output = await withDeadline(env, timeoutMs, (signal) => run(program, server, signal))
+  const command = `docker-credential-${name}`
+  const output = await withDeadline(env, timeoutMs, (signal) => run(command, server, signal))
   if (output === undefined) return undefined
   const response = responseShape.parse(output)
-  if (response === undefined) throw new Error(`${program} answers with something else than credentials`)
+  if (response === undefined) throw new Error(`${command} answers with something else than credentials`)
   const { Username: username, Secret: secret } = response
   return username === '<token>' ? { identitytoken: secret } : { username, password: secret }
 }
 
 /** The helper's output, or undefined if it has no credentials. */
-function run(program: string, input: string, signal: AbortSignal): Promise<string | undefined> {
+function run(command: string, input: string, signal: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve, reject) => {
     // Helpers read their settings from the home directory, but a systemd service may have no `HOME`.
     const environment = { ...process.env, HOME: homedir() }
     const options = { signal, killSignal: 'SIGKILL', env: environment } as const
-    const child = execFile(program, ['get'], options, (error, stdout) => {
+    const child = execFile(command, ['get'], options, (error, stdout) => {
       if (error === null) resolve(stdout)
       else if (stdout.includes('credentials not found')) resolve(undefined)
-      else if (signal.aborted) reject(new Error(`${program} did not answer within ${timeoutMs / 1000} s`))
-      else if (error.code === 'ENOENT') reject(new Error(`${program} is not in the PATH of skepd`))
-      else reject(new Error(`${program} failed: ${parseErrorMessage(stdout) ?? `exit code ${error.code}`}`))
+      else if (signal.aborted) reject(new Error(`${command} did not answer within ${timeoutMs / 1000} s`))
+      else if (error.code === 'ENOENT') reject(new Error(`${command} is not in the PATH of skepd`))
+      else reject(new Error(`${command} failed: ${parseErrorMessage(stdout) ?? `exit code ${error.code}`}`))
     })
     // Ignore EPIPE: if the helper exits without reading its input, the callback above reports why.
     child.stdin?.on('error', () => undefined)

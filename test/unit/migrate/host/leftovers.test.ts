@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { removeLeftovers } from '../../../../src/migrate/host/leftovers.js'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { aConnection, ScriptedKernel } from '../../worker/dataplane/scripted-kernel.js'
 
 // The listings are shortened recordings from Debian 12. An `x` marks each rule of swarm mode.
@@ -169,11 +169,11 @@ test('forgets the connections to former tasks, and keeps those to plain containe
   ])
 })
 
-const failure = (stderr: string) => new ProgramError('program', 'exit code 1', 1, stderr)
+const failure = (stderr: string) => new CommandError('program', 'exit code 1', 1, stderr)
 
 test('skips missing programs and kernel features', async () => {
   const outputs = {
-    'tables-save': new ProgramError('iptables-save', 'not found', undefined, '', true),
+    'tables-save': new CommandError('iptables-save', 'not found', undefined, '', true),
     xfrm: failure('Cannot open netlink socket: Protocol not supported'),
     connections: Object.assign(new Error('invalid argument'), { code: 'EINVAL' }),
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { chooseHostPorts, type DesiredHostPort } from '../../../../src/worker/dataplane/attach/host-ports.js'
 import {
   chooseGatewayAddresses,
@@ -20,7 +20,7 @@ import { alreadyExists, ScriptedKernel } from './scripted-kernel.js'
 
 const envChoosing = (choose: (bound: number) => number) =>
   Object.assign(new SimulatedEnv(), { randomInt: choose })
-const failure = (stderr: string) => new ProgramError('ip', '', 1, stderr)
+const failure = (stderr: string) => new CommandError('ip', '', 1, stderr)
 
 test('the search for a gateway address wraps around at the end of the subnet', () => {
   const env = envChoosing((bound) => bound - 1)

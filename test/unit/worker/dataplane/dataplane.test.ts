@@ -15,7 +15,7 @@ import { hostKernel } from '../../../../src/worker/dataplane/apply/host-kernel.j
 import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { NamespaceFile } from '../../../../src/worker/dataplane/apply/namespace-file.js'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { NetworkPlugin } from '../../../../src/worker/dataplane/attach/index.js'
 import { vethNames } from '../../../../src/worker/dataplane/attach/veth.js'
 import { KernelDataPath } from '../../../../src/worker/dataplane/dataplane.js'
@@ -325,8 +325,8 @@ for (const count of [1, 30]) {
     kernel.take()
     await start(count)
     const batches = change.mock.calls.filter(({ arguments: [, operations] }) => operations.length > 0)
-    const programs = kernel.take(/^[\w-]+ /)
-    assert.deepEqual([batches.length, programs.length, hold.mock.callCount()], [2, 4, 0], programs.join('\n'))
+    const runner = kernel.take(/^[\w-]+ /)
+    assert.deepEqual([batches.length, runner.length, hold.mock.callCount()], [2, 4, 0], runner.join('\n'))
   })
 }
 
@@ -534,7 +534,7 @@ test('the route to the oldest real peer decides the underlay, and a peer with an
 test("a failure of the host's part is reported for every network, and retried with the next change", async (t) => {
   const { kernel, dataPath } = await aHost(t)
   await dataPath.openNetwork(network)
-  kernel.outputs['nft -f'] = new ProgramError('nft', '', 1, 'refused')
+  kernel.outputs['nft -f'] = new CommandError('nft', '', 1, 'refused')
   await assert.rejects(dataPath.setTables({ ...tables, port: 4790, networks: new Map() }), /refused/)
   await assert.rejects(dataPath.openNetwork({ ...network, id: 'new' }), /refused/)
   await assert.rejects(dataPath.openNetwork(network), /refused/)
@@ -553,7 +553,7 @@ test("networks leave the plain path even if the host's part fails during the swi
   await dataPath.openNetwork(network)
   const encrypted = { ...tables, encryption: 'on' } as const
   kernel.take()
-  kernel.outputs['sk_plain'] = new ProgramError('nft', '', 1, 'refused')
+  kernel.outputs['sk_plain'] = new CommandError('nft', '', 1, 'refused')
   await assert.rejects(dataPath.setTables(encrypted), /refused/)
   kernel.outputs['sk_plain'] = ''
   await dataPath.setTables(encrypted)

@@ -97,7 +97,7 @@ async function watching(t: TestContext) {
   kernel.respond = () => [linkMessage(5, 'skg1'), linkMessage(6, 'eth0')]
   const done: string[] = []
   const env = new SimulatedEnv(1, { log: { ...silentLog, warn: (_, message) => done.push(message) } })
-  const programs = new ScriptedKernel({
+  const runner = new ScriptedKernel({
     'iptables -w': '-A FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
   })
   const state = {
@@ -109,14 +109,14 @@ async function watching(t: TestContext) {
     /** Resolves when the parts have no other work. */
     idle: Promise.resolve(),
   }
-  const namespace = new Namespace(undefined, programs, silentLog)
+  const namespace = new Namespace(undefined, runner, silentLog)
   t.mock.getter(namespace, 'applied', () => state.applied)
   t.mock.method(namespace, 'invalidateRules', () => done.push('doubt rules'))
   const note = (verb: string, objects: readonly string[]) => {
     done.push(...objects.map((object) => `${verb} ${object}`))
     return []
   }
-  const watch = new DriftWatch(env, programs, {
+  const watch = new DriftWatch(env, runner, {
     parts: () => ({
       ...state,
       repair: async (ids) => note('repair', ids),
@@ -138,7 +138,7 @@ async function watching(t: TestContext) {
   observe('host', host)
   observe('web', web)
   assert.deepEqual(await within(), ['read host'])
-  return { root, kernel, env, programs, state, watch, observe, within }
+  return { root, kernel, env, runner, state, watch, observe, within }
 }
 
 test('a notification leads to the cheapest repair that covers it, and to none if nothing differs', async (t) => {
@@ -209,9 +209,9 @@ test('against a program that keeps changing the host, repairs and reads slow dow
 })
 
 test('a part that is removed while its check or repair waits is left alone', async (t) => {
-  const { root, kernel, env, programs, state, watch, observe, within } = await watching(t)
+  const { root, kernel, env, runner, state, watch, observe, within } = await watching(t)
   root.write(sysctlFile('rp_filter'), '0\n')
-  programs.outputs['iptables -w'] = ''
+  runner.outputs['iptables -w'] = ''
   kernel.notify('route', undefined, setting(5))
   kernel.notify('netfilter', undefined, ...transaction(2, 'filter', 'FORWARD'))
   await settle()
@@ -222,10 +222,10 @@ test('a part that is removed while its check or repair waits is left alone', asy
   state.idle = new Promise((resolve) => (release = resolve))
   observe('host', host)
   await within()
-  programs.take()
+  runner.take()
   watch.forget('host')
   release()
-  assert.deepEqual([await within(), programs.take()], [[], []])
+  assert.deepEqual([await within(), runner.take()], [[], []])
 })
 
 test('a check includes the notifications that have not been read yet', async (t) => {
@@ -248,7 +248,7 @@ test('while the applied state is unknown, every change leads to a comparison', a
 })
 
 test('a changed sysctl is restored after its notification, or by the sweep if it has none', async (t) => {
-  const { root, kernel, programs, watch, within } = await watching(t)
+  const { root, kernel, runner, watch, within } = await watching(t)
   watch.forget('host')
   const restored = (name: string) => `web: changed sysctl net.ipv4.conf.skg1.${name} 2`
   root.write(sysctlFile('proxy_arp'), '0\n')
@@ -260,12 +260,12 @@ test('a changed sysctl is restored after its notification, or by the sweep if it
   assert.deepEqual(await within(), ['repair host', 'read host'])
   kernel.notify('route', netns, setting(5))
   assert.deepEqual(await within(), [restored('rp_filter')])
-  assert.deepEqual(programs.take(), ['host: set sysctl net.ipv4.conf.skg1.rp_filter 2'])
+  assert.deepEqual(runner.take(), ['host: set sysctl net.ipv4.conf.skg1.rp_filter 2'])
 
   root.write(sysctlFile('rp_filter'), '2\n')
   root.write(sysctlFile('proxy_arp'), '0\n')
   assert.deepEqual(await within(4000), ['repair host', restored('proxy_arp'), 'read host'])
-  programs.outputs['sysctl'] = new Error('refused')
+  runner.outputs['sysctl'] = new Error('refused')
   kernel.notify('route', netns, setting(5))
   assert.deepEqual(await within(), ['repair web'])
 })
@@ -279,19 +279,19 @@ test('a sysctl that cannot be read leads to a comparison', async (t) => {
 })
 
 test("a change of iptables is repaired only if Skep's rules differ", async (t) => {
-  const { kernel, programs, observe, within } = await watching(t)
+  const { kernel, runner, observe, within } = await watching(t)
   const change = (chain = 'FORWARD') => {
     kernel.notify('netfilter', undefined, ...transaction(2, 'filter', chain))
     return within()
   }
-  assert.deepEqual([await change(), programs.take().length], [[], 2])
-  programs.outputs['iptables -w'] = ''
+  assert.deepEqual([await change(), runner.take().length], [[], 2])
+  runner.outputs['iptables -w'] = ''
   assert.deepEqual(await change('DOCKER'), [])
   assert.deepEqual(await change(), [
     'host: missing iptables rule FORWARD -i skg+ -m comment --comment skep -j ACCEPT',
     'read host',
   ])
-  programs.outputs['iptables -w'] = new Error('locked')
+  runner.outputs['iptables -w'] = new Error('locked')
   assert.deepEqual(await change(), ['repair host'])
   observe('host', emptyNamespace)
   assert.deepEqual(await change(), [])
@@ -424,16 +424,16 @@ test('a change of a legacy iptables rule is noticed, but not one of its counters
 })
 
 test('legacy iptables is polled once the host uses it, and the same damage is repaired each time', async (t) => {
-  const { root, kernel, programs, watch, within } = await watching(t)
+  const { root, kernel, runner, watch, within } = await watching(t)
   watch.start()
-  assert.deepEqual([await within(), programs.take()], [[], []])
+  assert.deepEqual([await within(), runner.take()], [[], []])
   root.write(legacyNames, 'filter\n')
   const rules = legacyRules(kernel)
-  assert.deepEqual([await within(5000), programs.take().length], [[], 2])
+  assert.deepEqual([await within(5000), runner.take().length], [[], 2])
   const before = kernel.sockets.length
-  assert.deepEqual([await within(8000), programs.take(), kernel.sockets.length - before], [[], [], 20])
+  assert.deepEqual([await within(8000), runner.take(), kernel.sockets.length - before], [[], [], 20])
   rules.writeUInt8(1, 0)
-  programs.outputs['iptables -w'] = ''
+  runner.outputs['iptables -w'] = ''
   for (let round = 0; round < 2; round++)
     assert.deepEqual(await within(400), [
       'host: missing iptables rule FORWARD -i skg+ -m comment --comment skep -j ACCEPT',

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findUnderlay, routedSubnets } from '../../../../src/worker/dataplane/apply/host-addresses.js'
-import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+import type { CommandRunner } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 const global = (local: string) => ({ local, scope: 'global' })
 
-const host: Programs = {
+const host: CommandRunner = {
   run: (_program, args) => {
     const responses: Readonly<Record<string, unknown>> = {
       'addr show': [
@@ -43,14 +43,14 @@ test('an address of this host stays the source, and so does any address if no ro
 })
 
 test('the loopback device is no uplink, and its MTU is too large for UDP', async () => {
-  const programs = new ScriptedPrograms({
+  const runner = new ScriptedPrograms({
     'addr show': JSON.stringify([
       { ifname: 'bare', mtu: 1280 },
       { ifname: 'lo', mtu: 65536, addr_info: [global('10.9.9.9')] },
     ]),
     'route get': new Error('Network is unreachable'),
   })
-  assert.deepEqual(await findUnderlay(programs, '10.9.9.9', '10.3.0.1'), { address: '10.9.9.9', mtu: 1500 })
+  assert.deepEqual(await findUnderlay(runner, '10.9.9.9', '10.3.0.1'), { address: '10.9.9.9', mtu: 1500 })
 })
 
 test('a host reports its routes, widest first, without default routes and those of containers', async () => {
@@ -60,6 +60,6 @@ test('a host reports its routes, widest first, without default routes and those 
     { dst: '172.19.0.0/16', dev: 'br-0123456789ab' },
     { dst: '240.1.0.0/16', dev: 'skwg0' },
   ]
-  const programs = new ScriptedPrograms({ 'route show table all': JSON.stringify(routes) })
-  assert.deepEqual(await routedSubnets(programs), ['10.0.0.0/16', '10.0.1.5/32'])
+  const runner = new ScriptedPrograms({ 'route show table all': JSON.stringify(routes) })
+  assert.deepEqual(await routedSubnets(runner), ['10.0.0.0/16', '10.0.1.5/32'])
 })

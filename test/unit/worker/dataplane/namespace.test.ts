@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { freeVxlanId } from '../../../../src/worker/dataplane/apply/vxlan-owner.js'
 import { nftChain } from '../../../../src/worker/dataplane/plan/nft.js'
 import {
@@ -123,7 +123,7 @@ test('an unchanged group gets its entries when its device appears', async () => 
   assert.match(kernel.take().join(), /set route 242\.0\.0\.4/)
 })
 
-const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
+const failure = (stderr: string) => new CommandError('program', '', 1, stderr)
 const path = '/run/netns/sk-a'
 const enter = `nsenter --net=${path}`
 const mac = '02:53:00:00:00:0a'

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { beforeEach, mock, test } from 'node:test'
 import { probeHost } from '../../../../src/worker/dataplane/apply/probe.js'
-import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError, type CommandRunner } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { sampleRules } from '../../../../src/worker/dataplane/plan/sample-rules.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
 /** Returns fake programs whose output a callback computes from the program's name and input. */
-const host = (output: (program: string, input: string) => string): Programs => ({
+const host = (output: (program: string, input: string) => string): CommandRunner => ({
   run: async (program, _args, input = '') => output(program, input),
 })
 
@@ -33,53 +33,53 @@ function bootFile() {
 }
 
 test('missing programs are named with their packages', async () => {
-  const programs = host((program) => (program === 'sh' ? 'nft\nnsenter\n' : ''))
-  assert.deepEqual(await probeHost(programs, bootFile()), {
+  const runner = host((program) => (program === 'sh' ? 'nft\nnsenter\n' : ''))
+  assert.deepEqual(await probeHost(runner, bootFile()), {
     problem: 'nft, nsenter not found: install nftables, util-linux',
   })
 })
 
 test('a kernel without VXLAN is reported with its own error text', async () => {
-  const programs = host((program) =>
+  const runner = host((program) =>
     program === 'unshare' ? everything.replace('vxlan', '-vxlan Error: Unknown device type.') : '',
   )
-  assert.deepEqual(await probeHost(programs, bootFile()), {
+  assert.deepEqual(await probeHost(runner, bootFile()), {
     problem: 'the kernel of this host lacks VXLAN devices: Error: Unknown device type.',
   })
 })
 
 test('a container without privileges cannot create namespaces', async () => {
-  const programs = host((program) => {
+  const runner = host((program) => {
     if (program !== 'unshare') return ''
-    throw new ProgramError('unshare', 'exit code 1', 1, 'unshare failed: Operation not permitted')
+    throw new CommandError('unshare', 'exit code 1', 1, 'unshare failed: Operation not permitted')
   })
-  assert.deepEqual(await probeHost(programs, bootFile()), {
+  assert.deepEqual(await probeHost(runner, bootFile()), {
     problem: 'skepd cannot make network namespaces: unshare: unshare failed: Operation not permitted',
   })
 })
 
 test('a check that times out is an error, not a lasting lack of the host', async () => {
-  const programs = host((program) => {
-    if (program === 'unshare') throw new ProgramError('unshare', 'killed', undefined, '')
+  const runner = host((program) => {
+    if (program === 'unshare') throw new CommandError('unshare', 'killed', undefined, '')
     return ''
   })
-  await assert.rejects(probeHost(programs, bootFile()), /unshare: killed/)
+  await assert.rejects(probeHost(runner, bootFile()), /unshare: killed/)
 })
 
 test('only failed checks are repeated before the next boot', async () => {
   const file = bootFile()
   const tried: string[] = []
-  const programs = (output: string) =>
+  const runner = (output: string) =>
     host((program, input) => {
       if (program !== 'unshare') return ''
       tried.push(...[...input.matchAll(/then echo (\w+);/g)].map(([, name = '']) => name))
       return output
     })
-  await probeHost(programs(everything.replace('vxlan', '-vxlan no')), file)
+  await probeHost(runner(everything.replace('vxlan', '-vxlan no')), file)
   tried.length = 0
-  assert.ok('facts' in (await probeHost(programs('vxlan'), file)))
+  assert.ok('facts' in (await probeHost(runner('vxlan'), file)))
   assert.deepEqual(tried, ['vxlan'])
-  assert.ok('facts' in (await probeHost(programs(''), file)))
+  assert.ok('facts' in (await probeHost(runner(''), file)))
   assert.deepEqual(tried, ['vxlan'])
 })
 
@@ -94,12 +94,12 @@ test('a skepd that is not root has no data path', async () => {
 /** Probes a host on which the named checks fail. */
 function probeWithout(failing: readonly string[], outputs: ScriptedPrograms['outputs'] = {}) {
   const lines = everything.split('\n').map((name) => (failing.includes(name) ? `-${name} no ${name}` : name))
-  const programs = {
+  const runner = {
     unshare: lines.join('\n'),
     'nft --version': 'nft 1\n',
     ...outputs,
   }
-  return probeHost(new ScriptedPrograms(programs), bootFile())
+  return probeHost(new ScriptedPrograms(runner), bootFile())
 }
 
 test('a missing feature that Skep needs is a problem', async () => {
@@ -133,26 +133,26 @@ test('a missing optional feature is a fact', async (t) => {
 })
 
 test('all checks are repeated for another version of nft, or for other capabilities', async () => {
-  const [file, programs] = [bootFile(), new ScriptedPrograms({ 'unshare --net sh': everything })]
-  await probeHost(programs, file)
+  const [file, runner] = [bootFile(), new ScriptedPrograms({ 'unshare --net sh': everything })]
+  await probeHost(runner, file)
   const passed = (await file.read()) ?? assert.fail('nothing was saved')
   assert.match(passed.capabilities, /^CapEff:\t\w+$/)
-  const [script] = programs.take(/^unshare/)
+  const [script] = runner.take(/^unshare/)
   for (const [changed, expected] of [
     [{}, []],
     [{ nft: 'older' }, [script]],
     [{ capabilities: 'fewer' }, [script]],
   ] as const) {
     await file.write({ ...passed, ...changed })
-    await probeHost(programs, file)
-    assert.deepEqual(programs.take(/^unshare/), expected)
+    await probeHost(runner, file)
+    assert.deepEqual(runner.take(/^unshare/), expected)
   }
 })
 
 test('each check of nftables loads the rules of its own feature only', async () => {
-  const programs = new ScriptedPrograms()
-  await probeHost(programs, bootFile())
-  const checks = programs
+  const runner = new ScriptedPrograms()
+  await probeHost(runner, bootFile())
+  const checks = runner
     .take(/^unshare/)
     .join()
     .split('\nif out=')

@@ -5,14 +5,14 @@ import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { HostCommandRunner, CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { shareBuiltinMocks } from './builtin-mocks.js'
 
 test('a killed program causes no delay, even if its children keep running', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'skep-programs-'))
   const ended = join(directory, 'ended')
   const script = '(sleep 20; : >"$1") & kill -KILL $$'
-  await assert.rejects(new HostPrograms().run('sh', ['-c', script, 'sh', ended]), {
+  await assert.rejects(new HostCommandRunner().run('sh', ['-c', script, 'sh', ended]), {
     message: /killed by SIGKILL$/,
   })
   assert.ok(!existsSync(ended))
@@ -20,37 +20,37 @@ test('a killed program causes no delay, even if its children keep running', asyn
 })
 
 test('programs run concurrently, with large inputs and outputs', async () => {
-  const programs = new HostPrograms()
+  const runner = new HostCommandRunner()
   const inputs = Array.from({ length: 12 }, (_, index) => `ä${index}`.repeat(index * 50_000))
-  const outputs = await Promise.all(inputs.map((input) => programs.run('cat', [], input)))
+  const outputs = await Promise.all(inputs.map((input) => runner.run('cat', [], input)))
   assert.ok(outputs.every((output, index) => output === inputs[index]))
 })
 
 test('an error has the exit code and stderr, or reports that the program is missing', async () => {
-  const programs = new HostPrograms()
+  const runner = new HostCommandRunner()
   const unread = 'x'.repeat(1_000_000)
-  await assert.rejects(programs.run('sh', ['-c', 'echo no >&2; exit 3'], unread), {
+  await assert.rejects(runner.run('sh', ['-c', 'echo no >&2; exit 3'], unread), {
     exitCode: 3,
     stderr: 'no\n',
   })
   for (const name of ['skep-missing', '/skep/missing'])
-    await assert.rejects(programs.run(name, []), { isMissing: true })
+    await assert.rejects(runner.run(name, []), { isMissing: true })
 })
 
 test('a program does not inherit the ignored SIGPIPE of Node.js', async () => {
-  await assert.rejects(new HostPrograms().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
+  await assert.rejects(new HostCommandRunner().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
 })
 
 test('only a program that cannot start is missing', async () => {
-  await assert.rejects(new HostPrograms().run('sh', ['-c', 'echo not found >&2; exit 1']), {
+  await assert.rejects(new HostCommandRunner().run('sh', ['-c', 'echo not found >&2; exit 1']), {
     isMissing: false,
   })
-  await assert.rejects(new HostPrograms().run('/dev/null', []), { message: /EACCES$/, isMissing: false })
-  assert.equal(new ProgramError('sh', 'exit code 1', 1, '\n').message, 'sh: exit code 1')
+  await assert.rejects(new HostCommandRunner().run('/dev/null', []), { message: /EACCES$/, isMissing: false })
+  assert.equal(new CommandError('sh', 'exit code 1', 1, '\n').message, 'sh: exit code 1')
 })
 
 test('a program gets the C locale and the system directories in its PATH', async () => {
-  const output = await new HostPrograms().run('/bin/sh', ['-c', 'echo "$LC_ALL $PATH"'])
+  const output = await new HostCommandRunner().run('/bin/sh', ['-c', 'echo "$LC_ALL $PATH"'])
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
 })
 
@@ -69,10 +69,10 @@ test('at most eight programs run at once', async (t) => {
     },
   )
   shareBuiltinMocks(t)
-  const programs = new HostPrograms()
+  const runner = new HostCommandRunner()
   for (let round = 0; round < 2; round++) {
     most = 0
-    await Promise.all(Array.from({ length: 20 }, () => programs.run('true', [])))
+    await Promise.all(Array.from({ length: 20 }, () => runner.run('true', [])))
     assert.equal(most, 8)
   }
 })
@@ -84,11 +84,11 @@ test('running out of file descriptors fails only the call that starts the progra
     for (;;) files.push(openSync('/dev/null', 'r'))
   } catch {
     await assert.rejects(
-      new HostPrograms().run('true', []),
-      (error) => error instanceof ProgramError && /EMFILE/.test(error.message),
+      new HostCommandRunner().run('true', []),
+      (error) => error instanceof CommandError && /EMFILE/.test(error.message),
     )
   } finally {
     for (const file of files) closeSync(file)
   }
-  assert.equal(await new HostPrograms().run('echo', ['again']), 'again\n')
+  assert.equal(await new HostCommandRunner().run('echo', ['again']), 'again\n')
 })

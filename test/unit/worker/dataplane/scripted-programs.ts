@@ -1,7 +1,7 @@
-import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+import type { CommandRunner } from '../../../../src/worker/dataplane/apply/command-runner.js'
 
 /** Records each command with its input, and responds with the first output whose key the command contains. */
-export class ScriptedPrograms implements Programs {
+export class ScriptedPrograms implements CommandRunner {
   readonly outputs: Record<string, string | Error>
   readonly #calls: string[] = []
 

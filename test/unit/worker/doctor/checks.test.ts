@@ -212,11 +212,11 @@ const faults: Readonly<
   ],
   'ports that other programs use': [
     [
-      { clusterPort: { port: 2377, isNeeded: false, owner: { program: 'perl', pid: 7 } } },
+      { clusterPort: { port: 2377, isNeeded: false, owner: { processName: 'perl', pid: 7 } } },
       [/^warn cluster port: perl \(process 7\) uses TCP port 2377.*`kill 7`/],
     ],
     [
-      { dataPort: { port: 4789, isNeeded: true, owner: { program: 'perl', pid: 7 } } },
+      { dataPort: { port: 4789, isNeeded: true, owner: { processName: 'perl', pid: 7 } } },
       [/^fail data path port: perl \(process 7\) uses UDP port 4789 .*`kill 7`/],
     ],
   ],

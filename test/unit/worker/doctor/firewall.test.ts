@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { findMissedRules } from '../../../../src/worker/doctor/measure/firewall.js'
 
 const web = { protocol: 'tcp', port: 8080, targetPort: 80, at: [], isHostMode: false } as const
@@ -40,8 +40,8 @@ test('a port that the rule does close, or that only the host reaches, raises no 
 
 test('a missing chain has no rules, but a locked one is an error', async () => {
   const failing = (code: number) => ({
-    run: () => Promise.reject(new ProgramError('iptables', '', code, '')),
+    run: () => Promise.reject(new CommandError('iptables', '', code, '')),
   })
   assert.deepEqual(await findMissedRules(failing(1), [web]), [])
-  await assert.rejects(findMissedRules(failing(4), [web]), ProgramError)
+  await assert.rejects(findMissedRules(failing(4), [web]), CommandError)
 })

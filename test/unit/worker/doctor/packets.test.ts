@@ -23,7 +23,7 @@ const left: PacketEnd = {
   hasPassed: true,
   chains: [],
 }
-const rule = { program: 'iptables', table: 'filter', chain: 'INPUT' } as const
+const rule = { command: 'iptables', table: 'filter', chain: 'INPUT' } as const
 
 function judge(goal: ProbeGoal, fields: Partial<PathProbeResult>) {
   const packets = [{ namespace: '/ns', protocol: 'icmp', address: '10.0.0.254' }] as const
@@ -53,7 +53,7 @@ test('the cure for a narrow path counts the headers of the tunnel', () => {
 test('no cure sets an MTU that was not measured, or changes the table of Skep', () => {
   assert.equal(judge('gateway', { largestBytes: 64, end: left }).result, 'skip')
   assert.doesNotMatch(judge('node', { largestBytes: 64, end: left }).fix, /mtu/)
-  const own = { program: 'nft', table: 'inet skep', chain: 'sk_filter-in' } as const
+  const own = { command: 'nft', table: 'inet skep', chain: 'sk_filter-in' } as const
   assert.doesNotMatch(judge('host', { end: { ...left, rule: own } }).fix, /insert/)
 })
 

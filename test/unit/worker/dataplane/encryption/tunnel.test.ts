@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
-import { ProgramError } from '../../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../../src/worker/dataplane/apply/command-runner.js'
 import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
 import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import type { DataPathNode, NetworkTables } from '../../../../../src/model/networks/data-path.js'
@@ -27,7 +27,7 @@ class FakeHost extends ScriptedKernel {
     if (line === 'wg show all dump') return Promise.resolve(this.#dump())
     this.commands.push(line)
     if (input.includes('= bad'))
-      return Promise.reject(new ProgramError('wg', '', 1, 'Key is not the correct length or format'))
+      return Promise.reject(new CommandError('wg', '', 1, 'Key is not the correct length or format'))
     const device = this.devices.get(words[2] ?? '') ?? { key: '(none)', port: '0', peers: new Map() }
     if (program === 'wireguard-go') this.devices.set(words[1] ?? '', device)
     if (line.includes('private-key')) Object.assign(device, { key: clamped(input), port: words[4] })
@@ -254,7 +254,7 @@ test('a network that is not open needs the tunnel only if it is an encrypted ing
 })
 
 test('a device that refuses every change is a problem until it works again', async () => {
-  const broken = new ProgramError('wg', '', 1, 'No such device')
+  const broken = new CommandError('wg', '', 1, 'No such device')
   const kernel = new ScriptedKernel({ addconf: broken })
   const tunnel = await Tunnel.open({ env: start(), kernel, kind: 'kernel' })
   await tunnel.update(input(tablesWith('a=')))

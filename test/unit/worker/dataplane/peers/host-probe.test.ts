@@ -16,18 +16,18 @@ test("the rule is loaded again only after a failure or another program's change"
   t.mock.getter(TransactionCounter.prototype, 'count', () => 1)
   let transactions = 0
   t.mock.method(TransactionCounter.prototype, 'take', () => transactions)
-  const programs = new ScriptedPrograms({ nft: new Error('refused') })
-  const responder = new ProbeResponder(env, programs)
+  const runner = new ScriptedPrograms({ nft: new Error('refused') })
+  const responder = new ProbeResponder(env, runner)
   const loadsAfter = async (count: number) => {
     transactions = count
     onReadable.mock.calls[0]?.arguments[0]?.()
     await env.advanceAsync(100_000)
-    return programs.take(/dport/).length
+    return runner.take(/dport/).length
   }
   await responder.respondAs({ nodeId: 'n', port: 4789 })
-  programs.outputs['nft'] = ''
+  runner.outputs['nft'] = ''
   await env.advanceAsync(100_000)
-  assert.equal(programs.take().length, 2)
+  assert.equal(runner.take().length, 2)
   assert.deepEqual([await loadsAfter(1), await loadsAfter(1), await loadsAfter(1)], [0, 1, 0])
   await responder.remove()
   await loadsAfter(5)
@@ -40,16 +40,16 @@ test("a probe carries the bytes that its node's rule matches, and ends when it i
   t.after(() => host.close())
   await once(host, 'listening')
   const node = { nodeId: 'n', port: host.address().port }
-  const programs = new ScriptedPrograms()
+  const runner = new ScriptedPrograms()
   void new FakeNetlink(t)
-  const responder = new ProbeResponder(new SimulatedEnv(), programs)
+  const responder = new ProbeResponder(new SimulatedEnv(), runner)
   await responder.respondAs(node)
   await responder.close()
   const abort = new AbortController()
   const isUp = probeHost(node, '127.0.0.1', abort.signal)
   const [payload] = (await once(host, 'message')) as [Buffer]
   assert.equal(payload.toString('latin1', 0, 4), 'skep')
-  assert.deepEqual(programs.take().join().match(/0x\w+/g), Array(2).fill(`0x${payload.toString('hex')}`))
+  assert.deepEqual(runner.take().join().match(/0x\w+/g), Array(2).fill(`0x${payload.toString('hex')}`))
   abort.abort()
   assert.equal(await isUp, false)
 })

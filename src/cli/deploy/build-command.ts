@@ -11,7 +11,7 @@ const systemDirectories = ['local/lib', 'local/libexec', 'lib', 'libexec'].map((
  * itself. `docker` would start it three times, which almost doubles the time of a cached build.
  * @param given variables that point the docker CLI at an engine.
  */
-export function buildProgram(given: NodeJS.ProcessEnv): { path: string; variables: NodeJS.ProcessEnv } {
+export function findBuildCommand(given: NodeJS.ProcessEnv): { path: string; variables: NodeJS.ProcessEnv } {
   // Attestations contain a timestamp, and so would give every build a different digest.
   const variables = { ...given, BUILDX_NO_DEFAULT_ATTESTATIONS: '1' }
   // Only `docker` is sure to obey these.

@@ -7,7 +7,7 @@ import { Firewalld } from '../../../../src/worker/dataplane/apply/firewalld.js'
 import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwarding.js'
 import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
 import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
-import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
 import { decodeRouteEvent, type EntryEvent } from '../../../../src/worker/dataplane/netlink/route-events.js'
 import { lockHostNetwork } from '../../../../src/worker/dataplane/node-network.js'
 import { hostMac } from '../../../../src/worker/dataplane/plan/uplink.js'
@@ -16,8 +16,8 @@ import { aBridge, aDevice, ScriptedKernel } from './scripted-kernel.js'
 import { fakeRoot } from './fake-root.js'
 import { ScriptedPrograms } from './scripted-programs.js'
 
-const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '', true)
-const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
+const notInstalled = new CommandError('ip6tables', 'not found', undefined, '', true)
+const failure = (stderr: string) => new CommandError('program', '', 1, stderr)
 
 test('only one process holds the lock of the host, and other users can open no lock', (t) => {
   const run = mkdtempSync(join(tmpdir(), 'skep-run-'))
@@ -38,10 +38,10 @@ test('only one process holds the lock of the host, and other users can open no l
 
 test('a host that did not forward packets forwards only those of containers', async () => {
   const commands = async (ipv4: string, ipv6: string, outputs = {}) => {
-    const programs = new ScriptedPrograms(outputs)
+    const runner = new ScriptedPrograms(outputs)
     const sysctls = { 'net.ipv4.ip_forward': ipv4, 'net.ipv6.conf.all.forwarding': ipv6 }
-    await prepareForwarding(programs, new Iptables(programs), new Map(Object.entries(sysctls)))
-    return programs.take(/-P FORWARD DROP|accept_ra/).map((call) => call.split(' ')[0])
+    await prepareForwarding(runner, new Iptables(runner), new Map(Object.entries(sysctls)))
+    return runner.take(/-P FORWARD DROP|accept_ra/).map((call) => call.split(' ')[0])
   }
   assert.deepEqual(await commands('1', '1'), [])
   assert.deepEqual(await commands('0', '1'), ['iptables'])
@@ -106,7 +106,7 @@ test("a repair of iptables puts Skep's rules between Docker's and the firewall's
       '-j ufw-forward',
     ].map((rule) => `-A FORWARD ${rule}`),
   ]
-  const programs = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
+  const runner = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
   const desired = [
     ...['-i early', '-i kept'].map((match) => accept(match)),
     ...['DOCKER-ISOLATION-STAGE-2', 'NO-SUCH-CHAIN'].map(
@@ -114,10 +114,10 @@ test("a repair of iptables puts Skep's rules between Docker's and the firewall's
     ),
     accept('-i six', 6),
   ]
-  const iptables = new Iptables(programs)
+  const iptables = new Iptables(runner)
   const found = await iptables.repair(desired)
   assert.deepEqual(
-    programs
+    runner
       .take(/restore/)
       .join()
       .split('\n')
@@ -131,7 +131,7 @@ test("a repair of iptables puts Skep's rules between Docker's and the firewall's
   )
   assert.deepEqual([found[0], found.length], [`missing iptables rule FORWARD ${own('-i early')}`, 4])
   assert.deepEqual(await iptables.differences(desired), found)
-  programs.outputs['-S'] = failure('locked')
+  runner.outputs['-S'] = failure('locked')
   await assert.rejects(iptables.differences([]), /locked/)
 })
 
@@ -139,9 +139,9 @@ test("Skep jumps to DOCKER-USER before it accepts, as long as Docker's own jump 
   const [jump, accepted] = [own('-i a', 'DOCKER-USER'), own('-i a')]
   const changes = async (...rules: string[]) => {
     const present = ['-N DOCKER-USER', ...rules.map((rule) => `-A FORWARD ${rule}`)]
-    const programs = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
-    await new Iptables(programs).repair([accept('-i a')])
-    return programs.take(/restore/).flatMap((call) => call.split('\n').slice(2, -1))
+    const runner = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
+    await new Iptables(runner).repair([accept('-i a')])
+    return runner.take(/restore/).flatMap((call) => call.split('\n').slice(2, -1))
   }
   assert.deepEqual(await changes(), [`-I FORWARD 1 ${accepted}`, `-I FORWARD ${jump}`])
   assert.deepEqual(await changes(jump, accepted), [])
@@ -150,29 +150,29 @@ test("Skep jumps to DOCKER-USER before it accepts, as long as Docker's own jump 
 })
 
 test('a broken ip6tables does not affect IPv4, and is reported only if IPv6 needs it', async () => {
-  const programs = new ScriptedPrograms({ ip6tables: failure("can't initialize table") })
-  const iptables = new Iptables(programs)
+  const runner = new ScriptedPrograms({ ip6tables: failure("can't initialize table") })
+  const iptables = new Iptables(runner)
   await iptables.repair([accept('-i a')])
-  assert.deepEqual([programs.take(/^iptables-restore/).length, iptables.refused], [1, undefined])
+  assert.deepEqual([runner.take(/^iptables-restore/).length, iptables.refused], [1, undefined])
   await iptables.repair([accept('-i a', 6)])
   assert.equal(iptables.refused, "program: can't initialize table")
 })
 
 test('firewalld gets the interfaces that have no zone, in the zone of the engine', async (t) => {
   const root = fakeRoot(t)
-  const programs = new ScriptedPrograms({
+  const runner = new ScriptedPrograms({
     'active-zones': 'home\n  interfaces: eth0 chosen\npublic (default)\n  interfaces: eth1\n',
     'get-zones': 'block docker home trusted\n',
   })
-  const firewalld = new Firewalld(programs)
+  const firewalld = new Firewalld(runner)
   const changes = async (...devices: string[]) => {
     await firewalld.update(devices)
-    return programs.take(/-interface/)
+    return runner.take(/-interface/)
   }
   assert.deepEqual(await changes('gw'), [])
   root.write('/run/firewalld/lock')
   assert.deepEqual(await changes('gw', 'chosen'), ['firewall-cmd --zone=docker --add-interface=gw'])
-  programs.outputs['get-zones'] = 'public trusted\n'
+  runner.outputs['get-zones'] = 'public trusted\n'
   assert.deepEqual(await changes('gw'), [
     'firewall-cmd --remove-interface=chosen',
     'firewall-cmd --zone=trusted --add-interface=gw',
@@ -181,7 +181,7 @@ test('firewalld gets the interfaces that have no zone, in the zone of the engine
     [252, undefined],
     [1, 'cannot add gw to firewalld: firewall-cmd: no'],
   ] as const) {
-    programs.outputs['active-zones'] = new ProgramError('firewall-cmd', '', code, 'no')
+    runner.outputs['active-zones'] = new CommandError('firewall-cmd', '', code, 'no')
     await changes('gw')
     assert.equal(firewalld.problem, problem)
   }

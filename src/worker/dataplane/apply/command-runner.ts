@@ -2,16 +2,16 @@ import { execFile, type ExecFileException } from 'node:child_process'
 import { errorText } from '../../../model/errors.js'
 
 /** Runs external programs, such as `nft`. Tests substitute a fake. */
-export interface Programs {
+export interface CommandRunner {
   /**
    * Runs a program until it exits, and returns its stdout.
-   * @throws {ProgramError} when the program is missing, fails, or is killed.
+   * @throws {CommandError} when the program is missing, fails, or is killed.
    */
-  run(program: string, args: readonly string[], input?: string): Promise<string>
+  run(command: string, args: readonly string[], input?: string): Promise<string>
 }
 
-export class ProgramError extends Error {
-  override readonly name = 'ProgramError'
+export class CommandError extends Error {
+  override readonly name = 'CommandError'
   /** Undefined if the program could not start or was killed. */
   readonly exitCode: number | undefined
   readonly stderr: string
@@ -33,18 +33,18 @@ const maxRunning = 8
 /** Directories appended to PATH, because a system service's PATH may not include the location of `ip` and `nft`. */
 const directories = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin'
 
-export class HostPrograms implements Programs {
+export class HostCommandRunner implements CommandRunner {
   #running = 0
   readonly #waiting: (() => void)[] = []
 
-  async run(program: string, args: readonly string[], input = ''): Promise<string> {
+  async run(command: string, args: readonly string[], input = ''): Promise<string> {
     if (this.#running >= maxRunning) await new Promise<void>((resolve) => this.#waiting.push(resolve))
     else this.#running++
     try {
-      return await execute(program, args, input)
+      return await execute(command, args, input)
     } catch (error) {
       // `execFile` throws some errors at once, such as a lack of memory.
-      throw error instanceof ProgramError ? error : new ProgramError(program, errorText(error), undefined, '')
+      throw error instanceof CommandError ? error : new CommandError(command, errorText(error), undefined, '')
     } finally {
       const next = this.#waiting.shift()
       if (next === undefined) this.#running--
@@ -53,14 +53,14 @@ export class HostPrograms implements Programs {
   }
 }
 
-function execute(program: string, args: readonly string[], input: string): Promise<string> {
+function execute(command: string, args: readonly string[], input: string): Promise<string> {
   const PATH = [process.env['PATH'], directories].filter((part) => part !== undefined).join(':')
   const env = { ...process.env, PATH, LC_ALL: 'C' }
   const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
   return new Promise((resolve, reject) => {
-    const child = execFile(program, args, options, (error, stdout, stderr) => {
+    const child = execFile(command, args, options, (error, stdout, stderr) => {
       if (error === null) resolve(stdout)
-      else reject(toFailure([program, ...args].join(' '), error, stderr))
+      else reject(toFailure([command, ...args].join(' '), error, stderr))
     })
     child.on('exit', (_, signal) => {
       if (signal === null) return
@@ -74,9 +74,9 @@ function execute(program: string, args: readonly string[], input: string): Promi
 }
 
 function toFailure(command: string, { code, signal, message }: ExecFileException, stderr: string) {
-  if (typeof code === 'number') return new ProgramError(command, `exit code ${code}`, code, stderr)
-  if (code === 'ENOENT') return new ProgramError(command, 'not found', undefined, stderr, true)
-  return new ProgramError(command, signal ? `killed by ${signal}` : message, undefined, stderr)
+  if (typeof code === 'number') return new CommandError(command, `exit code ${code}`, code, stderr)
+  if (code === 'ENOENT') return new CommandError(command, 'not found', undefined, stderr, true)
+  return new CommandError(command, signal ? `killed by ${signal}` : message, undefined, stderr)
 }
 
 /** Returns a program's first error as one line, joined with the faulty input that `nft` prints below it. */

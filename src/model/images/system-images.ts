@@ -2,7 +2,7 @@ import { compareVersions } from '../api-version.js'
 import { parseImageReference } from './image-reference.js'
 
 /** A program whose image Skep chooses. */
-export interface ImageProgram {
+export interface SystemImage {
   readonly name: string
   readonly repository: string
   /** The tag that Skep follows. A command pins it to the digest that it has at that time. */
@@ -14,7 +14,7 @@ export interface ImageProgram {
 }
 
 /** All images that Skep runs by itself. Each release checks this table: see CONTRIBUTING.md. */
-export const programs = {
+export const systemImages = {
   // The tag names a series, so its fixes need no release of Skep. 3.7.9 fixed CVE-2026-71324, and 3.7.13 CVE-2026-88008.
   traefik: {
     name: 'Traefik',
@@ -31,20 +31,20 @@ export const programs = {
     formerTags: ['0.18.1'],
     oldestSafe: '0.18.0',
   },
-} as const satisfies Record<string, ImageProgram>
+} as const satisfies Record<string, SystemImage>
 
 /** Returns the image with the tag that Skep follows, in the repository of `image`, which may be a mirror. */
-export function followedImage({ repository, tag }: ImageProgram, image = repository): string {
+export function followedImage({ repository, tag }: SystemImage, image = repository): string {
   return `${image.replace(/(:[\w.-]+)?(@.*)?$/, '')}:${tag}`
 }
 
 /** Whether Skep updates an image: it has a tag that Skep has chosen. */
-export function isFollowed({ tag, formerTags }: ImageProgram, image: string): boolean {
+export function isFollowed({ tag, formerTags }: SystemImage, image: string): boolean {
   return [tag, ...formerTags].includes(parseImageReference(image)?.tag ?? '')
 }
 
 /** Returns the version or series in a tag, such as `3.7` for `traefik:v3.7`. An image with another name may count otherwise. */
-export function versionInTag({ name }: ImageProgram, image: string): string | undefined {
+export function versionInTag({ name }: SystemImage, image: string): string | undefined {
   const { path = '', tag = '' } = parseImageReference(image) ?? {}
   return path.split('/').at(-1) === name.toLowerCase()
     ? /^v?(\d+(\.\d+){1,2})(-|$)/.exec(tag)?.[1]
@@ -52,6 +52,6 @@ export function versionInTag({ name }: ImageProgram, image: string): string | un
 }
 
 /** Whether a version, or every version of a series, is older than the oldest safe one. */
-export function isUnsafe({ oldestSafe }: ImageProgram, version: string): boolean {
+export function isUnsafe({ oldestSafe }: SystemImage, version: string): boolean {
   return compareVersions(version, oldestSafe.split('.', version.split('.').length).join('.')) < 0
 }

@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
-import { buildProgram } from '../../../src/cli/deploy/build-program.js'
+import { findBuildCommand } from '../../../src/cli/deploy/build-command.js'
 
 test("buildx runs directly, on the engine's own builder, unless a setting needs the docker CLI", (t) => {
   const DOCKER_CONFIG = mkdtempSync(join(tmpdir(), 'skep-buildx-'))
@@ -12,7 +12,7 @@ test("buildx runs directly, on the engine's own builder, unless a setting needs 
   mkdirSync(dirname(buildx))
   writeFileSync(buildx, '', { mode: 0o755 })
   const chosen = (given: NodeJS.ProcessEnv) => {
-    const { path, variables } = buildProgram({ DOCKER_CONFIG, BUILDX_BUILDER: 'cloud', ...given })
+    const { path, variables } = findBuildCommand({ DOCKER_CONFIG, BUILDX_BUILDER: 'cloud', ...given })
     return [path, variables['BUILDX_BUILDER']]
   }
   assert.deepEqual(chosen({ DOCKER_HOST: 'unix:///run/skep.sock' }), [buildx, 'default'])

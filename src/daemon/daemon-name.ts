@@ -3,17 +3,17 @@ import { homedir } from 'node:os'
 import { basename, join } from 'node:path'
 
 /** The name under which the daemon was started. Started through a link named `dockerd`, it behaves like dockerd. */
-export type Program = 'skepd' | 'dockerd'
+export type DaemonName = 'skepd' | 'dockerd'
 
 /** Facts about the machine that determine the defaults. */
 export interface Machine {
-  readonly program: Program
+  readonly daemonName: DaemonName
   readonly isRoot: boolean
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
 /** Decides from the executable's name whether to act as skepd or dockerd. `path` must not have symlinks resolved. */
-export function detectProgram(path: string | undefined): Program {
+export function detectDaemonName(path: string | undefined): DaemonName {
   return basename(path ?? '') === 'dockerd' ? 'dockerd' : 'skepd'
 }
 
@@ -43,8 +43,8 @@ export interface Defaults {
  * Returns the defaults for `skepd` or `dockerd`.
  * Behaviour as dockerd: moby cmd/dockerd/daemon.go and daemon/config/config_linux.go.
  */
-export function getDefaults({ program, isRoot, environment }: Machine): Defaults {
-  if (program === 'skepd') {
+export function getDefaults({ daemonName, isRoot, environment }: Machine): Defaults {
+  if (daemonName === 'skepd') {
     const own = join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep')
     return {
       engine: 'auto',
