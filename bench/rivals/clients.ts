@@ -66,7 +66,7 @@ export class Clients {
   async areServed(): Promise<boolean> {
     const replies = await Promise.all(this.#agents.map((agent) => send(agent, this.#request)))
     for (const agent of this.#agents) agent.destroy()
-    return replies.every(isAnswered)
+    return replies.every(hasReply)
   }
 
   /**
@@ -80,7 +80,7 @@ export class Clients {
       const replies = await Promise.all(
         this.#agents.map((agent) => send(agent, { ...this.#request, timeoutMs: slowMs })),
       )
-      row = replies.every(isAnswered) ? [...row, ...replies] : []
+      row = replies.every(hasReply) ? [...row, ...replies] : []
       if (row.length === 0) await setTimeout(100)
     }
     for (const agent of this.#agents) agent.destroy()
@@ -108,7 +108,7 @@ interface Reply {
   readonly endMs: number
 }
 
-const isAnswered = ({ outcome }: Reply) => outcome === 'good' || outcome === 'slow'
+const hasReply = ({ outcome }: Reply) => outcome === 'good' || outcome === 'slow'
 
 /**
  * `downS` is the longest time from a request until it or a later one succeeded. `longestWaitS` also counts a slow
@@ -117,7 +117,7 @@ const isAnswered = ({ outcome }: Reply) => outcome === 'good' || outcome === 'sl
 function waitsOf(replies: readonly Reply[]) {
   let [downMs, slowestMs, nextSuccessMs] = [0, 0, performance.now()]
   for (const reply of replies.toReversed()) {
-    if (isAnswered(reply)) {
+    if (hasReply(reply)) {
       nextSuccessMs = Math.min(nextSuccessMs, reply.endMs)
       slowestMs = Math.max(slowestMs, reply.endMs - reply.startMs)
     }

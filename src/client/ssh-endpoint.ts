@@ -113,15 +113,15 @@ export class SshEndpoint implements DaemonEndpoint {
       forget()
       return this.#connect()
     }
-    let answeredBytes = 0
-    const checkAnswer = () => {
-      const hasAnswer =
-        connection instanceof Socket ? connection.bytesRead > answeredBytes : connection.readableDidRead
+    let responseBytes = 0
+    const checkResponse = () => {
+      const hasResponse =
+        connection instanceof Socket ? connection.bytesRead > responseBytes : connection.readableDidRead
       // The host or its daemon may have died.
-      if (!hasAnswer) forget()
+      if (!hasResponse) forget()
     }
-    if (connection instanceof Socket) connection.on('free', () => (answeredBytes = connection.bytesRead))
-    return connection.on('end', checkAnswer).on('error', checkAnswer)
+    if (connection instanceof Socket) connection.on('free', () => (responseBytes = connection.bytesRead))
+    return connection.on('end', checkResponse).on('error', checkResponse)
   }
 
   async #startSession(url: string, onLostLogin: () => void): Promise<Duplex> {

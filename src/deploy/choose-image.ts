@@ -1,12 +1,12 @@
 import { isSameTag, parseImageReference } from '../model/images/image-reference.js'
 import { imageSourceLabel, usesLocalImage } from '../model/images/local-images.js'
 import type { Platform, ServiceSpec } from '../model/spec/index.js'
-import type { RegistryAnswer, RegistryPlatform } from './registry.js'
+import type { RegistryResponse, RegistryPlatform } from './registry.js'
 import type { Wording } from './wording.js'
 
 /** The results of looking up an image tag in the registry and on the manager's engine. */
 export interface ImageFacts {
-  readonly registry: RegistryAnswer
+  readonly registry: RegistryResponse
   /** The image with this tag on the manager's engine. */
   readonly local: { readonly Id: string; readonly RepoDigests?: readonly string[] | null } | undefined
   /** A service that is pinned to this image. Only set if the registry has failed. */
@@ -143,7 +143,7 @@ function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): re
 export function withEnginesImage(
   spec: ServiceSpec,
   RepoDigests: readonly string[],
-  registry: RegistryAnswer,
+  registry: RegistryResponse,
 ): ServiceSpec | undefined {
   const tag = getImage(spec)
   const digests = listDigests(tag, { RepoDigests })

@@ -7,7 +7,7 @@ import { call } from '../routes/call.js'
 import { listDigests, getImage, type ImageFacts } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { registryFailure } from '../model/images/registry-failure.js'
-import { askRegistry, type RegistryAnswer } from './registry.js'
+import { askRegistry, type RegistryResponse } from './registry.js'
 
 /**
  * Finds out where the nodes can get an image: from its registry, from the manager's engine or from a running service.
@@ -53,8 +53,8 @@ export function unlessEngineFails<T>(request: Promise<T>): Promise<T | undefined
   })
 }
 
-export function classifyResponse(answer: RegistryAnswer) {
-  return 'kind' in answer ? answer.kind : 'found'
+export function classifyResponse(response: RegistryResponse) {
+  return 'kind' in response ? response.kind : 'found'
 }
 
 async function findOnManager(
@@ -72,14 +72,14 @@ async function askByPull(
   image: string,
   wantsNewest: boolean,
   { images }: DeployContext,
-): Promise<RegistryAnswer | undefined> {
+): Promise<RegistryResponse | undefined> {
   const failure = await images.pull(image)
   if (failure !== undefined) return registryFailure(failure)
-  return wantsNewest ? answerOfPull(image, await images.find(image)) : undefined
+  return wantsNewest ? classifyPull(image, await images.find(image)) : undefined
 }
 
 /** Returns what the registry would have said of an image when it was pulled. */
-export function answerOfPull(image: string, pulled: ImageInspect | undefined): RegistryAnswer | undefined {
+export function classifyPull(image: string, pulled: ImageInspect | undefined): RegistryResponse | undefined {
   const [digest] = listDigests(image, pulled)
   const platform = { architecture: pulled?.Architecture ?? '', os: pulled?.Os ?? '' }
   return digest === undefined ? undefined : { digest, platforms: [platform] }

@@ -15,7 +15,7 @@ import {
 } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import type { StackDraft, DraftEdit } from './draft.js'
-import { answerOfPull, classifyResponse, lookUpImage, unlessEngineFails } from './look-up-image.js'
+import { classifyPull, classifyResponse, lookUpImage, unlessEngineFails } from './look-up-image.js'
 import { imageError, keyOfService } from './refusals.js'
 import { whyUnusable } from './unusable-image.js'
 
@@ -91,7 +91,7 @@ async function withPull(
 ): Promise<ImageFacts> {
   if (classifyResponse(facts.registry) !== 'unsupported' || facts.local === undefined) return facts
   const pulled = await images.find(pulledTag(spec.Name ?? ''))
-  const registry = pulled?.Id === facts.local.Id && answerOfPull(getImage(spec), pulled)
+  const registry = pulled?.Id === facts.local.Id && classifyPull(getImage(spec), pulled)
   return registry ? { ...facts, registry } : facts
 }
 

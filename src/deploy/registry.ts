@@ -10,7 +10,7 @@ export interface RegistryPlatform {
   readonly os: string
 }
 
-export type RegistryAnswer =
+export type RegistryResponse =
   | { readonly digest: string; readonly platforms: readonly RegistryPlatform[] }
   | RegistryFailure
 
@@ -36,7 +36,7 @@ export async function askRegistry(
   api: DockerClient,
   image: string,
   login: PullHeaders | 'node',
-): Promise<RegistryAnswer> {
+): Promise<RegistryResponse> {
   const signal = AbortSignal.timeout(registryTimeoutMs)
   try {
     const path = `/distribution/${image}/json${login === 'node' ? '?nodeLogin=true' : ''}`

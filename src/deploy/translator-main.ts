@@ -5,7 +5,7 @@ import { errorText, SwarmError } from '../model/errors.js'
 import type {
   Translation,
   TranslationJob,
-  TranslatorAnswer,
+  TranslatorResponse,
   TranslatorMessage,
   TranslatorQuestion,
 } from '../routes/compose/messages.js'
@@ -53,7 +53,7 @@ function toRefusal(error: unknown): Pick<SwarmError, 'code' | 'message' | 'detai
   }
 }
 
-process.on('message', (message: TranslationJob | TranslatorAnswer) => {
+process.on('message', (message: TranslationJob | TranslatorResponse) => {
   if ('id' in message) resolvers[message.id]?.(message)
   else
     translate(message, ask).then(

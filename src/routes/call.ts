@@ -5,7 +5,7 @@ import type { Shape } from '../model/validation/shape.js'
 import { findMismatch } from '../model/validation/structure.js'
 import type { SendOptions } from '../client/client.js'
 import { replies } from './replies.js'
-import type { AnswerOf, CallArguments, ApiRoute } from './schema/index.js'
+import type { RouteResponse, CallArguments, ApiRoute } from './schema/index.js'
 import { splitRoute, buildUrl } from './schema/route-name.js'
 
 /** The part of the client that `call` needs. */
@@ -24,13 +24,13 @@ export function call<R extends ApiRoute>(
   api: Api,
   route: R,
   ...request: CallArguments<R, Options>
-): Promise<AnswerOf<R>>
+): Promise<RouteResponse<R>>
 export async function call(api: Api, route: ApiRoute, request: AnyRequest = {}): Promise<unknown> {
   return checkReply(route, await api.json(splitRoute(route)[0], buildUrl(route, request), request))
 }
 
 /** Checks a value that has the schema of a route's reply. @throws {Error} if it does not match. */
-export function checkReply<R extends ApiRoute>(route: R, reply: unknown): AnswerOf<R>
+export function checkReply<R extends ApiRoute>(route: R, reply: unknown): RouteResponse<R>
 export function checkReply(route: ApiRoute, reply: unknown): unknown {
   const mismatch = findMismatch(replies[route] ?? {}, reply)
   if (mismatch === undefined) return reply

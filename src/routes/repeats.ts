@@ -26,7 +26,7 @@ export function keyCheck(operation: Operation) {
       throw invalidInput({ parameter }, 'unknown', 'would have no effect on this request: leave it out')
     access.key = getRequestKey(request)
     if (!(await findEarlier(access)) || operation.repeats === 'answered') return
-    return answerRepeat(operation, reply)
+    return replayResponse(operation, reply)
   }
 }
 
@@ -45,7 +45,7 @@ export async function handleKeyed(
   } catch (error) {
     const mayHaveLost = access.earlier === undefined && !access.hasWritten && !reply.raw.headersSent
     if (!mayHaveLost || !(await findEarlier(access))) throw error
-    return operation.repeats === 'answered' ? handle() : answerRepeat(operation, reply)
+    return operation.repeats === 'answered' ? handle() : replayResponse(operation, reply)
   }
 }
 
@@ -63,7 +63,7 @@ async function findEarlier(access: RequestAccess): Promise<boolean> {
   return true
 }
 
-function answerRepeat(operation: Operation, reply: FastifyReply): FastifyReply {
+function replayResponse(operation: Operation, reply: FastifyReply): FastifyReply {
   if (204 in operation.responses) return reply.code(204).send()
   throw new SwarmError('AlreadyExists', `the request with this ${keyHeader} has already taken effect`, {
     details: { reason: 'repeated', parameter: keyHeader },

@@ -33,7 +33,7 @@ import { stackOperations as operations, type StackBody } from './schema/stacks.j
 import { streamLogs } from './services/logs.js'
 import { namedChanges, type PlannedRelease } from './services/named-changes.js'
 import { checkPortsAreFree } from './taken-ports.js'
-import { checkPortsCanAnswer, reachWarning } from './networks/reach.js'
+import { checkPortsAreReachable, reachWarning } from './networks/reach.js'
 import { printable } from '../model/text/printable.js'
 import { argv, inline } from '../model/text/shell.js'
 import { serve, type RequestOf } from './serve.js'
@@ -355,7 +355,7 @@ async function buildDeployArguments(
 ) {
   const args = { name: params.id, stack, prune, leaveData, rollbackTo, rollbackFrom }
   if (access.restriction !== undefined) await control.deployStack({ ...args, dryRun: true })
-  checkPortsCanAnswer(view, args.stack.services)
+  checkPortsAreReachable(view, args.stack.services)
   await checkPortsAreFree(context.env, access, wholeView, args.name, args.stack.services)
   return { ...args, networkPlugins: await checkNewNetworks(context, view, stack.networks) }
 }

@@ -52,7 +52,7 @@ export class WebSockets {
       (serve) => {
         this.#sockets.handleUpgrade(request, socket, head, (opened) => {
           opened.on('error', (error) => this.#note(error))
-          answerPings(opened)
+          replyToPings(opened)
           serve(opened).catch((error: unknown) => this.#note(error))
         })
       },
@@ -112,8 +112,8 @@ export class WebSockets {
 }
 
 /** Sends one pong at a time. Otherwise, they would pile up for a client that pings and never reads. */
-function answerPings(socket: WebSocket): void {
-  socket.once('ping', (data) => socket.pong(data, false, () => answerPings(socket)))
+function replyToPings(socket: WebSocket): void {
+  socket.once('ping', (data) => socket.pong(data, false, () => replyToPings(socket)))
 }
 
 /** Sends each line as one WebSocket message, and waits for a slow client. */

@@ -1,4 +1,4 @@
-import type { AnswerOf, CallArguments, ApiRoute } from '../../../src/routes/schema/index.js'
+import type { RouteResponse, CallArguments, ApiRoute } from '../../../src/routes/schema/index.js'
 import { splitRoute, buildUrl } from '../../../src/routes/schema/route-name.js'
 
 export interface Options {
@@ -74,9 +74,9 @@ export async function open(route: ApiRoute, request: AnyRequest = {}): Promise<R
 export async function call<R extends ApiRoute>(
   route: R,
   ...request: CallArguments<R, Options>
-): Promise<AnswerOf<R>> {
+): Promise<RouteResponse<R>> {
   const text = await (await open(route, ...request)).text()
-  return (text === '' ? undefined : JSON.parse(text)) as AnswerOf<R>
+  return (text === '' ? undefined : JSON.parse(text)) as RouteResponse<R>
 }
 
 function parseErrorMessage(text: string): string | undefined {

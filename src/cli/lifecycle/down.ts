@@ -8,7 +8,7 @@ import { dataTargets } from '../../model/volumes/service-data.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { byteText } from '../../model/text/units.js'
 import { call, type Api } from '../../routes/call.js'
-import type { AnswerOf } from '../../routes/schema/index.js'
+import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
 import { confirm } from '../ask.js'
 import { choiceOption, hostOption, stopTimeoutOption } from '../flags.js'
@@ -32,7 +32,7 @@ import { connect } from '../target.js'
 import { formatRelativeTime } from '../times.js'
 
 type Removal = Omit<RemovalPlan, 'basis' | 'effects'> & Partial<RemovalPlan>
-type RemovalPlan = AnswerOf<'POST /skep/v1/stacks/{id}/remove/plan'>
+type RemovalPlan = RouteResponse<'POST /skep/v1/stacks/{id}/remove/plan'>
 
 const cleanupTimeoutMs = 30_000
 

@@ -3,15 +3,15 @@ import { groupBy } from '../../env/group-by.js'
 import { publishAddrsOfPorts } from '../../model/labels/publish-addr.js'
 import { parseNetworkLabels } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
-import type { AnswerOf } from '../../routes/schema/index.js'
+import type { RouteResponse } from '../../routes/schema/index.js'
 import type { SwarmState, TaskResponse } from '../../routes/schema/types.js'
 import { byText } from '../../env/order.js'
 
 interface Facts {
   /** The services to list. */
   readonly states: SwarmState['services']
-  readonly services: AnswerOf<'GET /services'>
-  readonly nodes: AnswerOf<'GET /nodes'>
+  readonly services: RouteResponse<'GET /services'>
+  readonly nodes: RouteResponse<'GET /nodes'>
   readonly tasks: readonly TaskResponse[]
 }
 

@@ -20,7 +20,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
-import type { AnswerOf } from '../../routes/schema/index.js'
+import type { RouteResponse } from '../../routes/schema/index.js'
 import { activeProject } from '../lifecycle/select.js'
 import { declarationHere, findService, projectHere, stackHere } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
@@ -119,7 +119,7 @@ function withMounts(key: string, texts: readonly string[]): object {
 }
 
 /** Returns the previous spec while all tasks run that. The newest may wait for a migration that has failed. */
-async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: AnswerOf<'GET /services/{id}'>) {
+async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: RouteResponse<'GET /services/{id}'>) {
   if (PreviousSpec === undefined) return Spec
   const tasks = (await listTasks(api, { service: [ID], 'desired-state': ['running'] })).filter(hasProcess)
   const isRunning = ({ TaskTemplate }: ServiceSpec) =>
@@ -128,7 +128,7 @@ async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: AnswerOf<'G
 }
 
 /** A service's own command could start a second database on the same files. */
-async function mustNotServeTwice(api: Api, { ID, Spec }: AnswerOf<'GET /services/{id}'>): Promise<void> {
+async function mustNotServeTwice(api: Api, { ID, Spec }: RouteResponse<'GET /services/{id}'>): Promise<void> {
   const [path] = dataTargets(Spec)
   const tasks = path === undefined ? [] : await listTasks(api, { service: [ID] })
   if (tasks.some(hasProcess))

@@ -13,19 +13,19 @@ const SiteProbeSchema = Type.Object({
 })
 export type SiteProbe = Spec<typeof SiteProbeSchema>
 
-const ProxyAnswerSchema = Type.Object({
+const ProxyResponseSchema = Type.Object({
   /** Why none of the requested tasks answered, as a phrase to put after "the proxy". */
   fault: Type.Optional(Type.String()),
   /** Absent without a response. */
   status: Type.Optional(Type.Integer({ minimum: 0, maximum: 999 })),
 })
-export type ProxyAnswer = Spec<typeof ProxyAnswerSchema>
+export type ProxyResponse = Spec<typeof ProxyResponseSchema>
 
 /** Sends one request for a route through the node's proxy. */
 export const probeCall = defineNodeCall({
   name: 'probe-site',
   request: SiteProbeSchema,
-  reply: ProxyAnswerSchema,
+  reply: ProxyResponseSchema,
   limits: { requestBytes: megabytes, replyBytes: kilobytes, timeoutMs: probeTimeoutMs + 3000, perPeer: 8 },
 })
 

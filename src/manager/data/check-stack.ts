@@ -2,7 +2,7 @@ import { groupBy } from '../../env/group-by.js'
 import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataHome } from '../../model/volumes/service-data.js'
 import { copiesNeededBy, isNewTo, findTwins, wantsOneCopy } from './homes.js'
-import { askNodes, summarizeSearch, type Answer } from './search.js'
+import { askNodes, summarizeSearch, type NodeResponse } from './search.js'
 import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
@@ -71,9 +71,9 @@ export async function checkStackData(
   const volumes = [...groupBy(uses, ({ mount }) => volumeKey(mount)).values()].flatMap((group) =>
     group[0] === undefined ? [] : { volume: group[0].mount, group, nodes: nodesToAsk(view, group[0].mount) },
   )
-  const answers = await askNodes(inspect, volumes)
+  const responses = await askNodes(inspect, volumes)
   const verdicts = volumes.map(({ volume, group }) => {
-    const given = answers.get(volumeKey(volume)) ?? []
+    const given = responses.get(volumeKey(volume)) ?? []
     const verdict = (isUnknown(view, volume) ? judgeUnknown : judgeKnown)(view, volume, group, given)
     // A user who repairs the data must be able to deploy its services without replicas.
     return group.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
@@ -95,9 +95,9 @@ function judgeKnown(
   view: View,
   volume: VolumeName,
   uses: readonly Use[],
-  answers: readonly Answer[],
+  responses: readonly NodeResponse[],
 ): Verdict {
-  const mismatches = answers.flatMap(({ node, facts }) => {
+  const mismatches = responses.flatMap(({ node, facts }) => {
     const copy = findCopy(view, volume, node.id)
     if (copy && facts && isAbandoned(view, copy) && wasPruned(copy, facts)) return []
     const { marker, hold } = copy ?? {}
@@ -113,28 +113,33 @@ function judgeKnown(
         .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
         .map((twin) => orScratch(waitText(view, { kind: 'twin', volume, serviceName: twin.spec.Name }), use)),
     )
-  return { refusals: [...writers(uses, answers), ...mismatches, ...twins], notes: [] }
+  return { refusals: [...writers(uses, responses), ...mismatches, ...twins], notes: [] }
 }
 
 /** Judges a volume that no task has used yet, but that may exist, for example from `docker compose up`. */
-function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all: readonly Answer[]): Verdict {
+function judgeUnknown(
+  view: View,
+  volume: VolumeName,
+  uses: readonly Use[],
+  all: readonly NodeResponse[],
+): Verdict {
   const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
   const suits = ({ spec, homeId }: Use, node: Node) =>
     (homeId ?? node.id) === node.id && nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
-  const answers = all.filter(
+  const responses = all.filter(
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )
-  const listNodesWithData = (some: readonly Answer[]) =>
+  const listNodesWithData = (some: readonly NodeResponse[]) =>
     summarizeSearch(view, volume, some).withData.flatMap(({ node, facts }) =>
       mayHaveData(facts) ? getHostname(node) : [],
     )
   const [hostnames, excluded] = [
-    listNodesWithData(answers),
-    listNodesWithData(all.filter((node) => !answers.includes(node))),
+    listNodesWithData(responses),
+    listNodesWithData(all.filter((node) => !responses.includes(node))),
   ]
-  const silent = answers.flatMap(({ node, facts }) => (facts === undefined ? getHostname(node) : []))
+  const silent = responses.flatMap(({ node, facts }) => (facts === undefined ? getHostname(node) : []))
   const [mustKnow, ...others] = volume.type === 'volume' ? uses : oneCopy
-  const inUse = answers.filter(({ node }) =>
+  const inUse = responses.filter(({ node }) =>
     tasksUsing(view, volume, node.id).some(
       (task) =>
         isDesired(task) &&
@@ -153,7 +158,7 @@ function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all:
     names.length === 0 ? [] : [`${volumeKey(volume)} ${verb} on ${names.toSorted().join(', ')}${rest}`]
   return {
     refusals: [
-      ...writers(uses, answers),
+      ...writers(uses, responses),
       ...(isAmbiguous ? [orScratch(waitText(view, { kind: 'ambiguous', volume, hostnames }), mustKnow)] : []),
     ],
     notes: [
@@ -164,9 +169,9 @@ function judgeUnknown(view: View, volume: VolumeName, uses: readonly Use[], all:
   }
 }
 
-function writers(uses: readonly Use[], answers: readonly Answer[]): readonly string[] {
+function writers(uses: readonly Use[], responses: readonly NodeResponse[]): readonly string[] {
   const use = uses.find(({ mount, isFirstStart }) => isFirstStart && !mount.isReadOnly)
-  return answers.flatMap(({ node, facts }) =>
+  return responses.flatMap(({ node, facts }) =>
     use === undefined || facts?.writer === undefined
       ? []
       : orScratch(writerText(use.mount, getHostname(node), facts.writer), use),

@@ -55,7 +55,7 @@ import {
   type Home,
 } from './homes.js'
 import { leasesLeftBy } from './leases.js'
-import { mayAnswer } from './search.js'
+import { mayRespond } from './search.js'
 
 // `chooseByData` picks a task's node, and `listExpectedData` says what that node must find. See DESIGN.md.
 
@@ -201,7 +201,7 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
   if (homes.some(({ own }) => own !== undefined)) return undefined
   const hostnames = task.data.unsearchedNodes
     .flatMap((id) => view.nodes.get(id) ?? [])
-    .filter(mayAnswer)
+    .filter(mayRespond)
     .map(getHostname)
   return hostnames.length === 0
     ? undefined

@@ -9,7 +9,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import { switchTo } from './choices.js'
 import { confirmed, ensureCopy, hasRejoined, serviceOfReplica, specOfReplica } from './copies.js'
 import { locate, showsNewerFiles } from './locate.js'
-import { askNodes, type Answer } from './search.js'
+import { askNodes, type NodeResponse } from './search.js'
 
 /** A task waits for the result, so the pauses are short. */
 const backoff = { firstMs: 500, maxMs: 10_000 }
@@ -37,9 +37,9 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
         ? returnedNodes(view, volume)
         : view.nodes.list().filter((node) => mayHave(view, volume, node))
       const waitsForAll = copies.failures(id) < maxTries
-      const answers = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
+      const responses = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
       const isDone = await store.update((tx) =>
-        isLate ? recordLate(tx, id, answers) || !waitsForAll : record(tx, id, answers, waitsForAll),
+        isLate ? recordLate(tx, id, responses) || !waitsForAll : record(tx, id, responses, waitsForAll),
       )
       if (!isDone) throw new SwarmError('Unavailable', 'no node has shown the data')
     }
@@ -99,15 +99,15 @@ function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolea
 }
 
 /** @returns false if the nodes must be asked again. */
-function record(tx: Tx, id: string, answers: readonly Answer[], waitsForAll: boolean): boolean {
+function record(tx: Tx, id: string, responses: readonly NodeResponse[], waitsForAll: boolean): boolean {
   const copy = tx.localVolumes.get(id)
   if (copy === undefined || !needsLocating(tx, copy)) return true
-  const result = locate(tx, copy, answers, waitsForAll)
+  const result = locate(tx, copy, responses, waitsForAll)
   if (result.kind === 'unanswered') return false
   if (result.kind === 'found') {
     if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmed)
     else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.marker)
-    const nodes = answers.flatMap(({ node, facts }) =>
+    const nodes = responses.flatMap(({ node, facts }) =>
       facts ? [] : { nodeId: node.id, hostname: getHostname(node) },
     )
     if (copy.isUnconfirmed && nodes.length > 0)
@@ -128,12 +128,12 @@ function record(tx: Tx, id: string, answers: readonly Answer[], waitsForAll: boo
  * Records the newer files of nodes that have returned. The tasks stay, because both copies may have writes by now.
  * @returns false if a node must be asked again.
  */
-function recordLate(tx: Tx, id: string, answers: readonly Answer[]): boolean {
+function recordLate(tx: Tx, id: string, responses: readonly NodeResponse[]): boolean {
   const copy = tx.localVolumes.get(id)
   if (copy?.unsearched === undefined) return true
-  const given = answers.filter(({ facts }) => facts !== undefined)
+  const given = responses.filter(({ facts }) => facts !== undefined)
   if (given.length === 0) return false
-  for (const { node } of given.filter((answer) => showsNewerFiles(tx, copy, answer)))
+  for (const { node } of given.filter((response) => showsNewerFiles(tx, copy, response)))
     tx.update('localVolumes', ensureCopy(tx, copy, node.id).id, {
       isNewer: true,
       oldSinceMs: tx.nowMs,
@@ -143,5 +143,5 @@ function recordLate(tx: Tx, id: string, answers: readonly Answer[]): boolean {
     (unsearched) => !given.some(({ node }) => isHost(node, unsearched)),
   )
   tx.update('localVolumes', id, { unsearched: nodes.length > 0 ? { ...copy.unsearched, nodes } : undefined })
-  return given.length === answers.length
+  return given.length === responses.length
 }

@@ -11,7 +11,7 @@ import type { Tx, View } from '../../store/store.js'
 import { findCopy, isOnHost, serviceOfReplica } from './copies.js'
 import { copiesNeededBy } from './homes.js'
 import { abandonMove } from './moves.js'
-import { mayAnswer, type Answer } from './search.js'
+import { mayRespond, type NodeResponse } from './search.js'
 
 /**
  * Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. Cancels the moves
@@ -45,21 +45,21 @@ export type LocateResult =
 export function locate(
   view: View,
   copy: LocalVolume,
-  answers: readonly Answer[],
+  responses: readonly NodeResponse[],
   waitsForAll: boolean,
 ): LocateResult {
-  const isAwaited = ({ node, facts }: Answer) =>
-    facts === undefined && mayAnswer(node) && (waitsForAll || node.status.state !== 'ready')
-  if (answers.some(isAwaited)) return { kind: 'unanswered' }
+  const isAwaited = ({ node, facts }: NodeResponse) =>
+    facts === undefined && mayRespond(node) && (waitsForAll || node.status.state !== 'ready')
+  if (responses.some(isAwaited)) return { kind: 'unanswered' }
   // Without a marker on record, only files are evidence.
   const recorded = copy.marker?.atMs ? copy.marker : { atMs: 0, hasFiles: true, ...copy.marker }
-  const own = answers.find(({ node }) => node.id === copy.nodeId)?.facts
+  const own = responses.find(({ node }) => node.id === copy.nodeId)?.facts
   const isIntact = own !== undefined && describeDifference(own, recorded) === undefined
   const isRetired = !isIntact && own?.marker?.retiredAtMs !== undefined
   const isRemoved = view.nodes.get(copy.nodeId) === undefined
   const sinceMs = Math.max(recorded.atMs, isIntact ? (own.marker?.atMs ?? 0) : 0)
 
-  const newer = answers
+  const newer = responses
     .flatMap(({ node, facts }) => (facts?.marker === undefined ? [] : { node, marker: toMarker(facts) }))
     .filter(({ node, marker }) => node.id !== copy.nodeId && marker.atMs >= sinceMs)
     .filter(
@@ -89,7 +89,7 @@ export function locate(
 }
 
 /** Whether a late answer shows files that an unsearched node has used after those that the restored swarm chose. */
-export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: Answer): boolean {
+export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: NodeResponse): boolean {
   const { marker } = facts ?? {}
   if (marker === undefined || marker.retiredAtMs !== undefined || copy.unsearched === undefined) return false
   return (

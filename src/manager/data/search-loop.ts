@@ -10,7 +10,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import { homesOf } from './homes.js'
-import { askNodes, summarizeSearch, type Answer, type Question } from './search.js'
+import { askNodes, summarizeSearch, type NodeResponse, type Question } from './search.js'
 
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
 const repeatMs = 5000
@@ -32,12 +32,12 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
 
     /** Queries a node. One that did not answer last time gets a short timeout, so that it does not delay other searches. */
     function ask(...[node, volumes]: Parameters<InspectData>): ReturnType<InspectData> {
-      const answer = inspect(node, volumes).then((facts) => {
+      const response = inspect(node, volumes).then((facts) => {
         if (facts === undefined) silentNodes.add(node.id)
         else silentNodes.delete(node.id)
         return facts
       })
-      return silentNodes.has(node.id) ? inTime(env, silentTimeoutMs, answer) : answer
+      return silentNodes.has(node.id) ? inTime(env, silentTimeoutMs, response) : response
     }
 
     function note(id: string, task: Task | undefined): void {
@@ -73,16 +73,16 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
         )
         if (searches.size === 0) return
         const questions = [...searches.values()].flat()
-        const answers = await askNodes((node, volumes) => ask(node, volumes), questions)
+        const responses = await askNodes((node, volumes) => ask(node, volumes), questions)
         if (!work.canContinue) return
         const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
         const findings = new Map<string, ReturnType<typeof summarizeSearch>>()
         const record = (tx: Tx, key: string) => {
           const volume = volumes.get(key)
           if (volume === undefined) return 0
-          const finding = summarizeSearch(view, volume, answers.get(key) ?? [])
+          const finding = summarizeSearch(view, volume, responses.get(key) ?? [])
           if (finding.withData.length > 1 || finding.unsearched.length > 0) queue.addAfter(allTasks, repeatMs)
-          const changes = recordAnswers(tx, volume, answers.get(key) ?? [])
+          const changes = recordResponses(tx, volume, responses.get(key) ?? [])
           findings.set(key, finding)
           return changes
         }
@@ -118,11 +118,11 @@ function planQuestions(view: View, task: Task): readonly Question[] {
 }
 
 /** Updates the records of found copies from the nodes' answers. Returns an upper bound for the number of changes. */
-function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): number {
+function recordResponses(tx: Tx, volume: VolumeName, responses: readonly NodeResponse[]): number {
   if (!isUnknown(tx, volume) && !listCopies(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
-  const { withData } = summarizeSearch(tx, volume, answers)
+  const { withData } = summarizeSearch(tx, volume, responses)
   const holds = new Set(withData.map(({ node }) => node.id))
-  const answered = new Set(answers.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
+  const answered = new Set(responses.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
   for (const { id, nodeId, marker, formerUsers } of listCopies(tx, volume).filter(({ isFound }) => isFound)) {
     const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
     if (!isGone || holds.has(nodeId)) continue
@@ -133,7 +133,7 @@ function recordAnswers(tx: Tx, volume: VolumeName, answers: readonly Answer[]): 
   // A task can start empty where an old copy has lost its files, for example by a prune.
   for (const copy of listCopies(tx, volume).filter((copy) => !isCurrent(copy))) {
     const { facts } =
-      answers.find((response) => response.facts !== undefined && isOnHost(tx, copy, response.node)) ?? {}
+      responses.find((response) => response.facts !== undefined && isOnHost(tx, copy, response.node)) ?? {}
     if (facts !== undefined && mayHaveData(facts) !== (copy.marker?.hasFiles !== false))
       tx.update('localVolumes', copy.id, {
         marker: { atMs: 0, ...copy.marker, hasFiles: mayHaveData(facts) },

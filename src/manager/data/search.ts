@@ -9,7 +9,7 @@ import { listCopies, isOnHost } from './copies.js'
 const nodesAtOnce = 100
 
 /** One node's answer about one volume or path. */
-export interface Answer {
+export interface NodeResponse {
   readonly node: Node
   /** Undefined if the node did not answer. */
   readonly facts: DataFacts | undefined
@@ -22,7 +22,7 @@ export interface Question {
 }
 
 /** Whether a search waits for a node that has not answered. A user who drains the node gives up on it. */
-export function mayAnswer({ status, spec }: Node): boolean {
+export function mayRespond({ status, spec }: Node): boolean {
   return status.state !== 'down' && spec.Availability !== 'drain'
 }
 
@@ -30,7 +30,7 @@ export function mayAnswer({ status, spec }: Node): boolean {
 export async function askNodes(
   inspect: InspectData,
   questions: readonly Question[],
-): Promise<ReadonlyMap<string, readonly Answer[]>> {
+): Promise<ReadonlyMap<string, readonly NodeResponse[]>> {
   const asked = new Map<string, { readonly node: Node; readonly volumes: Map<string, VolumeName> }>()
   for (const { volume, nodes } of questions) {
     for (const node of nodes) {
@@ -43,35 +43,35 @@ export async function askNodes(
   const replies = await Promise.all(
     mapLimit(entries, nodesAtOnce, ({ node, volumes }) => inspect(node, [...volumes.values()])),
   )
-  const answers = new Map(questions.map(({ volume }): [string, Answer[]] => [volumeKey(volume), []]))
+  const responses = new Map(questions.map(({ volume }): [string, NodeResponse[]] => [volumeKey(volume), []]))
   for (const [at, { node, volumes }] of entries.entries()) {
     for (const [index, key] of [...volumes.keys()].entries())
-      answers.get(key)?.push({ node, facts: replies[at]?.[index] })
+      responses.get(key)?.push({ node, facts: replies[at]?.[index] })
   }
-  return answers
+  return responses
 }
 
 /** The result of a search: where a task should start. */
 interface Finding {
   /** The nodes that have files. If none has, those that have an empty directory, unless all have one. */
-  readonly withData: readonly (Answer & { readonly facts: DataFacts })[]
+  readonly withData: readonly (NodeResponse & { readonly facts: DataFacts })[]
   /** The nodes that may have files, but did not answer. */
   readonly unsearched: readonly Node[]
 }
 
 /** Derives the search result from the nodes' answers. Ignores copies that are in use, or old by their record or marker. */
-export function summarizeSearch(view: View, volume: VolumeName, all: readonly Answer[]): Finding {
+export function summarizeSearch(view: View, volume: VolumeName, all: readonly NodeResponse[]): Finding {
   const retired = listCopies(view, volume).filter((copy) => !isCurrent(copy))
-  const isOld = ({ node, facts }: Answer) =>
+  const isOld = ({ node, facts }: NodeResponse) =>
     facts?.marker?.retiredAtMs !== undefined ||
     retired.some(
       (copy) =>
         copy.nodeId === node.id || (isOnHost(view, copy, node) && copy.marker?.id === facts?.marker?.id),
     )
-  const isTaken = ({ node }: Answer) =>
+  const isTaken = ({ node }: NodeResponse) =>
     listCopies(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))
-  const answers = all.filter((answer) => !isOld(answer) && !isTaken(answer))
-  const given = answers.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))
+  const responses = all.filter((response) => !isOld(response) && !isTaken(response))
+  const given = responses.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))
   const existing = given.filter(({ facts }) => facts.isLocal && facts.exists)
   const withFiles = existing.filter(({ facts }) => mayHaveData(facts))
   // All nodes see the same files on a network file system, so a silent node hides nothing.
@@ -81,6 +81,6 @@ export function summarizeSearch(view: View, volume: VolumeName, all: readonly An
     withData: withFiles.length > 0 ? withFiles : empty,
     unsearched: isShared
       ? []
-      : answers.flatMap(({ node, facts }) => (facts === undefined && mayAnswer(node) ? node : [])),
+      : responses.flatMap(({ node, facts }) => (facts === undefined && mayRespond(node) ? node : [])),
   }
 }

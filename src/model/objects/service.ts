@@ -35,7 +35,7 @@ export interface Service extends Meta, Release {
   /** The URLs of a site that have answered the leader's probe at least once with a status below 500. */
   readonly workingUrls?: readonly string[]
   /** The URLs of a site that have answered the leader's last probe with 5xx. */
-  readonly errorAnswers?: readonly { readonly url: string; readonly status: number }[]
+  readonly errorResponses?: readonly { readonly url: string; readonly status: number }[]
   readonly outage?: SiteOutage
   /** Set if `skep deploy` has deployed the service. */
   readonly compose?: ComposeService

@@ -172,13 +172,13 @@ export interface SiteOutage {
   /** When the leader declared it, in cluster time. */
   readonly sinceMs: number
   /** The failed response to the leader's probe. Absent if only visitors' requests fail. */
-  readonly answer?: { readonly url: string; readonly status: number }
+  readonly response?: { readonly url: string; readonly status: number }
   /** Set once it has failed a deployment. It then fails the later ones too, so that none counts as good. */
   readonly followsDeployment?: true
 }
 
-export const outageText = ({ answer }: SiteOutage): string =>
-  answer === undefined ? 'most requests end with 5xx' : `${answer.url} answers with ${answer.status}`
+export const outageText = ({ response }: SiteOutage): string =>
+  response === undefined ? 'most requests end with 5xx' : `${response.url} answers with ${response.status}`
 
 /** The state of one route. `tasks` counts those that get its requests. */
 export type SiteState = CertificateState & {

@@ -70,11 +70,11 @@ export async function whyUnreachable(env: IoEnv, addr: string): Promise<string |
   // The node has not chosen its port yet.
   if (address.port === 0) return undefined
   const socket = env.network.connect({ ...address, rejectUnauthorized: false })
-  const answer = new Promise<string>((resolve) => {
+  const response = new Promise<string>((resolve) => {
     socket.on('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(code))
     socket.once('secureConnect', () => resolve(''))
   })
-  const code = await inTime(env, hostTimeoutMs, answer)
+  const code = await inTime(env, hostTimeoutMs, response)
   socket.destroy()
   if (code === undefined) return 'it does not answer'
   return code === 'EHOSTUNREACH' || code === 'ENETUNREACH' ? 'no route leads there' : undefined

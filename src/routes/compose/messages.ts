@@ -52,6 +52,6 @@ export type TranslatorMessage =
   | { readonly refusal: Pick<SwarmError, 'code' | 'message' | 'details'> }
 
 /** skepd's answer to the question with this `id`. */
-export interface TranslatorAnswer extends EngineResponse {
+export interface TranslatorResponse extends EngineResponse {
   readonly id: number
 }

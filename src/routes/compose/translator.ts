@@ -17,7 +17,7 @@ import type {
   ImageQuestion,
   Translation,
   TranslationJob,
-  TranslatorAnswer,
+  TranslatorResponse,
   TranslatorMessage,
   TranslatorQuestion,
 } from './messages.js'
@@ -53,7 +53,7 @@ export class Translator {
         return await runTranslator(
           backend.translatorScript,
           job,
-          (question) => this.#answer(access, question, signal),
+          (question) => this.#respond(access, question, signal),
           signal,
         )
       } finally {
@@ -77,7 +77,7 @@ export class Translator {
     this.#running.set(job, user)
   }
 
-  async #answer(
+  async #respond(
     access: RequestAccess,
     question: TranslatorQuestion,
     signal: AbortSignal,
@@ -123,7 +123,7 @@ const confine = `ulimit -t ${limits.cpuSeconds}; ulimit -c 0; echo 1000 > /proc/
 function runTranslator(
   program: string,
   job: TranslationJob,
-  answer: (question: TranslatorQuestion) => Promise<EngineResponse>,
+  respond: (question: TranslatorQuestion) => Promise<EngineResponse>,
   signal: AbortSignal,
 ): Promise<Translation> {
   const node = [process.execPath, `--max-old-space-size=${limits.heapMegabytes}`, program]
@@ -136,7 +136,7 @@ function runTranslator(
   let output = ''
   child.stderr?.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-2000)))
   // A message gets lost only if the process has ended, and `close` reports that.
-  const send = (message: TranslationJob | TranslatorAnswer) => child.send(message, () => undefined)
+  const send = (message: TranslationJob | TranslatorResponse) => child.send(message, () => undefined)
   return new Promise<Translation>((resolve, reject) => {
     child.on('error', (error) => reject(signal.aborted ? signal.reason : error))
     child.once('spawn', () => send(job))
@@ -145,7 +145,7 @@ function runTranslator(
       else if ('refusal' in message)
         reject(new SwarmError(message.refusal.code, message.refusal.message, message.refusal))
       else
-        void answer(message.question)
+        void respond(message.question)
           .catch(asResponse)
           .then((response) => send({ ...response, id: message.id }))
     })

@@ -42,7 +42,7 @@ export function serviceReachWarnings(view: View, spec: ServiceSpec): readonly st
 }
 
 /** @throws {SwarmError} InvalidArgument if a stack publishes an ingress port, and no node can serve it for lack of root. */
-export function checkPortsCanAnswer(view: View, specs: readonly ServiceSpec[]): void {
+export function checkPortsAreReachable(view: View, specs: readonly ServiceSpec[]): void {
   const name = specs.find(usesMesh)?.Name
   if (name === undefined || !lacksRoot(view)) return
   throw new SwarmError('InvalidArgument', `service ${name}: ${needsRootText}`, {

@@ -79,7 +79,7 @@ type ByRoute = { [O in AnyOperation as O['route']]: O }
 
 /** A client names an operation by its method and path, and the compiler checks that name. */
 export type ApiRoute = keyof ByRoute
-export type AnswerOf<R extends ApiRoute> = ResponseOf<ByRoute[R]>
+export type RouteResponse<R extends ApiRoute> = ResponseOf<ByRoute[R]>
 
 /** The last argument of a client's call, with its own `Options`. It can be left out if the route requires nothing. */
 export type CallArguments<R extends ApiRoute, Options = unknown> =

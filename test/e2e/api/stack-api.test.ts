@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AnswerOf } from '../../../src/routes/schema/index.js'
+import type { RouteResponse } from '../../../src/routes/schema/index.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { TestCluster } from '../../lib/cluster/cluster.js'
 import { eventually } from '../../lib/eventually.js'
@@ -10,9 +10,9 @@ import { skep } from '../../lib/clients/skep-cli.js'
 import { addUser, callAs, callAsRoot, ok, type ApiCall } from '../../lib/cluster/users.js'
 import { createOtherStack, marker, shopService } from '../../lib/attacks/escapes.js'
 
-type Deployed = AnswerOf<'POST /skep/v1/stacks/{id}'>
-type Stack = AnswerOf<'GET /skep/v1/stacks/{id}'>
-type Removal = AnswerOf<'DELETE /skep/v1/stacks/{id}'>
+type Deployed = RouteResponse<'POST /skep/v1/stacks/{id}'>
+type Stack = RouteResponse<'GET /skep/v1/stacks/{id}'>
+type Removal = RouteResponse<'DELETE /skep/v1/stacks/{id}'>
 
 const shop = '/skep/v1/stacks/shop'
 const Labels = { [stackLabel]: 'shop' }
@@ -61,7 +61,7 @@ test('a deployer runs a stack through the API of three managers', { skip: needs(
       .filter(Boolean)
       .sort()
   const latest = async () =>
-    (await ok<AnswerOf<'GET /skep/v1/stacks/{id}/history'>>(ci, 'GET', `${shop}/history`)).deployments[0]
+    (await ok<RouteResponse<'GET /skep/v1/stacks/{id}/history'>>(ci, 'GET', `${shop}/history`)).deployments[0]
       ?.number
 
   await t.test('it follows a deployment, and sees only its own stack', async () => {

@@ -46,8 +46,8 @@ function poll(t: TestContext, strangers: readonly Client[], friend?: Client): vo
     const answers = new Map<string, number>()
     const loops = clients.map(async (ask) => {
       while (!over.signal.aborted) {
-        const answer = (await ask()).replace(/ [\d.]+:\d+.*/, '')
-        answers.set(answer, (answers.get(answer) ?? 0) + 1)
+        const response = (await ask()).replace(/ [\d.]+:\d+.*/, '')
+        answers.set(response, (answers.get(response) ?? 0) + 1)
         await wait(15)
       }
     })

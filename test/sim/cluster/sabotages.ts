@@ -420,7 +420,7 @@ export const sabotages: readonly Sabotage[] = [
   { loop: 'backups', at: 'features/backups/manager/plans dataPlan(service)', scene: backedUp },
   {
     loop: 'backup catalogue',
-    at: 'features/backups/manager/catalogue forgetAnswer(id)',
+    at: 'features/backups/manager/catalogue forgetResponse(id)',
     scene: marked('isCatalogued'),
   },
   { loop: 'failover', at: 'features/backups/manager/failover-loop tryFailover(plan)', scene: backedUp },

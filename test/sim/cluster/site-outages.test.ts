@@ -57,8 +57,8 @@ scene('visitors wait during an update, but get 503 during a move', async (cluste
     const seen: (number | 'wait')[] = []
     for (let step = 0; step < 300; step++) {
       await pause(cluster.world, 100)
-      const answer = proxy.holdsRequests ? 'wait' : proxy.request(() => 200)
-      if (answer !== (seen.at(-1) ?? 200)) seen.push(answer)
+      const response = proxy.holdsRequests ? 'wait' : proxy.request(() => 200)
+      if (response !== (seen.at(-1) ?? 200)) seen.push(response)
     }
     return seen
   }

@@ -169,9 +169,9 @@ export class SimulatedSocket extends Duplex {
     this.#life.after(delayMs, () => {
       if (!this.#isOpen) return
       const [from, to] = [this.localAddress, this.remoteAddress]
-      const isAnswered = this.#links.reaches(from, to) && this.#links.reaches(to, from)
-      if (isAnswered && this.#peer !== undefined && !this.#peer.#isOpen) this.#reset()
-      if (isAnswered || this.#unsent.length > 0) this.#probe(delayMs, 0)
+      const hasReply = this.#links.reaches(from, to) && this.#links.reaches(to, from)
+      if (hasReply && this.#peer !== undefined && !this.#peer.#isOpen) this.#reset()
+      if (hasReply || this.#unsent.length > 0) this.#probe(delayMs, 0)
       else if (silentMs >= probesMs) this.#reset('ETIMEDOUT')
       else this.#probe(delayMs, silentMs + delayMs)
     })

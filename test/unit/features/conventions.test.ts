@@ -5,7 +5,7 @@ import { connectionPair } from '../../../src/env/connection-pair.js'
 import { noLeaderError } from '../../../src/manager/leader-access.js'
 import type { SwarmError } from '../../../src/model/errors.js'
 import { examples } from '../../../src/routes/schema/examples/index.js'
-import type { AnswerOf } from '../../../src/routes/schema/index.js'
+import type { RouteResponse } from '../../../src/routes/schema/index.js'
 import { buildUrl, type Method } from '../../../src/routes/schema/route-name.js'
 import { addAuditRecord } from '../../../src/store/audit.js'
 import { shopService } from '../../lib/attacks/escapes.js'
@@ -177,7 +177,7 @@ test('the pages of the audit log have each record once', async (t) => {
   let since = 0
   const page = async (query: string) => {
     const response = await server.inject(`/skep/v1/audit?limit=2${query}`)
-    const { version, records } = response.json<AnswerOf<'GET /skep/v1/audit'>>()
+    const { version, records } = response.json<RouteResponse<'GET /skep/v1/audit'>>()
     since = version
     return records.map(({ action }) => action).join('')
   }
@@ -207,7 +207,7 @@ async function waitFor(t: TestContext, path: string) {
   server.server.emit('connection', far)
   let received = ''
   near.on('data', (chunk: Buffer) => (received += chunk.toString())).on('error', () => undefined)
-  const { deploymentId } = deployed.json<AnswerOf<'POST /skep/v1/stacks/{id}'>>()
+  const { deploymentId } = deployed.json<RouteResponse<'POST /skep/v1/stacks/{id}'>>()
   near.write(`GET /skep/v1${path.replace('ID', deploymentId)} HTTP/1.1\r\nHost: a\r\n\r\n`)
   await settle()
   const chunksAfter = async (seconds: number) => {

@@ -192,7 +192,7 @@ function writeTroubles(tx: Tx, name: string): void {
     tx.create('deployments', { ...entry, id: `${state}.1`, number: 1 })
     tx.create('deployments', { ...entry, id: `${state}.2`, number: 2, attempt })
   }
-  addService('broken', {}, 'up', { outage: { sinceMs: 0, answer: { url: name, status: 500 } } })
+  addService('broken', {}, 'up', { outage: { sinceMs: 0, response: { url: name, status: 500 } } })
   tx.update('localVolumes', ensureCopy(tx, pathOf('broken'), 'up').id, {
     failedInit: { taskId: 'proxy', replica: name },
   })

@@ -58,18 +58,18 @@ export function catalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactor
     async function lookUp(copy: LocalVolume): Promise<void> {
       const { setAtMs } = requiredTarget(view)
       const paths = [snapshotPath(copy)]
-      const answers: { job: JobName; isSaved: boolean; subject: string; usable: Snapshot[] }[] = []
+      const responses: { job: JobName; isSaved: boolean; subject: string; usable: Snapshot[] }[] = []
       for (const job of possibleJobs(view, copy)) {
         const list = (...tags: string[]) =>
           listSnapshots(view, getCallee(nodeId), job, { tag: [replicaTag(job.id), ...tags].join(), paths })
         const plan = failoverPlans(view).find(({ id }) => id === job.id)
         const subject = plan === undefined ? '' : getBackupSubject(plan)
         const usable = plan === undefined ? [] : await list(subjectTag(subject))
-        answers.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })
+        responses.push({ job, subject, usable, isSaved: usable.length > 0 || (await list()).length > 0 })
       }
       await store.update((tx) => {
         if (getCluster(tx)?.backupTarget?.setAtMs !== setAtMs || !needsCatalogue(tx, copy.id)) return
-        for (const { job, isSaved, subject, usable } of answers) {
+        for (const { job, isSaved, subject, usable } of responses) {
           recordName(tx, job, copy.source, isSaved)
           recordNewest(tx, job.id, subject, usable)
         }
@@ -110,7 +110,7 @@ export function catalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactor
         const found = copies.flatMap(({ id, isCatalogued }) =>
           isCatalogued && !needsCatalogue(view, id) ? id : [],
         )
-        await work.updateInChunks(changes, 1, forgetAnswer, new Set(found))
+        await work.updateInChunks(changes, 1, forgetResponse, new Set(found))
       },
     }
   }
@@ -124,7 +124,7 @@ function needsCatalogue(view: View, copyId: string): boolean {
 }
 
 /** Clears `isCatalogued` once the data is back, so that the target is queried again if it is lost again. */
-function forgetAnswer(tx: Tx, id: string): void {
+function forgetResponse(tx: Tx, id: string): void {
   if (tx.localVolumes.get(id)) tx.update('localVolumes', id, { isCatalogued: undefined })
 }
 

@@ -34,7 +34,7 @@ interface Outage {
   /** The node's `status.sinceMs`. */
   readonly id: number | undefined
   readonly seenAtMs: number
-  answeredAtMs: number
+  respondedAtMs: number
   /** When each replica's last restore began. */
   readonly triedAtMs: Map<string, number>
 }
@@ -99,7 +99,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         const outage: Outage = {
           id: status.sinceMs,
           seenAtMs: env.monotonicMs(),
-          answeredAtMs: -Infinity,
+          respondedAtMs: -Infinity,
           triedAtMs: new Map(),
         }
         outages.set(id, outage)
@@ -107,7 +107,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         if (probe === undefined) continue
         probes.run(id, async (signal) => {
           for (; ; await sleep(env, probeIntervalMs, signal))
-            if (await withDeadline(env, 2 * probeIntervalMs, probe)) outage.answeredAtMs = env.monotonicMs()
+            if (await withDeadline(env, 2 * probeIntervalMs, probe)) outage.respondedAtMs = env.monotonicMs()
         })
       }
     }
@@ -120,14 +120,14 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
         return `${plan.hostname} was removed, so Skep cannot check that its host is silent`
       if (outage === undefined || plan.copies.some(({ source }) => findActiveMove(view, source)?.restore))
         return undefined
-      if (nowMs - outage.answeredAtMs < aliveMs)
+      if (nowMs - outage.respondedAtMs < aliveMs)
         return `the host of ${plan.hostname} still answers, so check its skepd, its engine and its firewall`
       const obstacle = findFailoverObstacle(view, plan, node)
       if (obstacle !== undefined) return obstacle
       const tried = plan.copies.flatMap((copy) => listRestoreAttempts(view, copy)).map(({ to }) => to.nodeId)
       const hasUntried = failoverCandidates(view, plan).some(({ id }) => !tried.includes(id))
       const dueAtMs = Math.max(
-        Math.max(outage.seenAtMs, outage.answeredAtMs) + plan.delayMs,
+        Math.max(outage.seenAtMs, outage.respondedAtMs) + plan.delayMs,
         (outage.triedAtMs.get(plan.id) ?? -Infinity) + (hasUntried ? recheckMs : retryMs),
       )
       if (nowMs < dueAtMs) {

@@ -1,5 +1,5 @@
 import { findCopy, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
-import { askNodes, type Answer } from '../../../manager/data/search.js'
+import { askNodes, type NodeResponse } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { formatSecond } from '../../../model/volumes/data-check.js'
@@ -24,12 +24,12 @@ export async function mustBeLost(
     .flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
     .filter((copy) => isMissing(view, copy))
   const nodes = view.nodes.list().filter(({ status, witness }) => status.state !== 'down' && witness !== true)
-  const answers = await askNodes(
+  const responses = await askNodes(
     inspect,
     copies.map((volume) => ({ volume, nodes })),
   )
   const [objection] = copies.flatMap(
-    (copy) => objectionTo(view, copy, answers.get(volumeKey(copy)) ?? []) ?? [],
+    (copy) => objectionTo(view, copy, responses.get(volumeKey(copy)) ?? []) ?? [],
   )
   if (objection !== undefined)
     throw errorWithRemedies(
@@ -41,20 +41,21 @@ export async function mustBeLost(
  * Says why a lost copy must not be restored yet: a node may still have its files. They count even if their marker is
  * older than the backup, because markers are renewed only every few minutes.
  */
-function objectionTo(view: View, copy: LocalVolume, answers: readonly Answer[]) {
-  const mayBeItsHost = ({ node }: Answer) => node.id === copy.nodeId || getHostname(node) === copy.hostname
-  const survivors = answers.filter((answer) => {
-    const { hasFiles, marker } = answer.facts ?? {}
-    const record = findCopy(view, copy, answer.node.id)
+function objectionTo(view: View, copy: LocalVolume, responses: readonly NodeResponse[]) {
+  const mayBeItsHost = ({ node }: NodeResponse) =>
+    node.id === copy.nodeId || getHostname(node) === copy.hostname
+  const survivors = responses.filter((response) => {
+    const { hasFiles, marker } = response.facts ?? {}
+    const record = findCopy(view, copy, response.node.id)
     const isTaken = record !== undefined && record.id !== copy.id && record.users.length > 0
     if (hasFiles !== true || isTaken) return false
-    if (marker === undefined) return copy.marker?.id === undefined && mayBeItsHost(answer)
+    if (marker === undefined) return copy.marker?.id === undefined && mayBeItsHost(response)
     return marker.retiredAtMs === undefined && marker.atMs > (record?.oldSinceMs ?? 0)
   })
   const own = survivors.find(({ facts }) => facts?.marker?.id === copy.marker?.id)
   const found = own ?? survivors[0]
   if (found === undefined) {
-    const silent = answers.find((answer) => answer.facts === undefined && mayBeItsHost(answer))
+    const silent = responses.find((response) => response.facts === undefined && mayBeItsHost(response))
     return (
       silent && {
         fact: `${nodeArgument(view, silent.node)} has not said whether it still has ${volumeKey(copy)}`,

@@ -7,7 +7,7 @@ import { isLive, newestTask, servesAsDesired } from '../../../model/tasks/task-p
 import { isUpdating } from '../../../model/services/update-state.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
 import { OutageWatch, pollMs } from './outage.js'
-import { mustWork, probe, recordAnswers, listUrls, type RouteAnswer } from './probe.js'
+import { mustWork, probe, recordResponses, listUrls, type ProbeResponse } from './probe.js'
 import { readTraffic } from './traffic.js'
 
 /** The gaps between the probes of a route that has never worked. They grow with the age of its newest task. */
@@ -46,17 +46,17 @@ export function outageLoop(getCallee: CalleeOf): LoopFactory {
       if (service === undefined) return
       const tasks = view.tasks.by('service', id)
       if (watch === undefined || !tasks.some(isLive))
-        return store.update((tx) => recordAnswers(tx, service, [], undefined))
+        return store.update((tx) => recordResponses(tx, service, [], undefined))
       const newest = newestTask(tasks.filter(servesAsDesired))
       // Probes would count for or against a canary.
       if (newest === undefined || isUpdating(service)) return watch.restart()
-      const answers: RouteAnswer[] = []
+      const responses: ProbeResponse[] = []
       // An update that is held back may have routes that no task serves yet.
       for (const route of parseRoutes(getRelease(service, newest).spec.Labels))
-        answers.push(await probe(view, getCallee, service, route, 1))
+        responses.push(await probe(view, getCallee, service, route, 1))
       signal.throwIfAborted()
-      const outage = watch.judge(service, answers, clock.nowMs())
-      await store.update((tx) => recordAnswers(tx, service, answers, outage))
+      const outage = watch.judge(service, responses, clock.nowMs())
+      await store.update((tx) => recordResponses(tx, service, responses, outage))
       const gapMs = learning.firstMs + (clock.nowMs() - statusTimeMs(newest)) * learning.fractionOfAge
       if (!isProven(view.services.get(id) ?? service)) sites.addAfter(id, Math.min(gapMs, learning.maxMs))
     }

@@ -3,7 +3,7 @@ import { problemId } from '../../../manager/problems/problem.js'
 import type { Service } from '../../../model/objects.js'
 import type { SiteOutage } from '../../../model/services/sites.js'
 import { noVisits, type Visits } from '../calls.js'
-import { isError, mustWork, type RouteAnswer } from './probe.js'
+import { isError, mustWork, type ProbeResponse } from './probe.js'
 
 export const pollMs = 15_000
 /** How long a site may fail before it has an outage. */
@@ -20,7 +20,8 @@ const minRequests = 10
  */
 const [usualPolls, mixedPolls] = [4, 4]
 
-const isUnavailable = (answer: { readonly status?: number } | undefined): boolean => answer?.status === 503
+const isUnavailable = (response: { readonly status?: number } | undefined): boolean =>
+  response?.status === 503
 
 /** The problem ID of an outage. Deployments do not change it, so an acknowledged maintenance page stays acknowledged. */
 export const outageId = ({ id, outage }: Service): string => problemId('outage', id, outage?.sinceMs)
@@ -28,12 +29,12 @@ export const outageId = ({ id, outage }: Service): string => problemId('outage',
 /**
  * Whether `error` belongs to the stored outage. An acknowledged maintenance page (503) must not hide a broken release.
  */
-export const covers = (outage: SiteOutage | undefined, error: RouteAnswer | undefined): boolean =>
-  outage !== undefined && (error === undefined || isUnavailable(outage.answer) === isUnavailable(error))
+export const covers = (outage: SiteOutage | undefined, error: ProbeResponse | undefined): boolean =>
+  outage !== undefined && (error === undefined || isUnavailable(outage.response) === isUnavailable(error))
 
-export const newOutage = (sinceMs: number, error: RouteAnswer | undefined): SiteOutage => ({
+export const newOutage = (sinceMs: number, error: ProbeResponse | undefined): SiteOutage => ({
   sinceMs,
-  ...(error?.status !== undefined && { answer: { url: error.url, status: error.status } }),
+  ...(error?.status !== undefined && { response: { url: error.url, status: error.status } }),
 })
 
 const successes = ({ requests, errors, bounced }: Visits) => requests - errors - bounced
@@ -67,22 +68,22 @@ export class OutageWatch {
   }
 
   /** Evaluates the probes, one per route. @returns the outage to store in the service, if any. */
-  judge(service: Service, answers: readonly RouteAnswer[], nowMs: number): SiteOutage | undefined {
+  judge(service: Service, responses: readonly ProbeResponse[], nowMs: number): SiteOutage | undefined {
     const { outage } = service
-    this.#failedProbes = answers.filter(
+    this.#failedProbes = responses.filter(
       (response) => isError(response) && mustWork(service, response.url),
     ).length
     const isFailing = this.#mostlyFails()
-    const hasVisitors = isFailing && this.#lastMinute.errors >= minRequests * answers.length
-    const error = answers.find(
+    const hasVisitors = isFailing && this.#lastMinute.errors >= minRequests * responses.length
+    const error = responses.find(
       (response) => isError(response) && (hasVisitors || mustWork(service, response.url)),
     )
     // A new leader does not know the usual traffic.
-    const failsVisitors = isFailing && (outage ? outage.answer === undefined : this.#hasLostSuccesses())
+    const failsVisitors = isFailing && (outage ? outage.response === undefined : this.#hasLostSuccesses())
     if (error === undefined && !failsVisitors) {
       if (isFailing && nowMs - this.#failedAtMs < healingMs) return outage
       this.restart()
-      return answers.some(({ status }) => status === undefined) ? outage : undefined
+      return responses.some(({ status }) => status === undefined) ? outage : undefined
     }
     this.#failedAtMs = nowMs
     this.#sinceMs = covers(outage, error) || !isFailing ? undefined : (this.#sinceMs ?? nowMs)

@@ -7,16 +7,16 @@ import { parseRoutes, formatSiteUrl, type SiteOutage, type UrlPrefix } from '../
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
-import { probeCall, type ProxyAnswer } from '../calls.js'
+import { probeCall, type ProxyResponse } from '../calls.js'
 import { failureText } from './plan.js'
 import { proxyNodes } from './proxy-state.js'
 
 /** The result of a request for one route. Its `fault` names the proxy. */
-export type RouteAnswer = ProxyAnswer & { readonly url: string }
+export type ProbeResponse = ProxyResponse & { readonly url: string }
 
 /** Whether the status is 5xx, except 501, which only means that the server does not support GET. */
-export const isError = ({ status = 0 }: ProxyAnswer): boolean => status >= 500 && status !== 501
-export const works = (result: ProxyAnswer): boolean =>
+export const isError = ({ status = 0 }: ProxyResponse): boolean => status >= 500 && status !== 501
+export const works = (result: ProxyResponse): boolean =>
   result.status !== undefined && result.fault === undefined && !isError(result)
 
 /**
@@ -29,12 +29,12 @@ export async function probe(
   { id, spec }: Service,
   { host, path }: UrlPrefix,
   maxProxies = 3,
-): Promise<RouteAnswer> {
+): Promise<ProbeResponse> {
   const taskIds = view.tasks.by('service', id).flatMap((task) => (runsAsDesired(task) ? task.id : []))
   let silence = 'no proxy is running on a node that is ready'
   const asked = proxyNodes(view)
     .slice(0, maxProxies)
-    .map(async (node): Promise<ProxyAnswer | readonly []> => {
+    .map(async (node): Promise<ProxyResponse | readonly []> => {
       // A simulated node has no network, and its tasks succeed at everything.
       if (isSimulatedNode(node)) return {}
       const proxy = `the proxy on ${getHostname(node)}`
@@ -59,23 +59,23 @@ export function listUrls(service: Service): readonly string[] {
 
 /** Whether a 5xx from this URL counts as a fault. Some healthy applications always answer their root with 5xx. */
 export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>
-  workingUrls.includes(url) || outage?.answer?.url === url
+  workingUrls.includes(url) || outage?.response?.url === url
 
 /** Stores which routes have worked or failed, and the outage, unless the service has changed since it was `probed`. */
-export function recordAnswers(
+export function recordResponses(
   tx: Tx,
   probed: Service,
-  answers: readonly RouteAnswer[],
+  responses: readonly ProbeResponse[],
   outage: SiteOutage | undefined,
 ): void {
   const service = tx.services.get(probed.id)
   if (service?.specVersion !== probed.specVersion) return
   const { id, workingUrls: known = [] } = service
-  const proven = new Set([...known, ...answers.filter(works).map(({ url }) => url)])
+  const proven = new Set([...known, ...responses.filter(works).map(({ url }) => url)])
   const workingUrls = listUrls(service).filter((url) => proven.has(url))
   if (!isDeepStrictEqual(workingUrls, known)) tx.update('services', id, { workingUrls })
-  const errorAnswers = answers.filter(isError).map(({ url, status = 0 }) => ({ url, status }))
-  if (!isDeepStrictEqual(errorAnswers, service.errorAnswers ?? []))
-    tx.update('services', id, { errorAnswers })
+  const errorResponses = responses.filter(isError).map(({ url, status = 0 }) => ({ url, status }))
+  if (!isDeepStrictEqual(errorResponses, service.errorResponses ?? []))
+    tx.update('services', id, { errorResponses })
   if (outage !== probed.outage) tx.update('services', id, { outage })
 }

@@ -78,7 +78,7 @@ export function siteStates(
           ? issuedState(view.certificates.get(host) ?? {}, unixMs)
           : { certificate: 'off' }
     const url = formatSiteUrl(route, spec.Labels)
-    const errorStatus = service.errorAnswers?.find((answer) => answer.url === url)?.status
+    const errorStatus = service.errorResponses?.find((response) => response.url === url)?.status
     return {
       host,
       url,
@@ -253,7 +253,7 @@ export function proxyProblems(view: View): readonly Problem[] {
     .map(({ id, nodeId = '', status, serviceAnnotations: { name } }): Problem => ({
       id: problemId('not-listening', id),
       kind: 'not-listening',
-      text: `the proxy on ${getHostname(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'answer'}`,
+      text: `the proxy on ${getHostname(view.nodes.get(nodeId) ?? { id: nodeId })} does not ${isPortless({ status }) ? 'load its routes and certificates' : 'response'}`,
       remedies: [
         { text: 'Read its log.', command: argv('skep logs', name) },
         {

@@ -11,7 +11,7 @@ import {
   type SiteOutage,
 } from '../../../model/services/sites.js'
 import { covers, newOutage, outageId, warmUpMs } from './outage.js'
-import { isError, mustWork, probe, recordAnswers, works, type RouteAnswer } from './probe.js'
+import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
 import { siteStates } from './problems.js'
 
 /** How long a site may answer only with errors before its release has failed. Its visitors get those errors too. */
@@ -31,19 +31,19 @@ export function siteCheck({
     getCluster(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
 
   /** Skips the routes without tasks or a proxy, because the status already names that. */
-  async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly RouteAnswer[]> {
+  async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly ProbeResponse[]> {
     const { Labels } = service.spec
     const served = siteStates({ view, unixMs: env.nowMs() }, service)
       .filter(({ tasks, failure }) => tasks > 0 && failure?.cause !== 'no-proxy')
       .map(({ url }) => url)
-    const answers = []
+    const responses = []
     for (const route of parseRoutes(Labels).filter((route) =>
       served.includes(formatSiteUrl(route, Labels)),
     )) {
-      answers.push(await probe(view, getCallee, service, route))
+      responses.push(await probe(view, getCallee, service, route))
       signal.throwIfAborted()
     }
-    return answers
+    return responses
   }
 
   return async ({ deployment, services, checkedForMs }, signal) => {
@@ -57,9 +57,9 @@ export function siteCheck({
       // After the verdict, the outage loop probes such a site.
       if (outage !== undefined && deployment.attempt?.state !== 'running')
         return isExcused ? undefined : objection('its site still fails', true)
-      const answers = await probeRoutes(service, signal)
-      const seemsToWork = answers.some(works) || declaresHealthCheck(service)
-      const bad = answers.filter(
+      const responses = await probeRoutes(service, signal)
+      const seemsToWork = responses.some(works) || declaresHealthCheck(service)
+      const bad = responses.filter(
         (response) =>
           response.fault !== undefined ||
           (isError(response) && (!seemsToWork || mustWork(service, response.url))),
@@ -75,7 +75,9 @@ export function siteCheck({
         followsDeployment: true,
       })
       const kept = bad.length > 0 ? outage : undefined
-      await store.update((tx) => recordAnswers(tx, service, answers, isOutage ? blamed(tx.clusterMs) : kept))
+      await store.update((tx) =>
+        recordResponses(tx, service, responses, isOutage ? blamed(tx.clusterMs) : kept),
+      )
       if (first === undefined) return undefined
       const hint = isFinal && !hasWorked ? '. If that is normal, acknowledge the problem' : ''
       return objection(

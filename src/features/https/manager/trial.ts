@@ -20,7 +20,7 @@ const maxWaitMs = 60_000
 /** The longest monitor period while a drain waits for the verdict. */
 const drainMonitorMs = 10_000
 /** A canary that has answered less than this fraction of its requests may hang. */
-const minAnswered = 1 / 3
+const minResponseRate = 1 / 3
 
 type TriedTask = Pick<Task, 'id' | 'nodeId'>
 
@@ -136,7 +136,7 @@ export class Trial {
     const monitorMs = Math.min(this.#monitorMs, holdsUpDrain ? drainMonitorMs : Infinity)
     const isLost = sources.some(({ silentAtMs }) => nowMs - silentAtMs < settleMs + monitorMs)
     const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < monitorMs
-    const hangs = answered(seen.fresh) + 1 < minAnswered * sentToCanaries(answered(seen.old), facts)
+    const hangs = answered(seen.fresh) + 1 < minResponseRate * sentToCanaries(answered(seen.old), facts)
     const isUnclear = isLost || hasGap || hangs || isBad(compared.fresh)
     // Without an old task, nothing tells the usual errors from new ones, and the update may be a repair.
     const isSuspect = controls.length > 0 ? mayExceed(seen, this.#limit) : errorRate(seen.fresh) > 1 / 2

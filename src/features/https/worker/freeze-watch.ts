@@ -5,7 +5,7 @@ const intervalMs = 1000
 /** A proxy is frozen if it uses no CPU time for this long, while a request waits. */
 const stillMs = 1000
 /** A proxy's CPU time is watched only once a probe has taken this long. */
-const usualAnswerMs = 200
+const usualResponseMs = 200
 
 /**
  * Finds the proxies that are paused or stopped by a signal. The kernel still accepts their connections, so only a request
@@ -44,13 +44,13 @@ export class FreezeWatch {
   }
 
   async #check(proxy: TaskManager): Promise<void> {
-    const answer = this.#ask(proxy)
-    if (answer === undefined) return
+    const response = this.#ask(proxy)
+    if (response === undefined) return
     this.#asked.add(proxy)
     let isOpen = true
-    const cancel = this.#env.after(usualAnswerMs, () => void this.#watchCpu(proxy, () => isOpen))
+    const cancel = this.#env.after(usualResponseMs, () => void this.#watchCpu(proxy, () => isOpen))
     try {
-      await answer
+      await response
       proxy.reportFrozen(false)
     } catch (error) {
       // The task's own checks report a proxy that has ended, or does not listen.

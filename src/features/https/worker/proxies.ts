@@ -21,7 +21,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import type { ProxyRoutes } from '../../../worker/agent/part.js'
 import type { TaskManager } from '../../../worker/agent/task-manager.js'
 import { TaskError, type ProxyContainer, type ProxyLink } from '../../../worker/executor/interface.js'
-import { probeTimeoutMs, type ProxyAnswer, type SiteProbe, type TrafficReport } from '../calls.js'
+import { probeTimeoutMs, type ProxyResponse, type SiteProbe, type TrafficReport } from '../calls.js'
 import { FreezeWatch } from './freeze-watch.js'
 import { TraefikLink } from './proxy-link.js'
 import { isProtected, prefixTargets } from './site-config.js'
@@ -124,7 +124,7 @@ export class Proxies implements ProxyRoutes {
   }
 
   /** Sends a request for a route through one of this node's proxies. */
-  async probe({ taskIds, ...prefix }: SiteProbe): Promise<ProxyAnswer> {
+  async probe({ taskIds, ...prefix }: SiteProbe): Promise<ProxyResponse> {
     const site = this.#sites?.services.find(({ prefixes }) =>
       prefixes.some((known) => isSamePrefix(known, prefix)),
     )

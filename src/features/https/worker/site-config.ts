@@ -59,7 +59,7 @@ interface WeightedService {
 
 export const hashText = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24)
 /** Lets a middleware answer, so that no request can reach a task. */
-export const answeredBy = (middleware: string): Handler => ({
+export const servedBy = (middleware: string): Handler => ({
   service: 'noop@internal',
   middlewares: [middleware],
 })
@@ -146,7 +146,7 @@ export function* siteEntries(site: ServedSite, input: SiteInput): Generator<Trae
       yield* onBothPorts(name, {
         rule: prefixRule(prefix),
         priority: computePriority(prefix, 'direct'),
-        ...answeredBy(name),
+        ...servedBy(name),
       })
     }
     // A CDN may redirect the authority to port 443.
@@ -251,7 +251,7 @@ export function* shadowEntries(sites: readonly ServedSite[]): Generator<TraefikE
 }
 
 export const isProtected = ({ allow, auth }: ServedSite): boolean => (allow ?? auth) !== undefined
-const forbidden = { ...answeredBy('skep-403'), ...uncounted }
+const forbidden = { ...servedBy('skep-403'), ...uncounted }
 
 /** Lists the kinds of clients of a route, and what happens to each. @param tasks the names of the tasks' services. */
 function* clientRoutes(

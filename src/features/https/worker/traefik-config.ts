@@ -8,7 +8,7 @@ import {
 } from '../../../model/services/sites.js'
 import { selectTargets } from '../../../worker/dataplane/plan/balancing.js'
 import {
-  answeredBy,
+  servedBy,
   hashText,
   onBothPorts,
   shadowEntries,
@@ -47,7 +47,7 @@ export const metricsPath = '/skep-metrics'
 export const keyHeader = 'Skep-Key'
 
 /** Traefik has no middleware for a fixed answer, but an allow list that admits nobody gives one. */
-const answer = (rejectStatusCode: number) => ({
+const response = (rejectStatusCode: number) => ({
   ipAllowList: { sourceRange: ['255.255.255.255'], rejectStatusCode },
 })
 
@@ -60,10 +60,10 @@ const dialMs = 750
 const hold = { maxMs: 30_000, maxRequests: 500 }
 
 const middlewares = {
-  'skep-200': answer(200),
-  'skep-403': answer(403),
-  'skep-405': answer(405),
-  'skep-503': answer(503),
+  'skep-200': response(200),
+  'skep-403': response(403),
+  'skep-405': response(405),
+  'skep-503': response(503),
   'skep-drop-key': { headers: { customRequestHeaders: { [keyHeader]: '' } } },
   'skep-redirect': { redirectScheme: { scheme: 'https', permanent: true } },
   // Repeats only requests that were never sent, such as one to a task that has just crashed.
@@ -128,13 +128,13 @@ export function traefikConfig(
     ...onBothPorts('skep-health', {
       rule: matcher('Path', healthPath),
       priority: firstPriority,
-      ...answeredBy('skep-200'),
+      ...servedBy('skep-200'),
       ...uncounted,
     }),
     ...onBothPorts('skep-odd-methods', {
       rule: oddMethodsRule,
       priority: firstPriority + 1,
-      ...answeredBy('skep-405'),
+      ...servedBy('skep-405'),
       ...uncounted,
     }),
     ...shadowEntries(sites.services),

@@ -55,7 +55,7 @@ export function probeHost(node: ProbedNode, addr: string, signal: AbortSignal): 
   }).finally(() => socket.close())
 }
 
-function answerRules(node: ProbedNode): readonly string[] {
+function replyRules(node: ProbedNode): readonly string[] {
   const match = `udp dport ${node.port} @th,64,64 0x${buildPayload(node).toString('hex')}`
   return [
     `${match} reject with icmp type prot-unreachable`,
@@ -96,14 +96,14 @@ export class ProbeResponder {
       nftChain('sk_in', [
         // Runs before Skep's other rules, which drop datagrams from nodes that share no network with this one.
         'type filter hook input priority -10; policy accept;',
-        ...ports.flatMap((probePort) => answerRules({ nodeId, port: probePort })),
+        ...ports.flatMap((probePort) => replyRules({ nodeId, port: probePort })),
       ]),
     ]
     if (encryption === 'preparing-off')
       chains.push(
         nftChain('sk_after-firewall', [
           'type filter hook input priority 1000; policy accept;',
-          ...answerRules({ nodeId, port, passesFirewall: true }),
+          ...replyRules({ nodeId, port, passesFirewall: true }),
         ]),
       )
     const script = `${deleteTable}table ${table} {\n${chains.join('')}}\n`

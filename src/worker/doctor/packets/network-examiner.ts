@@ -77,7 +77,7 @@ export class NetworkExaminer {
     // A router that does not even answer the host would cause a trace in every round.
     const results = await prober.run(
       [...probes, ...nodeProbes(topology, watchedNodes)],
-      ({ isAnsweredForHost }) => isAnsweredForHost !== false,
+      ({ hasReplyForHost }) => hasReplyForHost !== false,
     )
     if (this.#failedGoals === failed) this.#failedGoals = failedGoals(results)
     return results.flatMap((probe) => {

@@ -26,7 +26,7 @@ export interface PathProbeResult {
   /** If a ping of full size was lost, the largest one that was answered. 0 if none was. */
   readonly largestBytes?: number
   /** If a probe of the gateway or the outside was lost: whether the router answers the host itself. */
-  readonly isAnsweredForHost?: boolean | undefined
+  readonly hasReplyForHost?: boolean | undefined
   readonly end?: PacketEnd
   /** Why the probe could not be sent. */
   readonly reason?: string

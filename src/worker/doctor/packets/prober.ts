@@ -9,7 +9,7 @@ import type { PathProbe, PathProbeResult } from './probe.js'
 import { sendPacket, smallBytes, type Packet } from './send.js'
 import { withTrace } from './tracer.js'
 
-const answerMs = 1500
+const replyTimeoutMs = 1500
 /** How long a trace waits for the answer to return to the host. */
 const traceMs = 250
 /** The most probes to trace in one run. Traces take turns. */
@@ -102,9 +102,9 @@ export class Prober {
   async #try(probe: PathProbe): Promise<PathProbeResult> {
     const [first] = probe.packets
     try {
-      const answers = await Promise.all(probe.packets.map((packet) => this.#send(packet)))
+      const responses = await Promise.all(probe.packets.map((packet) => this.#send(packet)))
       const { outcome, bytes = 0 } =
-        answers.find((response) => response.outcome === 'answered') ?? answers[0] ?? {}
+        responses.find((response) => response.outcome === 'answered') ?? responses[0] ?? {}
       if (outcome === 'answered') return { probe, outcome, bytes }
       if (outcome === 'ECONNREFUSED' && first.protocol !== 'icmp') return { probe, outcome: 'refused', bytes }
       // The full size goes along, or a path that has just come up would look narrow (`contract/prober`).
@@ -112,13 +112,13 @@ export class Prober {
         first.bytes === 'full' ? [smallBytes, ...reductions.map((less) => bytes - less), bytes] : []
       const arrives = async (packet: Packet) => (await this.#send(packet)).outcome === 'answered'
       const isOutward = probe.goal === 'gateway' || probe.goal === 'outside'
-      const [isAnsweredForHost, ...arrived] = await Promise.all([
+      const [hasReplyForHost, ...arrived] = await Promise.all([
         isOutward ? arrives({ protocol: 'icmp', address: first.address, hops: 1 }) : undefined,
         ...sizes.map((size) => size >= smallBytes && arrives({ ...first, bytes: size })),
       ])
       if (arrived.at(-1) === true) return { probe, outcome: 'answered', bytes }
       const largestBytes = Math.max(0, ...sizes.filter((_, at) => arrived[at]))
-      return { probe, outcome: 'lost', bytes, largestBytes, isAnsweredForHost }
+      return { probe, outcome: 'lost', bytes, largestBytes, hasReplyForHost }
     } catch (error) {
       // The container has ended meanwhile.
       return { probe, outcome: 'untried', bytes: 0, reason: errorText(error) }
@@ -126,7 +126,7 @@ export class Prober {
   }
 
   #send(packet: Packet) {
-    return sendPacket(this.#env, packet, chooseMark(this.#env), answerMs)
+    return sendPacket(this.#env, packet, chooseMark(this.#env), replyTimeoutMs)
   }
 
   /** Returns the next hop of a namespace's default route: `0.0.0.0` if that names only an interface. */

@@ -19,7 +19,7 @@ export interface Packet {
   readonly hops?: number
 }
 
-export interface PacketAnswer {
+export interface PacketReply {
   /** `answered`, `lost`, or the code of the error, such as `ECONNREFUSED`. */
   readonly outcome: string
   /** The size of the last ping that was sent. */
@@ -62,7 +62,7 @@ export async function sendPacket(
   packet: Packet,
   mark: number,
   waitMs: number,
-): Promise<PacketAnswer> {
+): Promise<PacketReply> {
   const { domain, icmp } = getFamily(packet)
   const type = socketTypes[packet.protocol] | NONBLOCK_CLOEXEC
   const fd = libc.inNamespace(packet.namespace, () =>
@@ -78,7 +78,7 @@ export async function sendPacket(
       const isDue = poll % resendPolls === 0 || size !== bytes
       bytes = size
       if (isDue && packet.protocol !== 'tcp') transmit(fd, packet, ping(packet, mark, bytes))
-      if (isAnswered(fd, packet, mark, bytes)) return { outcome: 'answered', bytes }
+      if (hasReply(fd, packet, mark, bytes)) return { outcome: 'answered', bytes }
     }
     return { outcome: 'lost', bytes }
   } catch (error) {
@@ -113,18 +113,18 @@ function transmit(fd: number, packet: Packet, payload: Buffer): void {
   libc.sendto(fd, payload, payload.length, 0, socketAddress(packet.address, packet.port), addressBytes)
 }
 
-function isAnswered(fd: number, packet: Packet, mark: number, bytes: number): boolean {
+function hasReply(fd: number, packet: Packet, mark: number, bytes: number): boolean {
   if (packet.protocol === 'tcp')
     return libc.connect(fd, socketAddress(packet.address, packet.port), addressBytes) === 0
   const received = Buffer.alloc(128)
   while (libc.recv(fd, received, received.length, 0) > 0) {
-    if (packet.protocol === 'udp' || answers(received, packet, mark, bytes)) return true
+    if (packet.protocol === 'udp' || responses(received, packet, mark, bytes)) return true
   }
   return false
 }
 
 /** Whether a packet from a raw socket is the reply to a ping, or says that the ping has expired. */
-function answers(received: Buffer, packet: Packet, mark: number, bytes: number): boolean {
+function responses(received: Buffer, packet: Packet, mark: number, bytes: number): boolean {
   const { headerBytes, icmp } = getFamily(packet)
   // Only IPv4 sockets receive the IP header.
   const message = isIpv6(packet.address) ? received : received.subarray(headerBytes)

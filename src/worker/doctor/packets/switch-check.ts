@@ -9,7 +9,7 @@ import { probeHost } from '../../dataplane/peers/host-probe.js'
 import { chooseMark } from './prober.js'
 import { sendPacket } from './send.js'
 
-const answerMs = 1500
+const replyTimeoutMs = 1500
 const retryMs = 1000
 const probesAtOnce = 100
 
@@ -20,11 +20,11 @@ export type NextPathProbe = (tables: NetworkTables, peer: DataPathNode) => Promi
 export function probeNextPath(env: Env): NextPathProbe {
   return async ({ encryption, port }, { id, index, addr }) => {
     if (encryption === 'preparing-off')
-      return withDeadline(env, answerMs, (signal) =>
+      return withDeadline(env, replyTimeoutMs, (signal) =>
         probeHost({ nodeId: id, port, passesFirewall: true }, addr, signal),
       )
     const packet = { protocol: 'icmp', address: tunnelAddress(index), bytes: 'full' } as const
-    return (await sendPacket(env, packet, chooseMark(env), answerMs)).outcome === 'answered'
+    return (await sendPacket(env, packet, chooseMark(env), replyTimeoutMs)).outcome === 'answered'
   }
 }
 
@@ -74,11 +74,11 @@ export class SwitchCheck {
     if (signal.aborted || tables?.encryption === undefined) return
     const peers = listNeededPeers(tables, this.#silentPeers())
     // A local error, such as a missing tunnel, would also stop the containers' packets.
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       mapLimit(peers, probesAtOnce, (peer) => this.#probe(tables, peer).catch(() => false)),
     )
     if (signal.aborted) return
-    const unreachable = peers.filter((_, at) => answers[at] !== true).map(({ id }) => id)
+    const unreachable = peers.filter((_, at) => responses[at] !== true).map(({ id }) => id)
     this.#report({ phase: tables.encryption, unreachable })
     if (unreachable.length > 0) this.#env.after(retryMs, () => void this.#check(signal))
   }

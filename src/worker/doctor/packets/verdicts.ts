@@ -78,13 +78,13 @@ export function toVerdict(result: PathProbeResult): Verdict {
   const lost = `${subject} get no answer${end ? `: ${hopText(end)}` : ''}`
   if (end?.hasPassed === false)
     return fail(lost, 'See the routes, `ip rule` and `sysctl -a -r "rp_filter|forward"`')
-  if (end !== undefined && result.isAnsweredForHost === true && end.hook === 'postrouting' && !end.isReply)
+  if (end !== undefined && result.hasReplyForHost === true && end.hook === 'postrouting' && !end.isReply)
     return fail(
       `${lost}, but the host gets one`,
       'See whether the host translates their source: `nft list ruleset`',
     )
   // Many routers answer no pings at all, and so do some hosts.
-  if (end !== undefined && (result.isAnsweredForHost === false || goal === 'host'))
+  if (end !== undefined && (result.hasReplyForHost === false || goal === 'host'))
     return skip(`cannot tell: ${lost}`)
   if (goal !== 'node')
     return fail(lost, 'Compare the kernel with the networks’ tables: `skep doctor --network`')

@@ -67,7 +67,7 @@ import { ownerLabel, type Owner } from './owner.js'
 import { checkPlatform } from './platform.js'
 import { forPodman } from './podman.js'
 import { awaitedPorts, dialledPorts, isTcp, parsePortNumber } from './port-check.js'
-import { untilSiteAnswers } from './site-probe.js'
+import { untilSiteResponds } from './site-probe.js'
 import { checkConfinedVolumes } from './confined-volumes.js'
 
 /** The services that all controllers of one executor share. */
@@ -406,7 +406,7 @@ export class DockerController implements Controller {
       isConfirmed = await this.#checkPorts(container, signal, onFault)
       if (isConfirmed && isFirstStart && !hasHealthCheck(container)) {
         const site = { task: this.#task, sandbox: this.#getSandboxPath(container) }
-        isConfirmed = await untilSiteAnswers(this.#host.env, site, signal, onFault)
+        isConfirmed = await untilSiteResponds(this.#host.env, site, signal, onFault)
       }
     } finally {
       // A task whose ports cannot be checked serves anyway. But if the check has failed because the container has

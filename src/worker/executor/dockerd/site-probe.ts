@@ -15,7 +15,7 @@ import { connectInside } from '../../dataplane/ports/namespace-sockets.js'
 import type { AssignedTask } from '../interface.js'
 
 const pollBackoff = { firstMs: 50, maxMs: 1000 }
-const answerTimeoutMs = 10_000
+const responseTimeoutMs = 10_000
 /** A server that keeps breaking the exchange may speak another protocol. The leader's check of the site names that. */
 const maxBrokenExchanges = 15
 
@@ -30,19 +30,19 @@ interface Site {
  * @returns false if a route could not be asked, because it speaks another protocol or the container is gone.
  * @throws the signal's reason.
  */
-export async function untilSiteAnswers(
+export async function untilSiteResponds(
   env: Env,
   site: Site,
   signal: AbortSignal,
   onFault: (fault: PortFault) => void,
 ): Promise<boolean> {
-  let haveAllAnswered = true
+  let haveAllResponded = true
   for (const route of parseRoutes(site.task.serviceAnnotations.labels))
-    if (!(await untilRouteAnswers(env, site, route, signal, onFault))) haveAllAnswered = false
-  return haveAllAnswered
+    if (!(await untilRouteResponds(env, site, route, signal, onFault))) haveAllResponded = false
+  return haveAllResponded
 }
 
-async function untilRouteAnswers(
+async function untilRouteResponds(
   env: Env,
   site: Site,
   route: Route,
@@ -53,7 +53,7 @@ async function untilRouteAnswers(
   let brokenInARow = 0
   for (let polls = 1; existsSync(site.sandbox) && brokenInARow < maxBrokenExchanges; polls++) {
     try {
-      const status = await withDeadline(env, answerTimeoutMs, (late) =>
+      const status = await withDeadline(env, responseTimeoutMs, (late) =>
         withAnySignal([signal, late], (ended) => requestStatus(site, route, ended)),
       )
       if (status !== undefined && !isUnavailable(status)) return true

@@ -122,11 +122,11 @@ test('a restic that was killed is no empty list', async () => {
 })
 
 /** A restic that answers each command with the next exit code and error line. */
-function resticAnswering(...answers: (readonly [exitCode: number, errors?: string])[]) {
+function resticAnswering(...responses: (readonly [exitCode: number, errors?: string])[]) {
   const verbs: string[] = []
   const run: RunCommand = ([program, , verb = ''], { onError }) => {
     verbs.push(program === 'sh' ? 'script' : verb)
-    const [exitCode, errors = ''] = answers.shift() ?? [0]
+    const [exitCode, errors = ''] = responses.shift() ?? [0]
     onError?.(errors)
     return Promise.resolve(exitCode)
   }

@@ -91,8 +91,8 @@ async function aSite(t: TestContext, status = 200) {
       return problem()?.text
     },
     /** Returns the verdict on a deployment that has been checked for some seconds. */
-    check: async (seconds: number, answer: number, isChanged = false) => {
-      now.status = answer
+    check: async (seconds: number, response: number, isChanged = false) => {
+      now.status = response
       const startedAtMs = store.clock.nowMs() - 1000 * seconds
       const attempt = {
         id: '',

@@ -31,9 +31,9 @@ function judge(goal: ProbeGoal, fields: Partial<PathProbeResult>) {
 }
 
 test('a router that answers no one is neither ok nor a fault', () => {
-  assert.equal(judge('outside', { end: left, isAnsweredForHost: false }).result, 'skip')
-  assert.equal(judge('gateway', { end: left, isAnsweredForHost: false }).result, 'skip')
-  assert.equal(judge('gateway', { end: left, isAnsweredForHost: true }).result, 'fail')
+  assert.equal(judge('outside', { end: left, hasReplyForHost: false }).result, 'skip')
+  assert.equal(judge('gateway', { end: left, hasReplyForHost: false }).result, 'skip')
+  assert.equal(judge('gateway', { end: left, hasReplyForHost: true }).result, 'fail')
   assert.equal(judge('outside', { end: { ...left, hook: 'prerouting', hasPassed: false } }).result, 'fail')
   assert.equal(judge('outside', {}).result, 'fail')
   assert.equal(judge('node', { end: left }).result, 'fail')
