@@ -39,7 +39,7 @@ import { createDoctor } from './doctor.js'
 import { offerMigration } from './migration.js'
 import { hostNetwork, networkBackend } from './network.js'
 import { claimDataFormat } from './data-format.js'
-import { lockDataRoot, makeRoomToStart, writePidfile } from './data-root.js'
+import { lockDataRoot, freeUpSpaceToStart, writePidfile } from './data-root.js'
 import {
   engineSockets,
   engineToOpen,
@@ -189,7 +189,7 @@ async function prepare(
   signal: AbortSignal,
 ): Promise<Prepared> {
   const directory = new SwarmDirectory(systemFiles, config.dataRoot)
-  makeRoomToStart(directory.reserve)
+  freeUpSpaceToStart(directory.reserve)
   base.add('the data root', lockDataRoot(config.dataRoot))
   await claimDataFormat(config.dataRoot, invocation.version)
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))

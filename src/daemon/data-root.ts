@@ -10,7 +10,7 @@ import { OptionError } from './options.js'
 const piecesToStart = 8
 
 /** Gives up a part of the reserve if the disk is full. */
-export function makeRoomToStart(directory: string): void {
+export function freeUpSpaceToStart(directory: string): void {
   for (let spent = 0; spent < piecesToStart; spent++)
     spendReserve({ directory, fraction: reserveFractions.start })
 }

@@ -19,8 +19,8 @@ export interface IoEnv extends Env {
    * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
   openDatabase(path: string, schema: readonly string[], reserveFraction?: number): Promise<Database>
-  /** Restores the reserve (see `reserve.ts`) while `hasRoom` allows it. Absent if this process keeps no reserve. */
-  readonly refillReserve?: (hasRoom: () => boolean) => Promise<void>
+  /** Restores the reserve (see `reserve.ts`) while `hasFreeSpace` allows it. Absent if this process keeps no reserve. */
+  readonly refillReserve?: (hasFreeSpace: () => boolean) => Promise<void>
   /** Deletes one piece of the reserve if the disk is full, within one of `reserveFractions`. Absent like `refillReserve`. */
   readonly spendReserve?: (fraction: number) => void
   /** Ends the process. Call it when continuing could damage data. */

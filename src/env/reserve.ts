@@ -24,17 +24,17 @@ export interface ReserveClaim {
   readonly fraction: number
 }
 
-/** Creates the missing pieces while `hasRoom` allows it. @throws if the disk fails. */
-export async function refillReserve(directory: string, hasRoom: () => boolean): Promise<void> {
+/** Creates the missing pieces while `hasFreeSpace` allows it. @throws if the disk fails. */
+export async function refillReserve(directory: string, hasFreeSpace: () => boolean): Promise<void> {
   const present = new Set(existsSync(directory) ? readdirSync(directory) : [])
-  if (present.size >= pieces || !hasRoom()) return
+  if (present.size >= pieces || !hasFreeSpace()) return
   await mkdir(directory, { recursive: true, mode: 0o700 })
   const { blocks, bsize } = statfsSync(directory)
   // Zeros would take no room on a file system that compresses.
   const content = randomBytes(
     Math.min(maxPieceBytes, Math.floor((blocks * bsize * maxDiskFraction) / pieces)),
   )
-  for (let piece = 0; piece < pieces && hasRoom(); piece++) {
+  for (let piece = 0; piece < pieces && hasFreeSpace(); piece++) {
     const path = join(directory, String(piece))
     if (present.has(String(piece))) continue
     await writeFile(path, content, { mode: 0o600 }).catch(async (error: unknown) => {

@@ -43,7 +43,7 @@ export function withSystemIo(env: Env, directory?: string): IoEnv {
         reserve: directory === undefined ? undefined : { directory, fraction },
       }),
     ...(directory !== undefined && {
-      refillReserve: (hasRoom) => refillReserve(directory, hasRoom),
+      refillReserve: (hasFreeSpace) => refillReserve(directory, hasFreeSpace),
       spendReserve: (fraction) => spendReserve({ directory, fraction }),
     }),
     crash: (error) =>

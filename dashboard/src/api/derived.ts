@@ -44,7 +44,7 @@ export const problemCount = computed(() => {
 })
 
 /** The IDs of the nodes that take no new tasks, because a disk is short of room. */
-export const shortOfRoom = computed(() => {
+export const underDiskPressure = computed(() => {
   const { problems = [], acknowledged = [] } = swarm.value ?? {}
   return new Set(
     [...problems, ...acknowledged].flatMap(({ kind, nodeId }) => (kind === 'disk-pressure' ? nodeId : [])),

@@ -106,7 +106,7 @@ function Placement({ service, task, count }: PlacementProps) {
 
 function verdictColumns({ Spec }: Service): readonly Column<NodeVerdict>[] {
   const { NanoCPUs = 0, MemoryBytes = 0 } = Spec.TaskTemplate?.Resources?.Reservations ?? {}
-  const room = ({ free, total }: ResourceUse, needed: number, text: (amount: number) => string) => {
+  const formatFree = ({ free, total }: ResourceUse, needed: number, text: (amount: number) => string) => {
     const amounts = `${text(free)} of ${text(total)}`
     return free < needed ? <b>{amounts}</b> : amounts
   }
@@ -121,8 +121,8 @@ function verdictColumns({ Spec }: Service): readonly Column<NodeVerdict>[] {
         </>
       ),
     },
-    { title: 'CPUs free', cell: ({ nanoCpus }) => room(nanoCpus, NanoCPUs, cpus) },
-    { title: 'Memory free', cell: ({ memoryBytes }) => room(memoryBytes, MemoryBytes, bytes) },
+    { title: 'CPUs free', cell: ({ nanoCpus }) => formatFree(nanoCpus, NanoCPUs, cpus) },
+    { title: 'Memory free', cell: ({ memoryBytes }) => formatFree(memoryBytes, MemoryBytes, bytes) },
   ]
 }
 

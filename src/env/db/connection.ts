@@ -14,7 +14,7 @@ const cacheKiB = 1024
 const busyTimeoutMs = 5000
 
 /** The codes that SQLite gives for a full disk, or for one without free inodes. */
-const mayLackRoom = /^SQLITE_(FULL|CANTOPEN|IOERR_SHM)/
+const mayBeDiskFull = /^SQLITE_(FULL|CANTOPEN|IOERR_SHM)/
 /** The codes of failures that no single write has caused. */
 const diskFault = /^SQLITE_(FULL|CANTOPEN|IOERR|BUSY)/
 
@@ -24,25 +24,25 @@ export class DatabaseConnection {
   readonly #statements = new Map<string, Database.Statement>()
   /** The first error in each failed chain, by name. Once a write fails, all later ones in its `chain` fail too. */
   readonly #broken = new Map<string, SqlFailure>()
-  readonly #makeRoom: () => boolean
+  readonly #freeUpSpace: () => boolean
 
   /** Like the constructor, but makes room and tries again if the disk is full. */
-  static open(path: string, schema: readonly string[], makeRoom: () => boolean): DatabaseConnection {
+  static open(path: string, schema: readonly string[], freeUpSpace: () => boolean): DatabaseConnection {
     for (;;) {
       try {
-        return new DatabaseConnection(path, schema, makeRoom)
+        return new DatabaseConnection(path, schema, freeUpSpace)
       } catch (error) {
-        if (!mayLackRoom.test(toFailure(error).code) || !makeRoom()) throw error
+        if (!mayBeDiskFull.test(toFailure(error).code) || !freeUpSpace()) throw error
       }
     }
   }
 
   /**
    * Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent.
-   * @param makeRoom frees a little of a full disk, and returns false if it cannot.
+   * @param freeUpSpace frees a little of a full disk, and returns false if it cannot.
    */
-  constructor(path: string, schema: readonly string[], makeRoom = () => false) {
-    this.#makeRoom = makeRoom
+  constructor(path: string, schema: readonly string[], freeUpSpace = () => false) {
+    this.#freeUpSpace = freeUpSpace
     createPrivate(path)
     this.#db = new Database(path, { timeout: busyTimeoutMs })
     try {
@@ -91,7 +91,7 @@ export class DatabaseConnection {
       if (this.#db.inTransaction) this.#db.exec('ROLLBACK')
       const failure = toFailure(error)
       // The write-ahead log may have room of its own after a checkpoint, so the first retry frees nothing.
-      if (!mayLackRoom.test(failure.code) || (isRetry && !this.#makeRoom())) return failure
+      if (!mayBeDiskFull.test(failure.code) || (isRetry && !this.#freeUpSpace())) return failure
       // If the database file cannot grow either, the commit reports that.
       tryOr(undefined, () => this.checkpoint())
       return this.#tryCommit(writes, true)

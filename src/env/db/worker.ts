@@ -32,8 +32,8 @@ function handle(connection: DatabaseConnection, request: DatabaseRequest): Datab
 }
 
 reply(() => {
-  const makeRoom = () => reserve !== undefined && spendReserve(reserve)
-  const connection = DatabaseConnection.open(path, schema, makeRoom)
+  const freeUpSpace = () => reserve !== undefined && spendReserve(reserve)
+  const connection = DatabaseConnection.open(path, schema, freeUpSpace)
   port.on('message', (request: DatabaseRequest) => reply(() => handle(connection, request)))
   return {}
 })

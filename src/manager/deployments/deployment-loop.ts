@@ -3,7 +3,7 @@ import type { DeploymentCause } from '../../model/stacks/deployment.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Change, Tx, View } from '../../store/store.js'
 import type { ControlPart } from '../control/context.js'
-import { prune, pruneForRoom } from '../control/stacks/prune.js'
+import { prune, pruneToFreeResources } from '../control/stacks/prune.js'
 import type { LoopFactory } from '../loop/loop.js'
 import { withLastLines, type ReadLogs } from '../orchestrator/first-failure-loop.js'
 import { deployedServices, openDeployment, storeVerdict, type Attempted } from '../policy/deployments.js'
@@ -78,7 +78,8 @@ export function deploymentLoop(
         signal.throwIfAborted()
         return write((tx, now) => now.state === verdict.state && end(tx, deployment, verdict.state, cause))
       }
-      if (pruned.length > 0) await write((tx, now) => now.state === 'running' && pruneForRoom(tx, deployment))
+      if (pruned.length > 0)
+        await write((tx, now) => now.state === 'running' && pruneToFreeResources(tx, deployment))
     }
 
     /** Runs the checks on a deployment whose tasks are all healthy, and stores their result. */

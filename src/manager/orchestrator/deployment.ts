@@ -101,7 +101,7 @@ function slotsToKeep(view: View, service: Service): readonly (RolloutSlot & { fi
 export type Forecast = Pick<ServiceEffect, 'started' | 'restarted' | 'stopped' | 'downtime'>
 
 /** Asks the scheduler whether the successor of `old` fits only once `old` has stopped. */
-type NeedsRoomOf = (old: Task) => boolean
+type NeedsResources = (old: Task) => boolean
 
 /** Returns one running task for each slot that has any. */
 function runningTasks(view: View, { id }: Service): readonly Task[] {
@@ -116,7 +116,7 @@ export function forecastStop(view: View, service: Service): Forecast {
 }
 
 /** Predicts how a replicated or global service gets from its tasks to its spec, if the new tasks work. */
-export function forecastRollout(view: View, service: Service, needsRoomOf: NeedsRoomOf): Forecast {
+export function forecastRollout(view: View, service: Service, needsResources: NeedsResources): Forecast {
   const context: SlotContext = { service, nodeOf: (id) => view.nodes.get(id) }
   const slots = slotsToKeep(view, service).filter(
     ({ slotId }) => 'slot' in slotId || hasSlotOnNode(service, context.nodeOf(slotId.nodeId)),
@@ -145,7 +145,7 @@ export function forecastRollout(view: View, service: Service, needsRoomOf: Needs
     const isUpdate = renewed.some((slot) => findNeededWork(slot, context) === 'update')
     const batch = isUpdate && lacksVerdict(service) ? 1 : updateRules(service).parallelism || Infinity
     if (restarted.length > batch) return 'none'
-    if (needsRoomOf(old)) return 'temporary'
+    if (needsResources(old)) return 'temporary'
     // An update first waits for the replicas that are down or new: see `mayStopAnother`.
     if (isUpdate && added + renewed.filter(({ tasks }) => !isUnplaceable(tasks)).length > batch) return 'none'
     const order = chooseUpdateOrder(old, context)

@@ -111,7 +111,7 @@ export class NodeSet implements Neighbours {
   }
 
   /** Runs `look` while the nodes keep room for the tasks that `place` assumes. Then it takes these tasks back. */
-  keepingRoom<T>(place: () => readonly Task[], look: () => T): T {
+  reservingCapacity<T>(place: () => readonly Task[], look: () => T): T {
     const before = this.improvements
     const loads = place().flatMap(({ id }) => this.#loads.get(id) ?? [])
     // They may end up elsewhere, so no affinity may follow them.

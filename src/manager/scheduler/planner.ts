@@ -29,7 +29,7 @@ import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
 import { Replacements } from './replacements.js'
 import { getRequirements, type Requirements } from './requirements.js'
-import { harderThan, hasChoice, takesRoom, type Demand } from './room.js'
+import { harderThan, hasChoice, takesResources, type Demand } from './demands.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { listClusterMounts } from './volume-set.js'
 
@@ -102,7 +102,7 @@ export class Planner {
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
   /** All unplaced tasks that take room, whatever they wait for. */
-  readonly #needRoom = new TaskQueue()
+  readonly #needResources = new TaskQueue()
   /** The assigned tasks that have `insteadOf`, by ID. */
   readonly #provisional = new Map<string, Task>()
   /** The decisions that need no node, and that `step` has yet to return, by task ID. */
@@ -164,8 +164,8 @@ export class Planner {
     // The plan of the current turn would still count the predecessor.
     if (awaitsScheduling(task) && task.nodeId === undefined && this.#replacements.note(task))
       this.#turn = undefined
-    if (awaitsScheduling(task) && takesRoom(task)) this.#needRoom.set(task)
-    else this.#needRoom.delete(task.id)
+    if (awaitsScheduling(task) && takesResources(task)) this.#needResources.set(task)
+    else this.#needResources.delete(task.id)
     const isQueued = awaitsScheduling(task) && !hasData
     if (isQueued && task.nodeId === undefined) this.#queue.set(task)
     else this.#queue.delete(task.id)
@@ -187,7 +187,7 @@ export class Planner {
   /** Holds a task back from scheduling, and reports `reason` as its error. */
   holdTask(task: Task, reason: string): void {
     this.removeTask(task.id)
-    if (takesRoom(task)) this.#needRoom.set(task)
+    if (takesResources(task)) this.#needResources.set(task)
     if (task.status.err !== reason) this.#decided.set(task.id, { kind: 'explain', taskId: task.id, reason })
   }
 
@@ -202,7 +202,7 @@ export class Planner {
     this.nodes.removeTask(taskId)
     this.#facts.volumes.removeTask(taskId)
     this.#queue.delete(taskId)
-    this.#needRoom.delete(taskId)
+    this.#needResources.delete(taskId)
     this.#preassigned.delete(taskId)
     this.#dataTasks.delete(taskId)
     this.#provisional.delete(taskId)
@@ -238,7 +238,7 @@ export class Planner {
     if (this.#queue.hasLike(task) || listClusterMounts(task).length > 0 || this.#hasData(task))
       return undefined
     // The tasks that it should leave room for may not exist yet.
-    if (takesRoom(task)) return undefined
+    if (takesResources(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     // Until this transaction commits, the old task still counts against its node.
     if (this.#replacements.hasPredecessor(task)) return undefined
@@ -525,11 +525,11 @@ export class Planner {
    */
   #placeAll(tasks: readonly Task[], requirements: Requirements, nowMs: number, plan: () => GroupPlan) {
     const harder =
-      tasks.some(takesRoom) && hasChoice(this.nodes, requirements)
+      tasks.some(takesResources) && hasChoice(this.nodes, requirements)
         ? harderThan({ tasks, requirements }, this.#demands(tasks), this.#classes)
         : []
     if (harder.length === 0) return plan().place(tasks)
-    const placed = this.nodes.keepingRoom(
+    const placed = this.nodes.reservingCapacity(
       () => harder.flatMap((demand) => this.#rehearse(demand, nowMs)),
       () => plan().place(tasks),
     )
@@ -538,8 +538,8 @@ export class Planner {
 
   /** Returns what the groups other than that of `own` still need. */
   #demands(own: readonly Task[]): readonly Demand[] {
-    if (this.#needRoom.groupCount > maxGroupsToFit) return []
-    return [...this.#needRoom.groups()].flatMap((group) => {
+    if (this.#needResources.groupCount > maxGroupsToFit) return []
+    return [...this.#needResources.groups()].flatMap((group) => {
       const tasks = firstTasks(group, decisionsPerStep).filter(({ id }) => !this.nodes.has(id))
       const [first] = tasks
       if (first === undefined || group.tasks.has(own[0]?.id ?? '')) return []

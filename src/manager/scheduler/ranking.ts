@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { meetsAffinity } from './filters/load.js'
-import { hasRoom } from './filters/index.js'
+import { hasCapacity } from './filters/index.js'
 import { Heap } from './heap.js'
 import type { Leaf } from './node-class.js'
 import type { NodeInfo } from './node-info.js'
@@ -67,7 +67,7 @@ class LeafRanking implements Ranking {
       )
     }
     for (let ranked = this.#heap.pop(); ranked !== undefined; ranked = this.#heap.pop()) {
-      if (hasRoom(ranked.state, this.#view.requirements)) return ranked.state
+      if (hasCapacity(ranked.state, this.#view.requirements)) return ranked.state
     }
     return undefined
   }
@@ -80,7 +80,7 @@ class LeafRanking implements Ranking {
 
   #nextFresh(): NodeInfo | undefined {
     const { requirements } = this.#view
-    if (this.#filling !== undefined && hasRoom(this.#filling, requirements)) return this.#filling
+    if (this.#filling !== undefined && hasCapacity(this.#filling, requirements)) return this.#filling
     const { value } = this.#fresh.next() as IteratorResult<NodeInfo, undefined>
     return value
   }
@@ -106,7 +106,7 @@ function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
     for (const state of replacedFirst(bucket, view)) {
       if ((!packs && view.countActive(state) > 0) || view.failures.has(state.node.id)) continue
-      if (hasRoom(state, view.requirements)) yield state
+      if (hasCapacity(state, view.requirements)) yield state
     }
   }
 }
@@ -178,7 +178,7 @@ class RandomRanking implements Ranking {
       while (pool.length > 0) {
         const at = this.#draw(pool.length)
         const state = pool[at]
-        if (state !== undefined && hasRoom(state, this.#view.requirements)) return state
+        if (state !== undefined && hasCapacity(state, this.#view.requirements)) return state
         // The node has no room for this task, so it has none for the rest of the group either. Remove it.
         const last = pool.pop()
         if (last !== undefined && at < pool.length) pool[at] = last

@@ -135,7 +135,7 @@ export function getRequirements(
   }
 }
 
-const shortOfRoom = memoize((nodes: readonly Node[]) =>
+const underDiskPressure = memoize((nodes: readonly Node[]) =>
   nodes.filter(({ diskPressure }) => diskPressure !== undefined),
 )
 
@@ -149,7 +149,7 @@ function listAllowedFullNodes(
   { view }: ClusterFacts,
 ): readonly string[] {
   const nodes = view.nodes.unsorted()
-  const full = shortOfRoom(nodes)
+  const full = underDiskPressure(nodes)
   if (full.length === 0) return []
   const homes = hasLocalMounts(task) ? homesOf(view, task).flatMap(requiredCopies) : []
   const hasAlternative = nodes.some(

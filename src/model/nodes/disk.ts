@@ -75,17 +75,17 @@ export function usedPercent({ freeBytes, totalBytes, freeInodes, totalInodes }: 
 }
 
 /** Returns how many bytes Skep may still write without putting the disk under pressure. 0 if it is short of inodes. */
-export function roomBytes({ freeBytes, totalBytes, freeInodes, totalInodes }: DiskSpace): number {
+export function usableBytes({ freeBytes, totalBytes, freeInodes, totalInodes }: DiskSpace): number {
   if (freeInodes < getThreshold({ level: 'almost full', resource: 'inodes', total: totalInodes })) return 0
   return Math.max(0, freeBytes - getThreshold({ level: 'almost full', resource: 'bytes', total: totalBytes }))
 }
 
 /** @throws {SwarmError} FailedPrecondition if writing `bytes` to `path` would put its disk under pressure. */
-export function requireRoom(space: DiskSpace, bytes: number, path: string): void {
-  const room = roomBytes(space)
-  if (bytes <= room) return
+export function requireFreeSpace(space: DiskSpace, bytes: number, path: string): void {
+  const usable = usableBytes(space)
+  if (bytes <= usable) return
   throw wrongState(
-    `the disk of ${path} has room for ${byteText(room)}, but ${byteText(bytes)} are needed: run 'skep prune', or enlarge the disk`,
+    `the disk of ${path} has room for ${byteText(usable)}, but ${byteText(bytes)} are needed: run 'skep prune', or enlarge the disk`,
   )
 }
 

@@ -39,15 +39,15 @@ export function containersStay(hosts: readonly string[], reason: string): SwarmE
 export class FullDiskPause {
   readonly #env: IoEnv
   readonly #path: string
-  readonly #onRoom: () => void
+  readonly #onFreeSpace: () => void
   #cause = ''
   #cancelPoll: () => void = () => undefined
 
   /** @param path a directory on the voter's disk. */
-  constructor(env: IoEnv, path: string, onRoom: () => void) {
+  constructor(env: IoEnv, path: string, onFreeSpace: () => void) {
     this.#env = env
     this.#path = path
-    this.#onRoom = onRoom
+    this.#onFreeSpace = onFreeSpace
   }
 
   /** Names the full disk. Empty unless the voter has paused. */
@@ -81,6 +81,8 @@ export class FullDiskPause {
   }
 
   #poll(): void {
-    this.#cancelPoll = this.#env.after(diskPollMs, () => (this.isDiskFull ? this.#poll() : this.#onRoom()))
+    this.#cancelPoll = this.#env.after(diskPollMs, () =>
+      this.isDiskFull ? this.#poll() : this.#onFreeSpace(),
+    )
   }
 }

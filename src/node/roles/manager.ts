@@ -129,7 +129,7 @@ export class ManagerRole {
    */
   async resumeForRemoval(): Promise<boolean> {
     this.#removalEndsMs = this.#env.monotonicMs() + removalMs
-    if (!this.#lacksRoom) return false
+    if (!this.#isDiskFull) return false
     await this.#changes.run(() => this.#startForRemoval())
     return this.#server !== undefined && this.#server === this.#removalServer
   }
@@ -142,14 +142,14 @@ export class ManagerRole {
   async finishRemoval(): Promise<void> {
     const manager = this.#lastManager
     const { nodeId } = this.#membership
-    if (manager === undefined || !this.#lacksRoom || !isOnlyManager(manager, nodeId)) return
+    if (manager === undefined || !this.#isDiskFull || !isOnlyManager(manager, nodeId)) return
     const own = orphanedTasks(manager.view).filter((task) => task.nodeId === nodeId)
     // Podman rewrites its lists to remove a container. A task that still runs could take the room for that.
     let piecesLeft = piecesForEngine
-    const makeRoom = () => {
+    const freeUpSpace = () => {
       for (; piecesLeft > 0; piecesLeft--) this.#env.spendReserve?.(reserveFractions.removal)
     }
-    const discarded = Promise.all(own.map(({ id }) => this.#options.discardTask(id, makeRoom))).then(
+    const discarded = Promise.all(own.map(({ id }) => this.#options.discardTask(id, freeUpSpace))).then(
       () => '',
       errorText,
     )
@@ -167,7 +167,7 @@ export class ManagerRole {
   }
 
   /** On a full disk, a pause may be waiting in the queue. */
-  get #lacksRoom(): boolean {
+  get #isDiskFull(): boolean {
     return this.#pause.cause !== '' || this.#pause.isDiskFull
   }
 

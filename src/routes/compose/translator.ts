@@ -69,9 +69,9 @@ export class Translator {
   /** Waits until the job may start its process. Each deployer gets one process, and administrators share two. */
   async #occupy(job: TranslationJob, user: string | undefined, signal: AbortSignal): Promise<void> {
     const most = user === undefined ? 2 : 1
-    const hasRoom = () => [...this.#running.values()].filter((other) => other === user).length < most
-    while (!hasRoom()) {
-      await this.#ended.until(hasRoom, signal)
+    const hasCapacity = () => [...this.#running.values()].filter((other) => other === user).length < most
+    while (!hasCapacity()) {
+      await this.#ended.until(hasCapacity, signal)
       signal.throwIfAborted()
     }
     this.#running.set(job, user)

@@ -219,7 +219,7 @@ export function describeSmallDisk(
         // The manager has used up its part of the reserve.
         const reserve = host.path(join(disk, 'skep/swarm/reserve'))
         for (const piece of readdirSync(reserve).slice(32)) rmSync(join(reserve, piece))
-        const makeRoom = fillDisk(host.path(disk), resource)
+        const freeUpSpace = fillDisk(host.path(disk), resource)
         await node.skepd.restart()
         fillDisk(host.path(disk), resource)
         assert.match(await node.docker.ok('ps'), new RegExp(`${resource}.1`))
@@ -237,7 +237,7 @@ export function describeSmallDisk(
           'its container to go',
           async () => !(await host.docker.ok('ps -aq --no-trunc')).includes(id),
         )
-        makeRoom()
+        freeUpSpace()
         await eventually('the node to recover', async () => !(await status()).includes('disk'))
       })
     }

@@ -50,7 +50,7 @@ describe('a host with a small disk and --live-restore', { skip: needs('cli', 'en
     const RestartPolicy = { Condition: 'any', Delay: 200e6 }
     const starting = await node.service({}, { RestartPolicy })
     await caught
-    const makeRoom = dockerd.fillDisk()
+    const freeUpSpace = dockerd.fillDisk()
     await node.skepd.restart('SIGKILL')
     const creating = await node.service({}, { RestartPolicy })
     const pulling = await node.service({ Image }, { RestartPolicy })
@@ -64,7 +64,7 @@ describe('a host with a small disk and --live-restore', { skip: needs('cli', 'en
         (await node.tasks(name)).some(({ Status }) => Status.State === state && text.test(Status.Err ?? '')),
       )
     }
-    makeRoom()
+    freeUpSpace()
     for (const name of [starting, creating, pulling]) await node.runsOnce(name)
     assert.equal((await node.runsOnce(old)).ID, ID)
     for (const name of [old, starting, creating, pulling]) await node.removed(name)

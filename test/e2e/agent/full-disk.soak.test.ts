@@ -59,13 +59,13 @@ test(
       'the idle database to close',
       () => !files().some((path) => path.endsWith('tasks.db-wal')),
     )
-    const makeRoom = fillDisk(disk.path)
+    const freeUpSpace = fillDisk(disk.path)
     rmSync(join(disk.path, 'swarm/reserve'), { recursive: true })
     fillDisk(disk.path)
     await docker.ok('service rm old')
     await eventually('its container to go', async () => !(await hasContainer('old')))
     await eventually('the failure of the database', () => skepd.log().includes('tasks.db'))
-    makeRoom()
+    freeUpSpace()
     await docker.ok(`service create -d --name new ${on('worker')} nginx`)
     await eventually('the next container', () => hasContainer('new'))
   },
@@ -80,10 +80,10 @@ test('a witness with a full disk stops voting, says why, and returns', { skip },
   const witness = await WitnessProcess.join(`127.0.0.3:${cluster.port}`, joining, disk.path)
   t.after(() => witness.dispose().then(() => disk.remove()))
   await eventually('its vote', async () => (await cluster.list()).includes('nas ready drain reachable'))
-  const makeRoom = fillDisk(disk.path)
+  const freeUpSpace = fillDisk(disk.path)
   await node.docker.ok('config create first -', 'content')
   await statusSays(node, /manager nas has stopped voting, because the disk of \S+ is full/)
-  makeRoom()
+  freeUpSpace()
   await assertRecovers(node, ['first'])
   await cluster.node(2).skepd.kill()
   await node.docker.ok('config create needs-its-vote -', 'content')

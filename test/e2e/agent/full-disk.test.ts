@@ -62,7 +62,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
     await docker.ok(`service create -d --name ${name} nginx`)
   await eventually('its tasks', async () => (await docker.ok('ps -q')).trim().split('\n').length === 4)
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
-  const makeRoom = fillDisk(skepd.dataRoot)
+  const freeUpSpace = fillDisk(skepd.dataRoot)
   // A finished removal must not let the writes below use up the reserve, which the next removal needs.
   await removeService(node, 'one')
   await statusSays(
@@ -91,7 +91,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
   await removeService(node, 'three')
   assert.equal((await skep(node, ['prune'])).code, 0)
 
-  makeRoom()
+  freeUpSpace()
   await assertRecovers(node, acknowledged)
   assert.equal(await docker.ok('service ls --format {{.Name}}'), 'four\n')
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
@@ -125,7 +125,7 @@ test('a single manager without free inodes keeps working, also after a restart',
   const node = await startManager(t)
   await node.docker.ok('service create -d --name web nginx')
   await node.skepd.kill('SIGTERM')
-  const makeRoom = fillDisk(node.skepd.dataRoot, 'inodes')
+  const freeUpSpace = fillDisk(node.skepd.dataRoot, 'inodes')
   await node.skepd.restart()
   fillDisk(node.skepd.dataRoot, 'inodes')
   await assertEngineAnswers(node)
@@ -135,7 +135,7 @@ test('a single manager without free inodes keeps working, also after a restart',
   assert.doesNotMatch(top, / of 48 MiB/, "skep usage shows only the engine's disk")
   await node.docker.ok('config create kept -', 'content')
   await node.docker.ok('service rm web')
-  makeRoom()
+  freeUpSpace()
   await assertRecovers(node, ['kept'])
 })
 
@@ -148,13 +148,13 @@ test('the dashboard names a full disk until it has room', { skip: skip || needs(
   const { page } = browser
   await page.goto(url)
   await page.locator('main', { hasText: 'Capacity' }).waitFor()
-  const makeRoom = fillDisk(skepd.dataRoot)
+  const freeUpSpace = fillDisk(skepd.dataRoot)
   const problem = page
     .getByRole('listitem')
     .filter({ hasText: /node-1 gets no new tasks, because .* is full/ })
   await problem.getByText('skep prune --dry-run --node node-1').waitFor()
   await page.getByRole('row', { name: /node-1.*short of room/ }).waitFor()
-  makeRoom()
+  freeUpSpace()
   await page.getByRole('row', { name: /node-1.*ready/ }).waitFor()
   assert.deepEqual(browser.errors, [])
 })

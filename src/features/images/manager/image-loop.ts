@@ -61,7 +61,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
     function startCopies(use: ImageUse): void {
       const nowMs = env.monotonicMs()
       const countFailures = (copy: DesiredCopy) => queue.failures(getQueueKey(copy))
-      let room = maxStarting - queue.startedWithin(startMs)
+      let budget = maxStarting - queue.startedWithin(startMs)
       const toStores = [...runningCopies].filter(({ desired }) => desired.into !== 'engine')
       const slow = new Set(
         toStores.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
@@ -72,7 +72,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
       ]
       const getOwner = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
       fairQueue.serve(copies, getOwner, (desired) => {
-        if (room <= 0) return false
+        if (budget <= 0) return false
         const ofSameImage = toStores.filter((copy) => copy.desired.image === desired.image)
         if (desired.into !== 'engine' && ofSameImage.length >= maxNewStorageNodes) return false
         const key = getQueueKey(desired)
@@ -93,7 +93,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
           !mayStartCopy({ ...copyLimits, maxConcurrent }, running, getOwner(desired))
         )
           return false
-        room--
+        budget--
         queue.run(key, (signal) => runCopy(desired, signal))
         return true
       })

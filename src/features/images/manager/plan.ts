@@ -134,9 +134,9 @@ export function hasImages({ localImages, stacks }: View): boolean {
 
 /** Returns the images that a node may hold. A node that is short of room gives up those of older revisions. */
 export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
-  const makesRoom =
+  const freesSpace =
     diskPressure !== undefined && cleanAbovePercent(getCluster(view)?.spec.Labels) !== undefined
-  return makesRoom ? use.recent : use.digests
+  return freesSpace ? use.recent : use.digests
 }
 
 /**

@@ -39,7 +39,7 @@ export class Sweeper {
       images.filter(({ id }) => !use.digests.has(id) || use.idle.has(id)).flatMap(listNodes),
     )
     const nowMs = env.monotonicMs()
-    let room = maxSweeps - this.#queue.startedWithin(soonMs)
+    let budget = maxSweeps - this.#queue.startedWithin(soonMs)
     for (const node of store.view.nodes.unsorted()) {
       const { id, role } = node
       if (!acceptsImageCalls(node) || (!involved.has(id) && role !== 'manager')) {
@@ -47,7 +47,7 @@ export class Sweeper {
         continue
       }
       const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (urgent.has(id) ? soonMs : sweepEveryMs)
-      if (nowMs < dueMs || this.#queue.isRunning(id) || room-- <= 0) continue
+      if (nowMs < dueMs || this.#queue.isRunning(id) || budget-- <= 0) continue
       this.#queue.run(id, async (signal) => {
         await this.#sweep(node, use, signal).catch((error: unknown) =>
           env.log.debug({ node: id, err: error }, 'image sweep failed'),

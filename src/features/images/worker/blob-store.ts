@@ -5,7 +5,7 @@ import { observed } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { replaceFile, type IoEnv } from '../../../env/io.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { requireRoom } from '../../../model/nodes/disk.js'
+import { requireFreeSpace } from '../../../model/nodes/disk.js'
 import { SwarmError } from '../../../model/errors.js'
 import { stripAlgorithm } from '../../../model/images/local-images.js'
 import { listBlobs, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
@@ -14,7 +14,7 @@ export type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>
 export type ImageEnv = Env & Pick<IoEnv, 'files'>
 
 /** While it writes a blob, the store checks the room again after this many bytes. */
-const roomStepBytes = 256 * 1024
+const freeSpaceStepBytes = 256 * 1024
 /** A blob that was hashed this recently still comes from memory, so hashing it again would not test the disk. */
 const trustedForMs = 60_000
 
@@ -110,8 +110,8 @@ export class BlobStore {
   }
 
   /** @throws {SwarmError} if writing so many bytes would use the disk's reserve. */
-  requireRoom(bytes: number): void {
-    requireRoom(this.#env.files.space(this.#blobs), bytes, this.#blobs)
+  requireFreeSpace(bytes: number): void {
+    requireFreeSpace(this.#env.files.space(this.#blobs), bytes, this.#blobs)
   }
 
   /**
@@ -173,8 +173,8 @@ export class BlobStore {
       size += chunk.length
       if (size <= checkedBytes) return
       // An engine does not announce a layer's size, and other programs write to this disk too.
-      this.requireRoom(chunk.length)
-      checkedBytes = size + roomStepBytes
+      this.requireFreeSpace(chunk.length)
+      checkedBytes = size + freeSpaceStepBytes
     }
     const name = `.${this.#env.randomBytes(8).toString('hex')}`
     const temporary = join(this.#blobs, name)

@@ -78,7 +78,7 @@ export class CopyJob {
     const { blobs } = this.#context
     const missing = () => listBlobs(manifest).filter((blob) => !blobs.has(blob))
     const missingBytes = () => missing().reduce((sum, { size }) => sum + size, 0)
-    blobs.requireRoom(missingBytes())
+    blobs.requireFreeSpace(missingBytes())
     try {
       if (alsoLoads) await this.#load(manifest, true)
     } finally {

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { requireRoom } from '../../../model/nodes/disk.js'
+import { requireFreeSpace } from '../../../model/nodes/disk.js'
 import { errorText } from '../../../model/errors.js'
 import {
   builtImageLabel,
@@ -148,7 +148,7 @@ export class EngineCache {
         requested.set(hex, bytes)
         this.#claimedBytes += bytes
       }
-      if (path !== undefined && space !== undefined) requireRoom(space, this.#claimedBytes, path)
+      if (path !== undefined && space !== undefined) requireFreeSpace(space, this.#claimedBytes, path)
       if (blob.digest !== source.manifest.config.digest) {
         unflushed.add(hex)
         await files.write(join(this.#markers, hex), '', 0o600)

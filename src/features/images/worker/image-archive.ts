@@ -156,7 +156,7 @@ async function unpack(layer: Descriptor, { blobs, count }: UploadTarget): Promis
     for await (const chunk of chunks) {
       hash.update(chunk)
       count(chunk.length)
-      blobs.requireRoom((size += chunk.length))
+      blobs.requireFreeSpace((size += chunk.length))
     }
   })
   return { digest: `sha256:${hash.digest('hex')}`, size }

@@ -103,7 +103,7 @@ function listClaims(
 }
 
 /** Removes the old services from a node if a new task waits only for what they reserve there. */
-export function pruneForRoom(tx: Tx, deployment: Attempted): void {
+export function pruneToFreeResources(tx: Tx, deployment: Attempted): void {
   const activeTasks = ({ id }: { readonly id: string }) => tx.tasks.by('service', id).filter(isActiveTask)
   const old = deployment.attempt.pruned
     .filter(({ id }) => obstacleToPruning(tx, deployment, id) === undefined)

@@ -215,11 +215,11 @@ export class Rollout {
    * Starts as many slot updates as the update settings currently allow.
    * @param room number of new tasks that fit in the transaction.
    */
-  advance(view: RolloutView, room: number): RolloutStep {
+  advance(view: RolloutView, budget: number): RolloutStep {
     const { service, nowMs } = view
     const { parallelism, monitorMs } = updateRules(service)
     const updateStatus = this.#begun(view)
-    const most = Math.min(room, maxUpdates)
+    const most = Math.min(budget, maxUpdates)
     const evictions = this.#evict(view, most)
     if (evictions.length > 0) return { updates: evictions, done: false, more: true, updateStatus }
     const dueMs = Math.min(this.#settle(view), this.#evictAtMs)
@@ -306,14 +306,14 @@ export class Rollout {
   #takeNext(view: RolloutView, limit: number): readonly [string, SlotId] | undefined {
     for (const [priority, queue] of this.#queues) {
       const [next] = queue
-      if (next === undefined || !this.#hasRoom(priority, view, limit)) continue
+      if (next === undefined || !this.#hasCapacity(priority, view, limit)) continue
       queue.delete(next[0])
       return next
     }
     return undefined
   }
 
-  #hasRoom(priority: Priority, { service, tasksOf }: RolloutView, limit: number): boolean {
+  #hasCapacity(priority: Priority, { service, tasksOf }: RolloutView, limit: number): boolean {
     // Otherwise, a node's return would start an untried release in all its slots.
     if (priority === 'unplaceable') return this.#active.size + this.#awaited.length < limit
     if (this.#active.size < limit) return true

@@ -34,7 +34,7 @@ export function suits(state: NodeInfo, requirements: Requirements): boolean {
 }
 
 /** Whether the node passes the filters that depend on its current load. */
-export function hasRoom(state: NodeInfo, requirements: Requirements): boolean {
+export function hasCapacity(state: NodeInfo, requirements: Requirements): boolean {
   return loadFilters.every((filter) => passes(filter, state, requirements))
 }
 

@@ -4,7 +4,7 @@ import { counted } from '../../../model/text/units.js'
 import { getHostname, taskName, type Service, type Task } from '../../../model/objects.js'
 import { runsAsDesired } from '../../../model/tasks/task-predicates.js'
 import type { ClusterFacts } from '../cluster-facts.js'
-import { hasRoom, suits } from '../filters/index.js'
+import { hasCapacity, suits } from '../filters/index.js'
 import { branchPath } from '../node-class.js'
 import type { NodeSet } from '../node-set.js'
 import type { NodeInfo } from '../node-info.js'
@@ -78,7 +78,7 @@ export class MovePlanner {
     // Move tasks only off ready nodes, because an unreachable node cannot be told to stop its task.
     const givers = all.filter(({ node }) => taskOn.has(node.id) && node.status.state === 'ready')
     const takers = all.filter(
-      (state) => this.#isSettled(state) && suits(state, requirements) && hasRoom(state, requirements),
+      (state) => this.#isSettled(state) && suits(state, requirements) && hasCapacity(state, requirements),
     )
     // Within a branch of the spread, only the fullest source and the emptiest target can make the best move.
     const byBranch = (states: readonly NodeInfo[]) => [

@@ -242,20 +242,20 @@ class Rebalancer implements Loop {
   ): Promise<readonly Move[]> {
     if (services.length === 0) return []
     const { tryKey } = this.#due.errors
-    const room = maxMovesAtOnce - this.#moving.size
+    const budget = maxMovesAtOnce - this.#moving.size
     const nodes =
-      room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal, tryKey) : new NodeSet()
+      budget > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal, tryKey) : new NodeSet()
     const nowMs = this.#store.clock.nowMs()
     const moves: Move[] = []
     const check = (service: Service) => {
       const isAsked = service.rebalanceRequestedMs !== undefined
       const planner = new MovePlanner(nodes, facts, { nowMs, settleMs: isAsked ? 0 : settleMs })
       const tasks = this.#store.view.tasks.by('service', service.id)
-      const move = moves.length < room ? planner.next(service, tasks) : undefined
+      const move = moves.length < budget ? planner.next(service, tasks) : undefined
       if (move !== undefined) moves.push(move)
       // Check the service again later, even if we just planned a move: `begin` discards the move if the task or the
       // target node changes in the meantime.
-      if (move !== undefined || moves.length >= room) this.#mark(service.id, retryMs)
+      if (move !== undefined || moves.length >= budget) this.#mark(service.id, retryMs)
       else if (!isAsked && !planner.hasSettled(tasks)) this.#mark(service.id, retryMs)
       else done.push(service.id)
     }

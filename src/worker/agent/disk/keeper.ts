@@ -168,12 +168,12 @@ export class DiskKeeper {
   #refillReserve(): void {
     const { refillReserve, dataRoot } = this.#host.own
     // Refill only well above the threshold for a full disk, or the reserve itself would fill the disk.
-    const hasRoom = () =>
+    const hasFreeSpace = () =>
       !this.#stopped.signal.aborted &&
       this.#measure(dataRoot).some(
         (disk) => !isFull({ ...disk, freeBytes: disk.freeBytes / 3, freeInodes: disk.freeInodes / 3 }),
       )
-    this.#refill ??= refillReserve?.(hasRoom)
+    this.#refill ??= refillReserve?.(hasFreeSpace)
       .catch((error: unknown) => this.#env.log.warn({ err: error }, 'could not refill the reserve'))
       .finally(() => (this.#refill = undefined))
   }

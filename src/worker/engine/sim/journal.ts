@@ -34,7 +34,7 @@ export class SimJournal {
   readonly #writes = new SerialQueue()
   readonly #unwritten: string[] = []
   /** How much may be appended before the next compaction. */
-  #roomBytes = 0
+  #compactAtBytes = 0
   #stopListening = (): void => undefined
 
   private constructor(env: Env, world: SimWorld, directory: string) {
@@ -90,7 +90,7 @@ export class SimJournal {
       .run(() => this.#append())
       .catch((err: unknown) => {
         // The file lacks these changes, so the next one rewrites it.
-        this.#roomBytes = 0
+        this.#compactAtBytes = 0
         this.#env.log.error({ path: this.#path, err }, 'could not save the state of the simulated engine')
       })
   }
@@ -125,8 +125,8 @@ export class SimJournal {
   async #append(): Promise<void> {
     const text = this.#unwritten.splice(0).join('')
     await appendFile(this.#path, text, { mode: 0o600 })
-    this.#roomBytes -= text.length
-    if (this.#roomBytes < 0) await this.#compact()
+    this.#compactAtBytes -= text.length
+    if (this.#compactAtBytes < 0) await this.#compact()
   }
 
   /** Rewrites the journal with the current objects. Changes that happen meanwhile are appended afterwards. */
@@ -135,7 +135,7 @@ export class SimJournal {
     await inSlices(this.#env, this.#all(), (line) => (text += `${JSON.stringify(line)}\n`))
     await writeFile(`${this.#path}.new`, text, { mode: 0o600 })
     await rename(`${this.#path}.new`, this.#path)
-    this.#roomBytes = Math.max(compactFromBytes, 3 * text.length)
+    this.#compactAtBytes = Math.max(compactFromBytes, 3 * text.length)
   }
 
   *#all(): Generator<Line, void, undefined> {

@@ -149,9 +149,9 @@ class TreeWriter {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false
     this.#uncheckedBytes = 0
-    const room = readFreeSpace(encodePath(this.#root))
-    if (room.bytes === 0) throw new Error('the disk is almost full')
-    if (room.inodes === 0) throw new Error('the disk has almost no inodes left')
+    const freeSpace = readFreeSpace(encodePath(this.#root))
+    if (freeSpace.bytes === 0) throw new Error('the disk is almost full')
+    if (freeSpace.inodes === 0) throw new Error('the disk has almost no inodes left')
     return true
   }
 }

@@ -17,7 +17,7 @@ import { stackLabel } from '../../../model/stacks/stack.js'
 
 /** Time limit for measuring volumes. A volume list omits the sizes that are not known by then. */
 const measureTimeoutMs = 10_000
-const roomCheckMs = 250
+const freeSpaceCheckMs = 250
 /** How often and how long to poll until the agent has deleted the containers of removed tasks. */
 const release = { checkMs: 250, maxWaitMs: 30_000 }
 
@@ -75,8 +75,8 @@ export class NodeVolumes {
       const settled = Promise.allSettled([restoring])
       try {
         // The sizes in a snapshot may be forged.
-        while ((await inTime(this.#env, roomCheckMs, settled)) === undefined) {
-          const { bytes, inodes } = this.#files.room(Mountpoint)
+        while ((await inTime(this.#env, freeSpaceCheckMs, settled)) === undefined) {
+          const { bytes, inodes } = this.#files.freeSpace(Mountpoint)
           if (bytes === 0 || inodes === 0)
             throw wrongState('the disk is almost full: make room, or restore on another node')
         }
@@ -151,12 +151,14 @@ export class NodeVolumes {
     const directory = args.isDryRun
       ? await this.#volumes.getDirectory(stagingName(args))
       : (await this.#volumes.ensure(stagingName(args), args.labels)).Mountpoint
-    const [{ bytes, inodes }, room] = [args.size, this.#files.room(directory)]
-    if (room.bytes < bytes)
-      throw wrongState(`the move needs ${byteText(bytes)}, but the disk has room for ${byteText(room.bytes)}`)
-    if (room.inodes < inodes)
+    const [{ bytes, inodes }, freeSpace] = [args.size, this.#files.freeSpace(directory)]
+    if (freeSpace.bytes < bytes)
       throw wrongState(
-        `the move needs ${inodes} inodes, but the disk has room for ${room.inodes}: remove files there`,
+        `the move needs ${byteText(bytes)}, but the disk has room for ${byteText(freeSpace.bytes)}`,
+      )
+    if (freeSpace.inodes < inodes)
+      throw wrongState(
+        `the move needs ${inodes} inodes, but the disk has room for ${freeSpace.inodes}: remove files there`,
       )
     return { needsReplace: false }
   }

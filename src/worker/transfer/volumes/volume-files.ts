@@ -12,7 +12,7 @@ export interface VolumeFiles {
   readonly measure: typeof measureDirectories
   readonly pack: typeof packDirectory
   isEmpty(path: string): Promise<boolean>
-  readonly room: typeof readFreeSpace
+  readonly freeSpace: typeof readFreeSpace
   /** Unpacks and verifies an archive in a staging volume, replacing any earlier attempt. */
   stage(archive: Readable, staging: string, signal: AbortSignal): Promise<void>
   /** Like `stage`, for files that `restore` puts into the staging volume. It returns their relative path. */
@@ -58,7 +58,7 @@ export const hostFiles: VolumeFiles = {
       throw error
     }
   },
-  room: readFreeSpace,
+  freeSpace: readFreeSpace,
   async stage(archive, staging, signal) {
     // Keep local users out. Unpacking restores file ownership, so they could otherwise modify the unverified copy.
     await chmod(staging, 0o700)
@@ -102,7 +102,7 @@ export const simulatedFiles: VolumeFiles = {
   measure: (paths) => Promise.resolve(paths.map(() => nothing)),
   pack: () => Readable.from([]),
   isEmpty: () => Promise.resolve(true),
-  room: () => ({ bytes: Infinity, inodes: Infinity }),
+  freeSpace: () => ({ bytes: Infinity, inodes: Infinity }),
   stage: () => Promise.resolve(),
   adopt: async (_staging, restore) => void (await restore()),
   getState: () => Promise.resolve('verified'),

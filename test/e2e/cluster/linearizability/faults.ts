@@ -220,7 +220,7 @@ function fullDisk(): Fault {
       const { disk, follower } = prepared
       if (disk === undefined || follower === undefined) throw new Error('there is no disk to fill up')
       const atMs = performance.now()
-      const makeRoom = disk.fill()
+      const freeUpSpace = disk.fill()
       return {
         atMs,
         broken: [follower],
@@ -229,7 +229,7 @@ function fullDisk(): Fault {
             'the follower to say why',
             () => /.*is full.*/.exec(follower.skepd.log())?.[0],
           )
-          makeRoom()
+          freeUpSpace()
           await disk.moveOut()
           return line
         },

@@ -55,7 +55,7 @@ test('a restore ends before it fills the disk, whatever size its snapshot claims
   const copy = { moveId: 'm1', name: 'data' }
   const args = { ...copy, labels: {}, replace: false, size: { bytes: 0, inodes: 0 } }
   await calleeServing('node', volumes.handlers).call(volumeCalls.checkTarget, args)
-  t.mock.method(simulatedFiles, 'room', () => ({ bytes: 0, inodes: 1 }))
+  t.mock.method(simulatedFiles, 'freeSpace', () => ({ bytes: 0, inodes: 1 }))
   const restore = (_staging: string, signal: AbortSignal) => sleep(env, 20_000, signal).then(() => '')
   // oxlint-disable-next-line unicorn/no-array-fill-with-reference-type -- not an array
   await assert.rejects(volumes.fill(copy, new AbortController().signal, restore), /the disk is almost full/)

@@ -125,7 +125,7 @@ test("a drain's dry run refuses what the moves would, and creates no volume", as
     return (await planner.plan(true)).obstacles.map(({ name, reason }) => `${name}: ${reason}`).join()
   }
   t.mock.method(hostFiles, 'measure', () => Promise.resolve([{ bytes: 600, inodes: 1 }]))
-  t.mock.method(hostFiles, 'room', () => ({ bytes: 1000, inodes: 9 }))
+  t.mock.method(hostFiles, 'freeSpace', () => ({ bytes: 1000, inodes: 9 }))
   assert.deepEqual([await obstacles(), b.names()], ['', []])
   await record('files', 'a', 'web.1')
   a.write('files', 'new')
@@ -420,7 +420,7 @@ test('a move leaves out what the service no longer mounts', async (t) => {
 
 test('a move fails before it stops a task if the target has too few inodes', async (t) => {
   const { move } = await setUp(t)
-  t.mock.method(hostFiles, 'room', () => ({ bytes: 1e9, inodes: 1 }))
+  t.mock.method(hostFiles, 'freeSpace', () => ({ bytes: 1e9, inodes: 1 }))
   const { error, totalBytes } = await move()
   assert.match(error ?? '', /the move needs 2 inodes, but the disk has room for 1: remove files/)
   assert.equal(totalBytes, 0)

@@ -5,8 +5,8 @@ import {
   logLimitBytes,
   findWorstPressure,
   pressureText,
-  requireRoom,
-  roomBytes,
+  requireFreeSpace,
+  usableBytes,
   type DiskPressure,
 } from '../../../../src/model/nodes/disk.js'
 
@@ -19,13 +19,13 @@ const disk = (freeGiB: number, totalGiB: number, freeInodes = 1e6, totalInodes =
 })
 
 test('the room on a disk leaves 5 % of it free, but at most 2 GiB', () => {
-  assert.equal(roomBytes(disk(3, 20)), 2 * GiB)
-  assert.equal(roomBytes(disk(3, 1000)), GiB)
-  assert.equal(roomBytes(disk(1, 1000)), 0)
-  assert.equal(roomBytes(disk(3, 20, 49_999)), 0)
-  assert.equal(roomBytes(disk(3, 20, 0, 0)), 2 * GiB, 'Btrfs reports no inodes')
-  requireRoom(disk(3, 20), 2 * GiB, '/data')
-  assert.throws(() => requireRoom(disk(3, 20), 3 * GiB, '/data'), /\/data has room for 2 GiB, but 3 GiB/)
+  assert.equal(usableBytes(disk(3, 20)), 2 * GiB)
+  assert.equal(usableBytes(disk(3, 1000)), GiB)
+  assert.equal(usableBytes(disk(1, 1000)), 0)
+  assert.equal(usableBytes(disk(3, 20, 49_999)), 0)
+  assert.equal(usableBytes(disk(3, 20, 0, 0)), 2 * GiB, 'Btrfs reports no inodes')
+  requireFreeSpace(disk(3, 20), 2 * GiB, '/data')
+  assert.throws(() => requireFreeSpace(disk(3, 20), 3 * GiB, '/data'), /\/data has room for 2 GiB, but 3 GiB/)
 })
 
 test('pressure begins below its mark, and ends only at twice as much', () => {

@@ -13,7 +13,7 @@ export interface Demand {
 }
 
 /** Whether the task can keep another one off its node. */
-export function takesRoom(task: Task): boolean {
+export function takesResources(task: Task): boolean {
   // The Docker CLI sends empty reservations.
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = task.spec.Resources?.Reservations ?? {}
   return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0 || listHostPorts(task).length > 0
