@@ -66,8 +66,8 @@ const indexes = {
     /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */
     volume: byValue((copy: LocalVolume) => volumeKey(copy)),
     replica: byValue(({ users }: LocalVolume) => users),
-    /** Finds the copies that a backup job or a move has put on hold, by its ID. */
-    holdOwner: byValue(({ hold }: LocalVolume) => hold?.ownerId),
+    /** Finds the copies that a backup job or a move has locked, by its ID. */
+    lockOwner: byValue(({ lock }: LocalVolume) => lock?.ownerId),
     /** Finds the copies that a service has mounted as data, by its name. */
     service: indexBy(
       ({ mountedBy }: LocalVolume) => mountedBy,

@@ -100,10 +100,10 @@ function judgeKnown(
   const mismatches = responses.flatMap(({ node, facts }) => {
     const copy = findCopy(view, volume, node.id)
     if (copy && facts && isAbandoned(view, copy) && wasPruned(copy, facts)) return []
-    const { marker, hold } = copy ?? {}
+    const { marker, lock } = copy ?? {}
     // The record of a running task may be newer than the answer.
     const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
-    if (facts === undefined || marker === undefined || hold !== undefined || isInUse) return []
+    if (facts === undefined || marker === undefined || lock !== undefined || isInUse) return []
     return mismatchText(volume, getHostname(node), facts, { marker }) ?? []
   })
   const twins = uses

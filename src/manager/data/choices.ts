@@ -163,7 +163,7 @@ export function noteRemoval(tx: Tx, nodeId: string, { name, atMs }: VolumeRemova
     volumeOnNode(volume, node).source === name
   const copy =
     findCopy(tx, { type: 'volume', source: name }, nodeId) ?? tx.localVolumes.unsorted().find(isNamed)
-  if (copy === undefined || copy.hold !== undefined || (copy.marker?.atMs ?? 0) > atMs) return
+  if (copy === undefined || copy.lock !== undefined || (copy.marker?.atMs ?? 0) > atMs) return
   const { formerUsers = copy.users } = copy
   tx.remove('localVolumes', copy.id)
   if (formerUsers.length > 0) {
@@ -225,10 +225,10 @@ export function recordHomes(tx: Tx, services: readonly Service[], homes: readonl
 }
 
 /** Whether a copy may contain a service's writes. False if it was only planned by a deployment, or only read. */
-function isWritten({ type, users, mountedBy, marker, hold }: LocalVolume): boolean {
+function isWritten({ type, users, mountedBy, marker, lock }: LocalVolume): boolean {
   const isOnlyRead =
     type === 'bind' && mountedBy.length > 0 && mountedBy.every(({ isReadOnly }) => isReadOnly)
-  return (users.length > 0 && !isOnlyRead) || (marker ?? hold) !== undefined
+  return (users.length > 0 && !isOnlyRead) || (marker ?? lock) !== undefined
 }
 
 /** Chooses the copies that hold tasks up or were dropped, or else all. */

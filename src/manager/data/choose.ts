@@ -34,11 +34,11 @@ import {
   copiesInReach,
   listCopies,
   findCopy,
-  holdOn,
+  findLock,
   hostnameOfCopy,
   readyNodeWithHostname,
   takesTasks,
-  firstHold,
+  findFirstLock,
 } from './copies.js'
 import type { View } from '../../store/schema.js'
 import { listTaskDataMounts, declaringSpec, hasStarted, isUnrecorded, wasOnShare } from './mounts.js'
@@ -98,18 +98,18 @@ const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
 export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const { view, placed } = context
   if (task.nodeId !== undefined) {
-    const held = holdOn(view, task, task.nodeId)
-    return held === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'held', ...held })
+    const locked = findLock(view, task, task.nodeId)
+    return locked === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'locked', ...locked })
   }
   const homes = homesOf(view, task)
-  // A hold also concerns scratch, because a move or a backup of another service's data must have no writer.
-  const held = firstHold(
+  // A lock also concerns scratch, because a move or a backup of another service's data must have no writer.
+  const locked = findFirstLock(
     listTaskMounts(task).flatMap((mount) => {
       const own = homes.find(({ volume }) => volume.index === mount.index)?.own
       return own ?? copiesInReach(view, mount)
     }),
   )
-  if (held !== undefined) return wait({ kind: 'held', ...held })
+  if (locked !== undefined) return wait({ kind: 'locked', ...locked })
   const leased = listTaskMounts(task)
     .flatMap((mount) => leasesLeftBy(view, replicaName(task), mount))
     .find(({ id }) => !homes.some(({ own }) => own?.id === id))
@@ -396,8 +396,8 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   if (node === undefined || (node.spec.Availability ?? 'active') !== 'active') return undefined
   if (node.status.state === 'down') return undefined
   if (node.status.state !== 'ready') return wait({ kind: 'disconnected', copy: copyName(view, copy) })
-  const held = holdOn(view, task, nodeId)
-  if (held !== undefined) return wait({ kind: 'held', ...held })
+  const locked = findLock(view, task, nodeId)
+  if (locked !== undefined) return wait({ kind: 'locked', ...locked })
 
   const present = (key: string) => placed(key).filter((other) => other.nodeId === nodeId && mayRun(other))
   // Also wait for tasks of removed services that use the volume: this may be the same service under a new name.

@@ -24,7 +24,7 @@ import {
   type Service,
   type DataMarker,
   type Task,
-  type HeldVolume,
+  type LockedVolume,
 } from '../../model/objects.js'
 import { earlierReleases } from '../../model/services/releases.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
@@ -99,7 +99,7 @@ export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): 
     isFound: undefined,
     formerUsers: undefined,
     ...confirmed,
-    hold: undefined,
+    lock: undefined,
   })
 }
 
@@ -130,7 +130,7 @@ export function handOver(
     unsearched: all.find((copy) => copy.unsearched)?.unsearched,
     ...inUse,
     ...confirmed,
-    hold: undefined,
+    lock: undefined,
   })
 }
 
@@ -236,21 +236,25 @@ export function exposes(mount: LocalMount, copy: VolumeName): boolean {
   return volumeKey(mount) === volumeKey(copy) || (readsPath(mount) && overlaps(mount, copy))
 }
 
-/** Returns the first hold among these copies. */
-export function firstHold(copies: readonly LocalVolume[]): HeldVolume | undefined {
-  return copies.flatMap(({ type, source, hold }) => (hold ? { volume: { type, source }, hold } : []))[0]
+/** Returns the first lock among these copies. */
+export function findFirstLock(copies: readonly LocalVolume[]): LockedVolume | undefined {
+  return copies.flatMap(({ type, source, lock }) => (lock ? { volume: { type, source }, lock } : []))[0]
 }
 
-/** Like `listCopies`, without the unused copy on the dead target of an aborted move. Its hold concerns no other node. */
+/** Like `listCopies`, without the unused copy on the dead target of an aborted move. Its lock concerns no other node. */
 export function copiesInReach(view: View, volume: VolumeName): readonly LocalVolume[] {
   return listCopies(view, volume).filter(
-    (copy) => copy.hold?.kind !== 'undo' || isChosen(copy) || !isMissing(view, copy),
+    (copy) => copy.lock?.kind !== 'undo' || isChosen(copy) || !isMissing(view, copy),
   )
 }
 
-/** Returns a hold that keeps the task away from one of its volumes on this node. */
-export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): HeldVolume | undefined {
-  return firstHold(listTaskMounts(task).flatMap((mount) => findCopy(view, mount, nodeId) ?? []))
+/** Returns a lock that keeps the task away from one of its volumes on this node. */
+export function findLock(
+  view: Pick<View, 'localVolumes'>,
+  task: Task,
+  nodeId: string,
+): LockedVolume | undefined {
+  return findFirstLock(listTaskMounts(task).flatMap((mount) => findCopy(view, mount, nodeId) ?? []))
 }
 
 function copyId(volume: VolumeName, nodeId: string): string {
@@ -299,9 +303,9 @@ export function isMissing(view: View, { nodeId, isUnconfirmed }: LocalVolume): b
 }
 
 /** Whether all services that have used the copy were removed. A new one of the same name has another ID. */
-export function isAbandoned(view: View, { users, mountedBy, hold }: LocalVolume): boolean {
+export function isAbandoned(view: View, { users, mountedBy, lock }: LocalVolume): boolean {
   const isUsed = users.length > 0 && mountedBy.length > 0
-  return isUsed && hold === undefined && mountedBy.every(({ serviceId }) => !view.services.get(serviceId))
+  return isUsed && lock === undefined && mountedBy.every(({ serviceId }) => !view.services.get(serviceId))
 }
 
 /**

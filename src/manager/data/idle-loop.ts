@@ -13,7 +13,7 @@ const intervalMs = { usual: 300_000, mismatched: 10_000 }
 function isIdle(view: View, copy: LocalVolume): boolean {
   return (
     copy.marker?.hasFiles === true &&
-    copy.hold === undefined &&
+    copy.lock === undefined &&
     copy.isUnconfirmed !== true &&
     copy.users.some((replica) => serviceOfReplica(view, replica)) &&
     !tasksUsing(view, copy, copy.nodeId).some(hasStarted)

@@ -83,8 +83,8 @@ function returnedNodes(view: View, { unsearched }: LocalVolume): readonly Node[]
     )
 }
 
-function needsLocating(view: View, { isUnconfirmed, users, nodeId, hold }: LocalVolume): boolean {
-  if (hold !== undefined || users.length === 0) return false
+function needsLocating(view: View, { isUnconfirmed, users, nodeId, lock }: LocalVolume): boolean {
+  if (lock !== undefined || users.length === 0) return false
   const own = view.nodes.get(nodeId)
   return isUnconfirmed === true || own === undefined || hasRejoined(view, own)
 }

@@ -10,7 +10,7 @@ import { listCopies } from './copies.js'
  * that copy's node, because the copy may be the newest.
  */
 function needsMark(view: View, copy: LocalVolume): boolean {
-  if (isCurrent(copy) || copy.isMarkedOld === true || copy.hold !== undefined) return false
+  if (isCurrent(copy) || copy.isMarkedOld === true || copy.lock !== undefined) return false
   const isInDoubt = ({ isUnconfirmed, unsearched }: LocalVolume) =>
     isUnconfirmed ?? unsearched?.nodes.some(({ nodeId }) => nodeId === copy.nodeId)
   return !copy.isNewer && !listCopies(view, copy).some(isInDoubt)

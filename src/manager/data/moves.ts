@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { groupBy } from '../../env/group-by.js'
 import { wrongState } from '../../model/errors.js'
-import { holdText, type Hold } from '../../model/volumes/hold.js'
+import { describeLock, type VolumeLock } from '../../model/volumes/lock.js'
 import { isWithin, parseVolumeName, replicaName, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { LocalVolume, Task, VolumeMove } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
@@ -22,7 +22,7 @@ import {
   handOver,
   replaceTasks,
   tasksUsing,
-  firstHold,
+  findFirstLock,
 } from './copies.js'
 import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
@@ -43,7 +43,7 @@ export function findActiveMove(view: View, name: string): VolumeMove | undefined
   return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
 }
 
-/** @throws {SwarmError} AlreadyExists during a move or restore; FailedPrecondition during another hold. */
+/** @throws {SwarmError} AlreadyExists during a move or restore; FailedPrecondition during another lock. */
 export function mustNotBeMoving(view: View, name: string): void {
   const move = findActiveMove(view, name)
   if (move !== undefined) {
@@ -51,10 +51,10 @@ export function mustNotBeMoving(view: View, name: string): void {
       'AlreadyExists',
     )`volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or ${otherStep('cancel the move', argv('skep volume move', name, { '--cancel': true }))}`
   }
-  const held = firstHold(copiesInReach(view, parseVolumeName(name)))
-  if (held !== undefined)
+  const locked = findFirstLock(copiesInReach(view, parseVolumeName(name)))
+  if (locked !== undefined)
     throw wrongState(
-      `${holdText(volumeKey(held.volume), held.hold)}: wait for that, or remove the node if it is gone for good`,
+      `${describeLock(volumeKey(locked.volume), locked.lock)}: wait for that, or remove the node if it is gone for good`,
     )
 }
 
@@ -90,16 +90,16 @@ export function tasksStoppedBy(
 }
 
 /**
- * Puts the volumes on hold on both the source and the target node. Tasks that use them are stopped, and their
- * replacements wait until the hold is lifted.
+ * Locks the volumes on both the source and the target node. Tasks that use them are stopped, and their
+ * replacements wait until the lock is released.
  */
-export function holdVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMove): void {
-  const hold: Hold = { kind: restore ? 'restore' : 'move', ownerId: id, target: to.hostname }
+export function lockVolumes(tx: Tx, { id, volumes, from, to, restore }: VolumeMove): void {
+  const lock: VolumeLock = { kind: restore ? 'restore' : 'move', ownerId: id, target: to.hostname }
   const placeholders: string[] = []
   for (const name of volumes) {
     for (const { nodeId } of [from, to]) {
       const isNew = findCopy(tx, parseVolumeName(name), nodeId) === undefined
-      const copy = tx.update('localVolumes', ensureCopy(tx, parseVolumeName(name), nodeId).id, { hold })
+      const copy = tx.update('localVolumes', ensureCopy(tx, parseVolumeName(name), nodeId).id, { lock })
       if (isNew) placeholders.push(copy.id)
     }
   }
@@ -134,7 +134,7 @@ export function completeMove(
 }
 
 /**
- * Lists the tasks that bind-mount these paths. Holds do not stop read-only mounts, so such a task would keep seeing the
+ * Lists the tasks that bind-mount these paths. Locks do not stop read-only mounts, so such a task would keep seeing the
  * files that a restore has replaced.
  */
 function listReaders(view: View, nodeId: string, names: readonly string[]) {
@@ -151,40 +151,36 @@ function listReaders(view: View, nodeId: string, names: readonly string[]) {
 
 /**
  * Aborts a move, and lets the tasks start on their old node. Marks it as failed if `error` is set, else as cancelled.
- * If the target may have begun to install the copy, its volumes stay on hold until it has restored them.
+ * If the target may have begun to install the copy, its volumes stay locked until it has restored them.
  */
 export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
   const { id, state, from, to } = move
   const needsUndo = state === 'installing' || undefined
   releaseVolumes(tx, move, from.nodeId)
-  if (needsUndo) holdForRestore(tx, move)
+  if (needsUndo) lockForUndo(tx, move)
   else releaseVolumes(tx, move, to.nodeId)
   tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error, needsUndo })
 }
 
 /** Keeps tasks away from the target's volumes after an aborted move. @param obstacle why the target cannot restore them. */
-export function holdForRestore(
-  tx: Tx,
-  { id, volumes, to, placeholders }: VolumeMove,
-  obstacle?: string,
-): void {
-  const hold: Hold = { kind: 'undo', ownerId: id, target: to.hostname, ...(obstacle && { obstacle }) }
+export function lockForUndo(tx: Tx, { id, volumes, to, placeholders }: VolumeMove, obstacle?: string): void {
+  const lock: VolumeLock = { kind: 'undo', ownerId: id, target: to.hostname, ...(obstacle && { obstacle }) }
   for (const name of volumes) {
     const copy = ensureCopy(tx, parseVolumeName(name), to.nodeId)
     // A placeholder must not pass for the data while its node is away.
     const oldSinceMs =
       copy.oldSinceMs ?? (placeholders.includes(copy.id) && copy.users.length === 0 ? tx.nowMs : undefined)
-    if (!isDeepStrictEqual(copy.hold, hold)) tx.update('localVolumes', copy.id, { hold, oldSinceMs })
+    if (!isDeepStrictEqual(copy.lock, lock)) tx.update('localVolumes', copy.id, { lock, oldSinceMs })
   }
 }
 
-/** Lifts the holds of an aborted move on one of its nodes. */
+/** Releases the locks of an aborted move on one of its nodes. */
 export function releaseVolumes(tx: Tx, { id, placeholders }: VolumeMove, nodeId: string): void {
-  for (const copy of tx.localVolumes.by('holdOwner', id)) {
+  for (const copy of tx.localVolumes.by('lockOwner', id)) {
     if (copy.nodeId !== nodeId) continue
     // Delete the placeholder record that this move created, unless it is now in use. Otherwise the scheduler would
     // think that the node has the volume's data.
     if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
-    else tx.update('localVolumes', copy.id, { hold: undefined })
+    else tx.update('localVolumes', copy.id, { lock: undefined })
   }
 }

@@ -1,9 +1,9 @@
-import { holdText } from '../../model/volumes/hold.js'
+import { describeLock } from '../../model/volumes/lock.js'
 import { listTaskMounts, hasLocalMounts, volumeKey } from '../../model/volumes/local-volumes.js'
 import { isLostNode } from '../../model/nodes/node-absence.js'
 import type { Service, Task } from '../../model/objects.js'
 import { isDesired, mayRun } from '../../model/tasks/task-predicates.js'
-import { findCopy, holdOn, tasksUsing } from './copies.js'
+import { findCopy, findLock, tasksUsing } from './copies.js'
 import type { LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
@@ -87,7 +87,7 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
         const task = tx.tasks.get(id) ?? dirtyTasks.get(id)
         if (task === undefined) return
         recordTask(tx, task)
-        stopIfHeld(tx, task)
+        stopIfLocked(tx, task)
       })
       await work.end()
       for (const id of dirtyTasks.keys())
@@ -111,7 +111,7 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
           if (after !== undefined) markService(after)
           break
         case 'localVolumes':
-          if (after?.hold !== undefined) mark(tasksUsing(view, after, after.nodeId))
+          if (after?.lock !== undefined) mark(tasksUsing(view, after, after.nodeId))
           break
         default:
       }
@@ -119,8 +119,8 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
   }
 }
 
-function stopIfHeld(tx: Tx, task: Task): void {
+function stopIfLocked(tx: Tx, task: Task): void {
   if (!mayRun(task) || !isDesired(task) || task.nodeId === undefined) return
-  const held = holdOn(tx, task, task.nodeId)
-  if (held !== undefined) interruptTask(tx, task, holdText(volumeKey(held.volume), held.hold))
+  const locked = findLock(tx, task, task.nodeId)
+  if (locked !== undefined) interruptTask(tx, task, describeLock(volumeKey(locked.volume), locked.lock))
 }

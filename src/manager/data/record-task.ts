@@ -57,7 +57,7 @@ export function recordTask(tx: Tx, task: Task): void {
   // not local. Such a record either predates the node's report, or its path has since moved to NFS.
   for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
     const copy = findCopy(tx, mount, nodeId)
-    if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
+    if (copy !== undefined && copy.lock === undefined) tx.remove('localVolumes', copy.id)
   }
   if (!isUnrecorded(tx, task)) return
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
@@ -163,7 +163,7 @@ export function releaseScratch(tx: Tx, service: Service): void {
     )
     if (scratch.length === 0) continue
     const rest = withoutMounts(copy, scratch)
-    if (rest.users.length > 0 || copy.hold !== undefined) tx.update('localVolumes', copy.id, rest)
+    if (rest.users.length > 0 || copy.lock !== undefined) tx.update('localVolumes', copy.id, rest)
     // Keep the record, because the next task must wait until its lease has expired.
     else if (isLeased(copy) && isDownOrRemoved(tx, copy.nodeId))
       retireCopy(tx, tx.update('localVolumes', copy.id, rest))
@@ -195,6 +195,6 @@ export function surplusRecords(view: View): readonly LocalVolume[] {
 export function isUnused({ services, tasks }: View, copy: LocalVolume): boolean {
   const key = volumeKey(copy)
   return (
-    copy.hold === undefined && services.countBy('localVolume', key) + tasks.countBy('localVolume', key) === 0
+    copy.lock === undefined && services.countBy('localVolume', key) + tasks.countBy('localVolume', key) === 0
   )
 }

@@ -1,7 +1,7 @@
 // Puts a `DataWait` into words. A task's error and the remedies of `skep status` both come from `describeWait`.
 import { fullVisibility, foreignService } from '../../model/access/visibility.js'
 import { formatSecond } from '../../model/volumes/data-check.js'
-import { holdText } from '../../model/volumes/hold.js'
+import { describeLock } from '../../model/volumes/lock.js'
 import { isTemplate, volumeKey } from '../../model/volumes/local-volumes.js'
 import type { Copy, DataWait } from '../../model/objects.js'
 import { argv, inline, type Argv } from '../../model/text/shell.js'
@@ -37,12 +37,12 @@ export function describeWait(
 ): readonly [cause: string, ...remedies: DataRemedy[]] {
   const location = 'copy' in wait ? locationText(view, wait.copy) : ''
   switch (wait.kind) {
-    case 'held': {
-      const { volume, hold } = wait
+    case 'locked': {
+      const { volume, lock } = wait
       // A node's error may name the containers of any stack.
-      const isHidden = hold.kind === 'undo' && hold.obstacle !== undefined && !visibility.includes(undefined)
+      const isHidden = lock.kind === 'undo' && lock.obstacle !== undefined && !visibility.includes(undefined)
       const obstacle = "'skep explain' shows the error to administrators"
-      return [holdText(volumeKey(volume), isHidden ? { ...hold, obstacle } : hold)]
+      return [describeLock(volumeKey(volume), isHidden ? { ...lock, obstacle } : lock)]
     }
     case 'leased':
       return [

@@ -64,7 +64,7 @@ function waitsOnlyForBackup({ view, nowMs }: ProblemFacts, service: Service): bo
   const facts = slotFacts(view, service, nowMs)
   const isHalted = (task: Task) => {
     const { dataWait } = task.status
-    if (dataWait?.kind === 'held') return dataWait.hold.kind === 'backup' && isActiveTask(task)
+    if (dataWait?.kind === 'locked') return dataWait.lock.kind === 'backup' && isActiveTask(task)
     const step = view.backups.get(replicaName(task))?.run?.step
     return step === 'stopping' || step === 'copying changes' || step === 'finishing'
   }

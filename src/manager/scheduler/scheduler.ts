@@ -12,7 +12,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import type { NewObject } from '../../store/action.js'
 import { findPublishStatus, setPublishStatus } from '../policy/cluster-volumes.js'
 import { planInheritance } from '../data/anonymous.js'
-import { holdOn } from '../data/copies.js'
+import { findLock } from '../data/copies.js'
 import { wholeCluster, type Loop, type LoopContext, type LoopFactory } from '../loop/loop.js'
 import type { Change, Store, Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
@@ -235,7 +235,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   const node = tx.nodes.get(nodeId)
   const isStillFree = !isProvisional(task) && task.nodeId === (preassigned ? nodeId : undefined)
   if (!isStillFree || !isDesired(task) || node === undefined || !acceptsTasks(node)) return
-  if (holdOn(tx, task, nodeId) !== undefined) return
+  if (findLock(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => canPublish(tx.volumes.get(id), nodeId))) return
   const assigned = assignedFields(tx, { ...planInheritance(tx, task, nodeId), ...decision })
   tx.update('tasks', task.id, { nodeId, ...assigned, ...expectations(tx, task, nodeId) })

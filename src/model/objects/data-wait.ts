@@ -1,11 +1,11 @@
-import type { Hold } from '../volumes/hold.js'
+import type { VolumeLock } from '../volumes/lock.js'
 import type { Copy, LocalVolume, FoundDirectory } from './local-volume.js'
 import type { NodeRef } from './node.js'
 
 /** Why a task's local data keeps it from getting a node. `manager/data/waits.ts` has the messages and the remedies. */
 export type DataWait =
   /** A move, a restore or a backup is working on the data. */
-  | ({ readonly kind: 'held' } & HeldVolume)
+  | ({ readonly kind: 'locked' } & LockedVolume)
   /** The replica's former task may still write to this copy, which a user has given up. */
   | { readonly kind: 'leased'; readonly copy: Copy }
   /** Another task shares a volume, and has yet to confirm where that is. */
@@ -41,7 +41,7 @@ export type DataWait =
   /** Another task on the copy's node must stop first. */
   | { readonly kind: 'occupied'; readonly copy: Copy; readonly taskName: string }
 
-export interface HeldVolume {
+export interface LockedVolume {
   readonly volume: Pick<LocalVolume, 'type' | 'source'>
-  readonly hold: Hold
+  readonly lock: VolumeLock
 }

@@ -1,4 +1,4 @@
-import type { Hold } from '../volumes/hold.js'
+import type { VolumeLock } from '../volumes/lock.js'
 import type { Meta } from './meta.js'
 import type { NodeRef } from './node.js'
 
@@ -50,7 +50,7 @@ export interface LocalVolume extends Meta {
   readonly failedInit?: { readonly taskId: string; readonly replica: string }
   /** The last time that a deployment's new image has changed these files. It can rule out an automatic rollback. */
   readonly lastChange?: FileChange
-  readonly hold?: Hold
+  readonly lock?: VolumeLock
   readonly lease?: DataLease
 }
 

@@ -17,7 +17,7 @@ export interface VolumeMove extends Meta {
   /** Set if the move failed because the target has files in one of the volumes, and `replace` is false. */
   readonly needsReplace?: true
   /**
-   * IDs of temporary `LocalVolume` records. They exist only so that their `hold` field can stop tasks from using the
+   * IDs of temporary `LocalVolume` records. They exist only so that their `lock` field can stop tasks from using the
    * volumes during the move.
    */
   readonly placeholders: readonly string[]

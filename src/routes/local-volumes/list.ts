@@ -64,7 +64,7 @@ export async function listVolumes(
     const { source: name, nodeId, hostname } = copy
     const report = reportByNode.get(nodeId)
     if (report?.volumes.some((volume) => volume.name === name) === true) return []
-    const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.hold === undefined)
+    const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.lock === undefined)
     if (isNoise && (copy.type === 'volume' || report === undefined)) return []
     const use = describeUse(view, copy, nodeId)
     const absence = explainAbsence(copy, report)
@@ -164,7 +164,7 @@ function explainAbsence(copy: LocalVolume, report: NodeReport | undefined): Row[
   if (report.warning !== undefined) return 'node unreachable'
   return copy.type === 'bind' ||
     isTemplate(copy) ||
-    copy.hold !== undefined ||
+    copy.lock !== undefined ||
     (copy.users.length === 0 && !copy.marker)
     ? undefined
     : 'missing'

@@ -90,7 +90,7 @@ export async function deleteCopies<C extends Pick<ListedVolume, 'name' | 'nodeId
     const { wholeView: view } = await access.manager()
     check(view, copy)
     if (view.nodes.get(nodeId)?.status.state !== 'ready') return 'the node is not ready'
-    if (findCopy(view, parseVolumeName(name), nodeId)?.hold ?? findActiveMove(view, name))
+    if (findCopy(view, parseVolumeName(name), nodeId)?.lock ?? findActiveMove(view, name))
       return 'a backup, a move or a restore is using it'
     const keepsOthers = view.tasks.by('node', nodeId).some(hasKeptVolume)
     return access

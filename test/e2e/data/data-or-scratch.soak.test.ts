@@ -82,7 +82,7 @@ test('data waits for its host, and scratch does not', { skip }, async (t) => {
     await lab.run('docker service scale -d db=0')
     await eventually('the removal', async () => (await host.docker.run(['volume', 'rm', 'db'])).code === 0)
     await lab.run('docker service scale -d db=1')
-    await eventually('the hold', async () =>
+    await eventually('the task to wait', async () =>
       (await lab.laptop.run('skep status')).stdout.includes('no longer exists'),
     )
     await lab.cluster.node(host.number).docker.ok('volume rm -f db')

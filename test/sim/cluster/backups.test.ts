@@ -224,9 +224,11 @@ history('a fault in any step ends the stop in time, and publishes no partial cop
       )
       const repair = shop.injectFault(victim)
       await pause(cluster.world, maxStopMs + marginMs)
-      const held = cluster.leader?.manager?.view.localVolumes.list().filter(({ hold }) => hold !== undefined)
+      const locked = cluster.leader?.manager?.view.localVolumes
+        .list()
+        .filter(({ lock }) => lock !== undefined)
       assert.deepEqual(
-        held,
+        locked,
         [],
         `the database is still stopped after a fault of the ${victim} in the step ${step}`,
       )

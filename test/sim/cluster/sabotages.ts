@@ -402,7 +402,7 @@ export const sabotages: readonly Sabotage[] = [
     at: 'manager/scheduler/rebalance/rebalancer #obstructedForMs(service)',
     scene: rebalanced,
   },
-  { loop: 'local data', at: 'manager/data/record-loop stopIfHeld(task)', scene: stateful },
+  { loop: 'local data', at: 'manager/data/record-loop stopIfLocked(task)', scene: stateful },
   { loop: 'data search', at: 'manager/data/search-loop planQuestions(task)', scene: stateful },
   { loop: 'data location', at: 'manager/data/locate-loop record(id)', scene: marked('isUnconfirmed') },
   { loop: 'data release', at: 'manager/data/copies isAbandoned(arguments[1])', scene: pruned, restarts },

@@ -5,7 +5,7 @@ import { createMove } from '../../../src/manager/control/volume-moves.js'
 import { noteRemoval, recordHomes } from '../../../src/manager/data/choices.js'
 import { ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
 import { markDataUnconfirmed } from '../../../src/manager/data/locate.js'
-import { holdVolumes } from '../../../src/manager/data/moves.js'
+import { lockVolumes } from '../../../src/manager/data/moves.js'
 import type { DataFacts } from '../../../src/model/volumes/data-check.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { composed, data, database, on, required, specOf, World, type Options } from './data-world.js'
@@ -196,7 +196,7 @@ test('a restored swarm does not repeat a move that has ended after the backup', 
   const end = (nodeId: string) => ({ nodeId, hostname: nodeId })
   const move = { id: 'move', volumes: ['data'], from: end(home), to: end(other), replace: true }
   await world.settled(
-    world.write((tx) => holdVolumes(tx, tx.volumeMoves.get(createMove(tx, move).id) ?? assert.fail())),
+    world.write((tx) => lockVolumes(tx, tx.volumeMoves.get(createMove(tx, move).id) ?? assert.fail())),
   )
   world.disks.set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
   world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { maxRemovedReplicas, maxUnusedRecords } from '../../../src/manager/data/record-task.js'
 import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
-import type { Hold } from '../../../src/model/volumes/hold.js'
+import type { VolumeLock } from '../../../src/model/volumes/lock.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { ensureCopy } from '../../../src/manager/data/copies.js'
 import { seededRandom } from '../../lib/fakes/simulated-env.js'
@@ -261,19 +261,19 @@ test('the suggested move names its source if the volume has several copies', asy
   assert.match(world.reason(db), new RegExp(`'skep volume move data NODE --from ${home}'`))
 })
 
-test('a hold stops all users of a copy until it ends', async () => {
+test('a lock stops all users of a copy until it ends', async () => {
   const { world, db, home } = await database()
   const global = await world.deploy('agent', { Mode: { Global: {} } })
-  const setHold = (hold: Hold | undefined) =>
+  const setLock = (lock: VolumeLock | undefined) =>
     world.settled(
-      world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { hold })),
+      world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { lock })),
     )
-  await setHold({ kind: 'move', ownerId: 'm', target: 'bert' })
+  await setLock({ kind: 'move', ownerId: 'm', target: 'bert' })
   assert.deepEqual(
     [world.where(db), world.reason(db), world.running(global).length],
     ['', 'volume data is being moved to bert', 2],
   )
-  await setHold(undefined)
+  await setLock(undefined)
   assert.deepEqual([world.where(db), world.running(global).length], [home, 3])
 })
 

@@ -80,7 +80,7 @@ function writeTroubles(tx: Tx, name: string): void {
   const [volume, hostnames, taskName] = [pathOf('wait'), [name], name]
   const copy = { ...volume, ...up }
   const waits: { readonly [Kind in DataWait['kind']]: readonly (DataWait & { kind: Kind })[] } = {
-    held: [{ kind: 'held', volume, hold: { kind: 'undo', ownerId: 'm', target: name, obstacle: name } }],
+    locked: [{ kind: 'locked', volume, lock: { kind: 'undo', ownerId: 'm', target: name, obstacle: name } }],
     leased: [{ kind: 'leased', copy }],
     unrecorded: [{ kind: 'unrecorded', taskName }],
     unsearched: [{ kind: 'unsearched', volume, hostnames }],

@@ -130,7 +130,7 @@ test("a task's error does not say with whom it shares a volume", async (t) => {
 test('only administrators read who else uses the data for which a task waits', async (t) => {
   const { view } = await twoStacks(t)
   const volume = { type: 'volume', source: 'shared' } as const
-  const hold = {
+  const lock = {
     kind: 'undo',
     ownerId: 'move',
     target: 'one',
@@ -138,7 +138,7 @@ test('only administrators read who else uses the data for which a task waits', a
   } as const
   for (const wait of [
     { kind: 'twin', volume, serviceName: 'zebra_web' },
-    { kind: 'held', volume, hold },
+    { kind: 'locked', volume, lock },
   ] as const) {
     assert.match(waitText(view, wait), /zebra_web/)
     assert.doesNotMatch(waitText(view, wait, getStackVisibility('shop')), /zebra/)

@@ -34,7 +34,7 @@ import { backupCalls, type Repository } from '../calls.js'
 import {
   listActiveTasks,
   awaitsBackupKey,
-  copiesToHold,
+  findCopiesToLock,
   hasBackups,
   getBackupSubject,
   type BackupPlan,
@@ -64,12 +64,12 @@ export interface AttemptResult {
 }
 
 /** Lets the tasks start again that a job has stopped. */
-export function releaseHolds(tx: Tx, jobId: string): void {
-  for (const { id } of tx.localVolumes.by('holdOwner', jobId))
-    tx.update('localVolumes', id, { hold: undefined })
+export function releaseLocks(tx: Tx, jobId: string): void {
+  for (const { id } of tx.localVolumes.by('lockOwner', jobId))
+    tx.update('localVolumes', id, { lock: undefined })
 }
 
-/** One attempt of a backup job. It does not survive the leader: the next one releases its holds, and starts again. */
+/** One attempt of a backup job. It does not survive the leader: the next one releases its locks, and starts again. */
 export class BackupAttempt {
   /** Whether this attempt has stopped or paused tasks. */
   hasStopped = false
@@ -99,7 +99,7 @@ export class BackupAttempt {
     this.#signal = signal
   }
 
-  /** @throws {Error} with the reason why there is no new backup. The caller must then release the holds. */
+  /** @throws {Error} with the reason why there is no new backup. The caller must then release the locks. */
   async run(): Promise<AttemptResult> {
     const plan = this.#plan
     const options = { signal: this.#signal }
@@ -114,7 +114,7 @@ export class BackupAttempt {
     return { ...result, snapshot: { id: published.id, generation, subject, ...this.#copiedAt } }
   }
 
-  /** Waits a while for the replica that a failed attempt has stopped. Call it after releasing the holds. */
+  /** Waits a while for the replica that a failed attempt has stopped. Call it after releasing the locks. */
   async awaitReturn(): Promise<void> {
     if (this.hasStopped && this.#plan.kind === 'data') await this.#waitForReplica(this.#plan)
   }
@@ -167,10 +167,11 @@ export class BackupAttempt {
     if (rules.mode === 'pause') return this.#saveCopies(plan, this.#signal, firstAtMs)
 
     // A missing backup does less harm than a service that stays stopped.
-    const tasks = () => this.#listUsingTasks(copiesToHold(store.view, copies, this.#nodeId)).filter(isRunning)
+    const tasks = () =>
+      this.#listUsingTasks(findCopiesToLock(store.view, copies, this.#nodeId)).filter(isRunning)
     const stop = { tasks, nodeId: this.#nodeId, refusal: 'could not start again after a stop' }
     await prepareSuccessors(this.#context, stop, this.#signal)
-    const held = copiesToHold(store.view, copies, this.#nodeId)
+    const locked = findCopiesToLock(store.view, copies, this.#nodeId)
     const stopped = tasks()
     const stoppedAtMs = env.monotonicMs()
     const draft = await this.#within(
@@ -178,15 +179,15 @@ export class BackupAttempt {
       'the service was stopped for skep.backup.max-stop',
       async (signal) => {
         this.hasStopped = true
-        await this.#update({ step: 'stopping' }, (tx) => hold(tx, plan.id, held))
-        while (this.#listUsingTasks(held).length > 0) await sleep(env, pollMs, signal)
+        await this.#update({ step: 'stopping' }, (tx) => lockCopies(tx, plan.id, locked))
+        while (this.#listUsingTasks(locked).length > 0) await sleep(env, pollMs, signal)
         return this.#saveCopies(plan, signal, firstAtMs)
       },
     )
-    if (this.#listUsingTasks(copiesToHold(store.view, copies, this.#nodeId)).length > 0)
+    if (this.#listUsingTasks(findCopiesToLock(store.view, copies, this.#nodeId)).length > 0)
       throw new Error('a task started on a subdirectory of its data during the copy')
-    // This write fails if leadership was lost. So its success proves that the holds lasted for the whole copy.
-    await this.#update({ step: 'finishing' }, (tx) => releaseHolds(tx, plan.id))
+    // This write fails if leadership was lost. So its success proves that the locks lasted for the whole copy.
+    await this.#update({ step: 'finishing' }, (tx) => releaseLocks(tx, plan.id))
     // The next replica of the service must not stop before this one is back.
     await this.#waitForReplica(plan)
     const lost = stopped.filter((task) => failsToReturn(store.view, task)).map(replicaName)
@@ -253,7 +254,7 @@ export class BackupAttempt {
       if (!age || rules.mode !== 'pause')
         return this.#callee.call(backupCalls.save, { ...args, ...age, isBase }, options)
       const pause = {
-        keys: copiesToHold(view, copies, this.#nodeId).map(volumeKey),
+        keys: findCopiesToLock(view, copies, this.#nodeId).map(volumeKey),
         maxMs: Math.ceil(rules.maxStopMs),
       }
       this.hasStopped = true
@@ -328,10 +329,10 @@ function failsToReturn(view: View, stopped: Task): boolean {
   return !later.some(isRunning) && later.some((task) => hasFailed(task) || isStuck(task))
 }
 
-function hold(tx: Tx, jobId: string, copies: readonly LocalVolume[]): void {
+function lockCopies(tx: Tx, jobId: string, copies: readonly LocalVolume[]): void {
   for (const copy of copies) {
-    if (tx.localVolumes.get(copy.id)?.hold !== undefined || findActiveMove(tx, copy.source) !== undefined)
+    if (tx.localVolumes.get(copy.id)?.lock !== undefined || findActiveMove(tx, copy.source) !== undefined)
       throw new Error(`${volumeKey(copy)} is being moved or restored`)
-    tx.update('localVolumes', copy.id, { hold: { kind: 'backup', ownerId: jobId } })
+    tx.update('localVolumes', copy.id, { lock: { kind: 'backup', ownerId: jobId } })
   }
 }

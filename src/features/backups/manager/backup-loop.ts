@@ -14,7 +14,7 @@ import { createTimetable } from '../../../model/services/timetable.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
-import { BackupAttempt, releaseHolds, type AttemptResult, type BackupContext } from './attempt.js'
+import { BackupAttempt, releaseLocks, type AttemptResult, type BackupContext } from './attempt.js'
 import {
   awaitsBackupKey,
   awaitsStart,
@@ -275,7 +275,7 @@ function hasLostPacks(error: unknown): boolean {
 }
 
 function endRun(tx: Tx, id: string, patch: Patch<BackupJob>): void {
-  releaseHolds(tx, id)
+  releaseLocks(tx, id)
   tx.update('backups', id, { run: undefined, ...patch })
 }
 

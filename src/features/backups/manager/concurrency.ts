@@ -43,7 +43,7 @@ const getQueueName = (plan: BackupPlan) =>
 
 /**
  * Whether two jobs must not run together. A check deletes its repository's draft snapshots, a copy can have only one
- * hold, and a service stops only one replica at a time.
+ * lock, and a service stops only one replica at a time.
  */
 function conflicts(a: BackupPlan, b: BackupPlan): boolean {
   if (a.kind !== 'data' || b.kind !== 'data') return a.repository === b.repository

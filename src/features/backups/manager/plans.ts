@@ -131,10 +131,10 @@ export function findMount(
 
 /**
  * Lists the copies whose tasks must stop for a backup of `copies`: these, and their subdirectories that tasks mount.
- * @throws {SwarmError} FailedPrecondition if a task writes to a subdirectory that has no record, so that no hold stops
+ * @throws {SwarmError} FailedPrecondition if a task writes to a subdirectory that has no record, so that no lock stops
  *   it, and is not declared as scratch.
  */
-export function copiesToHold(
+export function findCopiesToLock(
   view: View,
   copies: readonly LocalVolume[],
   nodeId: string,

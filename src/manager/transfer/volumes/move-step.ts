@@ -24,8 +24,8 @@ import type { Tx, View, TimedView } from '../../../store/store.js'
 import {
   abandonMove,
   completeMove,
-  holdForRestore,
-  holdVolumes,
+  lockForUndo,
+  lockVolumes,
   releaseVolumes,
   tasksStoppedBy,
 } from '../../data/moves.js'
@@ -96,7 +96,7 @@ export class MoveStep {
     if (state === 'stopping') return this.#awaitStop()
     if (state === 'copying') return restore ? this.#fetch(restore) : this.#copy()
     this.#mustHaveCapacity()
-    return restore ? this.#checkRestore(restore) : this.#hold()
+    return restore ? this.#checkRestore(restore) : this.#lockVolumes()
   }
 
   /** Enforces `copyLimits`. This comes before the move stops any task. */
@@ -116,9 +116,9 @@ export class MoveStep {
       throw new SwarmError('Unavailable', 'it waits for earlier moves or restores of its stack')
   }
 
-  async #hold(): Promise<void> {
+  async #lockVolumes(): Promise<void> {
     const totalBytes = await this.check()
-    await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', this.#move.id, { totalBytes })))
+    await this.#write((tx) => lockVolumes(tx, tx.update('volumeMoves', this.#move.id, { totalBytes })))
   }
 
   /**
@@ -189,7 +189,7 @@ export class MoveStep {
     }
     await this.#prepareSuccessors()
     await this.#write((tx) =>
-      holdVolumes(tx, tx.update('volumeMoves', moveId, { copiedBytes: bytes, totalBytes: bytes })),
+      lockVolumes(tx, tx.update('volumeMoves', moveId, { copiedBytes: bytes, totalBytes: bytes })),
     )
   }
 
@@ -335,7 +335,7 @@ export class MoveStep {
         await this.#call(to, volumeCalls.cleanUp, args)
       }
     } catch (error) {
-      if (undo) await this.#write((tx) => holdForRestore(tx, move, errorText(error)))
+      if (undo) await this.#write((tx) => lockForUndo(tx, move, errorText(error)))
       throw error
     }
     await this.#write((tx) => {

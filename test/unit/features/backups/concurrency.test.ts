@@ -136,7 +136,7 @@ test("a stack's stalled moves hold up only its own, which stop no task meanwhile
   await jump(50)
   assert.equal(states(), 'failed failed failed failed failed failed done')
   assert.equal(
-    view.localVolumes.list().some(({ hold }) => hold !== undefined),
+    view.localVolumes.list().some(({ lock }) => lock !== undefined),
     false,
   )
 })

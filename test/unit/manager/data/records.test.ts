@@ -9,7 +9,7 @@ import {
   findCopy,
   copyUsedBy,
   ensureCopy,
-  holdOn,
+  findLock,
   hostnameOfCopy,
   tasksUsing,
 } from '../../../../src/manager/data/copies.js'
@@ -20,7 +20,7 @@ import {
   isNonLocal,
   isUnrecorded,
 } from '../../../../src/manager/data/mounts.js'
-import { abandonMove, findActiveMove, completeMove, holdVolumes } from '../../../../src/manager/data/moves.js'
+import { abandonMove, findActiveMove, completeMove, lockVolumes } from '../../../../src/manager/data/moves.js'
 import { aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -166,11 +166,11 @@ async function aMove(copies: NonNullable<Contents['copies']>) {
       setAsideVolumes: [],
       isCleanedUp: false,
     })
-    holdVolumes(tx, created)
+    lockVolumes(tx, created)
   })
   const move = (): VolumeMove => store.view.volumeMoves.get('m') ?? assert.fail()
   const records = () =>
-    Object.fromEntries(listCopies(store.view, data).map(({ nodeId, users, hold }) => [nodeId, [users, hold]]))
+    Object.fromEntries(listCopies(store.view, data).map(({ nodeId, users, lock }) => [nodeId, [users, lock]]))
   return { store, move, records }
 }
 
@@ -179,10 +179,10 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
     a: { users: ['db.1'] },
     b: { users: ['db.2'] },
   })
-  const hold = { volume: data, hold: { kind: 'move', ownerId: 'm', target: 'bert' } }
+  const lock = { volume: data, lock: { kind: 'move', ownerId: 'm', target: 'bert' } }
   assert.deepEqual(
-    ['a', 'b', 'c'].map((nodeId) => holdOn(store.view, dbTask(), nodeId)),
-    [hold, hold, undefined],
+    ['a', 'b', 'c'].map((nodeId) => findLock(store.view, dbTask(), nodeId)),
+    [lock, lock, undefined],
   )
   assert.deepEqual([findActiveMove(store.view, 'data')?.state, move().placeholders], ['stopping', []])
   assert.equal(findActiveMove(store.view, 'logs'), undefined)
@@ -192,14 +192,14 @@ test('a move holds the volume on both nodes, and then gives its users to the tar
   assert.equal(findActiveMove(store.view, 'data'), undefined)
 })
 
-test('a move lifts only its own holds', async () => {
+test('a move releases only its own locks', async () => {
   const { store, move, records } = await aMove({ a: {} })
-  const hold = { kind: 'backup', ownerId: 'db.1' } as const
+  const lock = { kind: 'backup', ownerId: 'db.1' } as const
   await store.update((tx) => {
-    tx.update('localVolumes', ensureCopy(tx, data, 'a').id, { hold })
+    tx.update('localVolumes', ensureCopy(tx, data, 'a').id, { lock })
     abandonMove(tx, move())
   })
-  assert.deepEqual(records(), { a: [[], hold] })
+  assert.deepEqual(records(), { a: [[], lock] })
 })
 
 test('an abandoned move releases the volume, and deletes the unused records that it has created', async () => {

@@ -61,7 +61,7 @@ test("a node can report neither the managers' fields nor a mix of two kinds of w
     return message?.type === 'status' && message.updates[0]?.status
   }
   const fault = { text: 'closed' }
-  assert.deepEqual(decoded({ applied, dataWait: { kind: 'held' } }), running)
+  assert.deepEqual(decoded({ applied, dataWait: { kind: 'locked' } }), running)
   assert.deepEqual(decoded({ portWait: { kind: 'starting', fault } }), {
     ...running,
     portWait: { kind: 'starting' },

@@ -81,9 +81,9 @@ async function setUp(t: TestContext) {
     records: () =>
       store.view.localVolumes
         .list()
-        .filter((copy) => isCurrent(copy) || copy.hold !== undefined)
-        .map(({ source, nodeId, users, hold }) =>
-          [source, nodeId, ...users, ...(hold ? ['held'] : [])].join(' '),
+        .filter((copy) => isCurrent(copy) || copy.lock !== undefined)
+        .map(({ source, nodeId, users, lock }) =>
+          [source, nodeId, ...users, ...(lock ? ['locked'] : [])].join(' '),
         )
         .sort(),
   }
@@ -139,7 +139,7 @@ test('a move waits for a running task, and can be cancelled while its source is 
   await store.update((tx) => tx.create('tasks', runningTask))
   const id = await start()
   await until(id, 'totalBytes')
-  assert.deepEqual(records(), ['data a db.1 held', 'data b held'])
+  assert.deepEqual(records(), ['data a db.1 locked', 'data b locked'])
   await setState('a', 'down')
   const { state, error } = await until(id, 'error')
   assert.deepEqual([state, error], ['stopping', 'a is down'])
@@ -220,15 +220,15 @@ for (const former of [{ data: 'old' }, {}]) {
       assert.deepEqual(swarm.records(), before)
     }
     const untilDeadOrEnded = () => swarm.when(() => swarm.b.isDead || move().isCleanedUp)
-    const isHeld = () => assert.match(swarm.records().join('\n'), /^data b .*held$/m)
-    return { ...swarm, id, move, isRestored, untilDeadOrEnded, isHeld }
+    const assertLocked = () => assert.match(swarm.records().join('\n'), /^data b .*locked$/m)
+    return { ...swarm, id, move, isRestored, untilDeadOrEnded, assertLocked }
   }
 
   void atEachStep('the switch, which then continues', async (t, step) => {
-    const { b, id, move, until, untilDeadOrEnded, isHeld } = await begin(t)
+    const { b, id, move, until, untilDeadOrEnded, assertLocked } = await begin(t)
     const wasKilled = killBefore(t, b, step, () => ['installing', 'done'].includes(move().state))
     await untilDeadOrEnded()
-    if (move().state === 'installing') isHeld()
+    if (move().state === 'installing') assertLocked()
     b.isDead = false
     const { state, setAsideVolumes } = await until(id, 'isCleanedUp')
     const kept = Object.fromEntries(setAsideVolumes.map((name) => [name, 'old']))
@@ -240,24 +240,24 @@ for (const former of [{ data: 'old' }, {}]) {
   })
 
   void atEachStep('the switch, which is then cancelled', async (t, step) => {
-    const { control, b, id, move, records, untilDeadOrEnded, isHeld, isRestored } = await begin(t)
+    const { control, b, id, move, records, untilDeadOrEnded, assertLocked, isRestored } = await begin(t)
     const wasKilled = killBefore(t, b, step, () => move().state === 'installing')
     await untilDeadOrEnded()
     if (!wasKilled()) return false
     await control.cancelVolumeMove({ ref: id })
     assert.ok(records().includes('data a db.1'), 'the tasks of the source start at once')
-    isHeld()
+    assertLocked()
     b.isDead = false
     await isRestored()
     return true
   })
 
   void atEachStep('the undo of an installed copy', async (t, step) => {
-    const { control, b, id, move, untilDeadOrEnded, isHeld, isRestored } = await begin(t)
+    const { control, b, id, move, untilDeadOrEnded, assertLocked, isRestored } = await begin(t)
     b.afterCall = (name) => name === 'install-volume' && control.cancelVolumeMove({ ref: id })
     const wasKilled = killBefore(t, b, step, () => move().state === 'cancelled')
     await untilDeadOrEnded()
-    if (b.isDead) isHeld()
+    if (b.isDead) assertLocked()
     b.isDead = false
     await isRestored()
     return wasKilled()
@@ -276,7 +276,7 @@ test('a volume that is not restored yet cannot be forgotten or moved, and the un
   await when(() =>
     store.view.localVolumes
       .list()
-      .some(({ hold }) => hold?.kind === 'undo' && hold.obstacle?.includes('it has new ones')),
+      .some(({ lock }) => lock?.kind === 'undo' && lock.obstacle?.includes('it has new ones')),
   )
   const obstacle = /b must restore volume data after an unfinished move .*data-before-/
   await assert.rejects(control.forgetVolume({ name: 'data', node: 'b' }), obstacle)

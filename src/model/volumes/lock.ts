@@ -1,16 +1,16 @@
 /**
  * Keeps all tasks away from one node's copy of a volume. Running tasks are stopped, and their replacements wait. Only
- * the owner lifts a hold.
+ * the owner releases a lock.
  */
-export type Hold = BackupHold | MoveHold
+export type VolumeLock = BackupLock | MoveLock
 
-interface BackupHold {
+interface BackupLock {
   readonly kind: 'backup'
   /** The ID of the backup job. */
   readonly ownerId: string
 }
 
-interface MoveHold {
+interface MoveLock {
   /** `undo` lasts from an aborted move or restore until its target has put its former files back. */
   readonly kind: 'move' | 'restore' | 'undo'
   /** The ID of the `VolumeMove`. */
@@ -22,19 +22,19 @@ interface MoveHold {
 }
 
 /** Tells the user what a task waits for. @param volume from `volumeKey`. */
-export function holdText(volume: string, hold: Hold): string {
-  switch (hold.kind) {
+export function describeLock(volume: string, lock: VolumeLock): string {
+  switch (lock.kind) {
     case 'backup':
       return `${volume} is being backed up`
     case 'move':
-      return `${volume} is being moved to ${hold.target}`
+      return `${volume} is being moved to ${lock.target}`
     case 'restore':
-      return `${volume} is being restored on ${hold.target}`
+      return `${volume} is being restored on ${lock.target}`
     case 'undo': {
-      const obstacle = hold.obstacle === undefined ? '' : ` (${hold.obstacle})`
-      return `${hold.target} must restore ${volume} after an unfinished move${obstacle}`
+      const obstacle = lock.obstacle === undefined ? '' : ` (${lock.obstacle})`
+      return `${lock.target} must restore ${volume} after an unfinished move${obstacle}`
     }
     default:
-      return hold satisfies never
+      return lock satisfies never
   }
 }
