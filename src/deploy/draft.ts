@@ -1,6 +1,6 @@
 import { readValidLabel } from '../model/labels/index.js'
 import { withDeclared } from '../model/volumes/mount-kinds.js'
-import { mountAt, mountName, type DataHome } from '../model/volumes/service-data.js'
+import { mountAt, mountName, type DataNode } from '../model/volumes/service-data.js'
 import type { ConfigSpec, SecretSpec, ServiceSpec } from '../model/spec/index.js'
 import type { DeployPlan } from '../routes/schema/types.js'
 import { call } from '../routes/call.js'
@@ -29,7 +29,7 @@ export interface StackDraft extends Required<Remarks> {
   readonly secrets: readonly SecretSpec[]
   readonly configs: readonly ConfigSpec[]
   readonly leaveData: readonly string[]
-  readonly homes: readonly DataHome[]
+  readonly dataNodes: readonly DataNode[]
   /** The container paths at which the current tasks have anonymous volumes, by the name of the service. */
   readonly anonymous: ReadonlyMap<string | undefined, readonly string[]>
 }
@@ -48,7 +48,7 @@ export function firstDraft({ written, options }: DeployContext): StackDraft {
     services: written.services,
     secrets: written.secrets,
     configs: written.configs,
-    homes: [],
+    dataNodes: [],
     anonymous: new Map(),
     notes: [],
     warnings: [],
@@ -68,7 +68,7 @@ export function edited(draft: StackDraft, { notes = [], warnings = [], ...fields
 
 /** Returns the stack that the swarm receives for a draft. */
 export function draftedStack(
-  { services, secrets, configs, homes }: StackDraft,
+  { services, secrets, configs, dataNodes }: StackDraft,
   { written, current, project: { model, inactive } }: DeployContext,
 ): Omit<Stack, 'unused'> {
   const ordered = services.map((spec) => withStartFirst(spec, written.dependencies))
@@ -85,7 +85,7 @@ export function draftedStack(
     untouched: declared.filter((name) => !hasName(services, name)),
     secrets,
     configs,
-    homes,
+    dataNodes,
     composeServices: services.map(toComposeService),
     services: ordered.map(withLocalDataLabels),
   }

@@ -1,7 +1,7 @@
 import { requiredNodes } from '../model/placement/constraint.js'
 import { readsPath } from '../model/volumes/local-volumes.js'
 import { commonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
-import type { DataHome } from '../model/volumes/service-data.js'
+import type { DataNode } from '../model/volumes/service-data.js'
 import { getConstraints, getMounts } from '../compose/files/binds.js'
 import type { DeployedService } from '../compose/files/facts.js'
 import { listDataNodes } from '../compose/files/on-node.js'
@@ -119,28 +119,31 @@ function mayHaveData(spec: ServiceSpec, before: ServiceSpec): boolean {
 }
 
 /**
- * For services with data, replaces the `node.id` constraint with a `DataHome`. The data's record then keeps them on
+ * For services with data, replaces the `node.id` constraint with a `DataNode`. The data's record then keeps them on
  * that node, and unlike a constraint it lets a restore move them.
  * @param shared the paths that are not on a local disk, so that the swarm keeps no record of them.
  */
 export function withoutDataPins(
   services: readonly ServiceSpec[],
   shared: readonly string[],
-): { readonly services: readonly ServiceSpec[]; readonly homes: readonly DataHome[] } {
+): { readonly services: readonly ServiceSpec[]; readonly dataNodes: readonly DataNode[] } {
   const results = services.map((spec) => {
     const { Name: serviceName = '', TaskTemplate: task } = spec
     const [nodeId] = isPinnedToHost(spec) ? requiredNodes(spec, ['node.id']) : []
     const mounts = deployedDataMounts(spec).filter(
       (mount) => !readsPath(mount) && !shared.includes(mount.source),
     )
-    if (nodeId === undefined || mounts.length === 0) return { spec, homes: [] }
+    if (nodeId === undefined || mounts.length === 0) return { spec, dataNodes: [] }
     const Constraints = getConstraints(spec).filter((text) => text !== pinTo(nodeId))
     return {
       spec: { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } },
-      homes: mounts.map(({ target }) => ({ serviceName, target, nodeId })),
+      dataNodes: mounts.map(({ target }) => ({ serviceName, target, nodeId })),
     }
   })
-  return { services: results.map(({ spec }) => spec), homes: results.flatMap(({ homes }) => homes) }
+  return {
+    services: results.map(({ spec }) => spec),
+    dataNodes: results.flatMap(({ dataNodes }) => dataNodes),
+  }
 }
 
 export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {

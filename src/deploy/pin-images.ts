@@ -140,14 +140,14 @@ async function findComposeWriter(
   const query = { paths: sources, constraints: Constraints, image: getImage(spec) }
   const { nodes } = await call(api, 'GET /skep/v1/paths', { query })
   // A path such as `/var/log` has files on all nodes, so take the node with most of the data.
-  const [home] = nodes
+  const [firstNode] = nodes
     .filter(({ repoDigests }) => repoDigests)
     .toSorted(
       (a, b) =>
         (b.withData?.length ?? 0) - (a.withData?.length ?? 0) ||
         (b.repoDigests?.length ?? 0) - (a.repoDigests?.length ?? 0),
     )
-  return withEnginesImage(spec, home?.repoDigests ?? [], registry)
+  return withEnginesImage(spec, firstNode?.repoDigests ?? [], registry)
 }
 
 function usesRegistry(spec: ServiceSpec): boolean {

@@ -55,7 +55,7 @@ export const placeFiles: DeployStep = async (draft, context) => {
   }
 }
 
-/** Drops the services that the user has not chosen, with the files and homes that only they have. */
+/** Drops the services that the user has not chosen, with the files and data nodes that only they have. */
 export const selectServices: DeployStep = (draft, { project: { model }, options, current }) => {
   const { selected = Object.keys(model.services), recreated = [] } = options
   const includesService = (keys: readonly string[], name = '') =>
@@ -71,7 +71,7 @@ export const selectServices: DeployStep = (draft, { project: { model }, options,
     services: services.map((spec) => (includesService(recreated, spec.Name) ? forced(spec) : spec)),
     secrets: draft.secrets.filter(isNeeded),
     configs: draft.configs.filter(isNeeded),
-    homes: draft.homes.filter(({ serviceName }) => includesService(selected, serviceName)),
+    dataNodes: draft.dataNodes.filter(({ serviceName }) => includesService(selected, serviceName)),
     leaveData: draft.leaveData.filter(
       (mount) => options.leaveData?.includes(mount) || includesService(selected, mount.split(':')[0]),
     ),
@@ -106,11 +106,11 @@ export const tieByData: DeployStep = async (draft, context) => {
     .flatMap(deployedDataMounts)
     .flatMap(({ type, source }) => (type === 'bind' ? source : []))
   const nodes = paths.length === 0 ? [] : await planFiles(context).findPaths(paths)
-  const { services, homes } = withoutDataPins(
+  const { services, dataNodes } = withoutDataPins(
     draft.services,
     nodes.flatMap(({ shared = [] }) => shared),
   )
-  return { services, homes: [...draft.homes, ...homes] }
+  return { services, dataNodes: [...draft.dataNodes, ...dataNodes] }
 }
 
 function planFiles({ api, files, known, options, isDeployer, managerId }: DeployContext) {

@@ -11,7 +11,7 @@ import { stageNode } from './host/stage.js'
 import { getDockerNode } from './host/steps.js'
 import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
-import { lacksReplicas, pathsToExamine } from './plan/homes.js'
+import { lacksReplicas, pathsToExamine } from './plan/placements.js'
 import { idleData } from './plan/idle-data.js'
 import { isEncrypted } from './plan/networks.js'
 import { importObjects } from './plan/objects.js'
@@ -211,7 +211,7 @@ export class Coordinator {
     }
     const skep = objects && {
       objects,
-      replicaData: lacksReplicas(plan.homes, objects) ? await readReplicaData(this.#host.skepd) : [],
+      replicaData: lacksReplicas(plan.placements, objects) ? await readReplicaData(this.#host.skepd) : [],
     }
     const isEarly = [...responses.inventories.values()].every(({ phase }) =>
       ['docker', 'prepared'].includes(phase),

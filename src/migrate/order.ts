@@ -167,7 +167,7 @@ export class Order {
 
   stepAction(host: PlannedHost, step: HostStep): Action {
     // Workers get no spec digests, because a digest would let them brute-force a weak password in a spec.
-    const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], homes: [] }
+    const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], placements: [] }
     return async (show) => {
       if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
       const result = await (await this.#host.getCalls(host)).step({ step, plan })

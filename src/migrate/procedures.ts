@@ -5,7 +5,7 @@ import type { DockerApi } from './docker-api.js'
 import { DockerServices } from './docker-services.js'
 import { limited, type Order } from './order.js'
 import { changesSince } from './plan/changes.js'
-import { isSpread, misplaced, unconverged } from './plan/homes.js'
+import { isSpread, misplaced, unconverged } from './plan/placements.js'
 import { hasMajority, isManager } from './plan/survey.js'
 import type { PlannedHost } from './protocol.js'
 import {
@@ -77,29 +77,29 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
     }
     await order.once('await-node', isReady, host)
   })
-  const { homes } = order.plan
+  const { placements } = order.plan
   const docker = new DockerServices(env, dockerd, order)
   order.show('placing tasks')
   // The nodes are still paused, unless this undo has replaced one that another manager began.
   await setNodes(order, dockerd, 'pause')
-  await Promise.all(homes.map((home) => docker.pin(home)))
+  await Promise.all(placements.map((placement) => docker.pin(placement)))
   await setNodes(order, dockerd, 'active')
-  await docker.restorePrevious(homes.filter((home) => !isSpread(home)))
+  await docker.restorePrevious(placements.filter((placement) => !isSpread(placement)))
   // Docker connects no container on a paused node.
   await Promise.all([
     order.onEachHost((host) => order.steps(host, 'attach-containers')),
-    ...homes.map((home) => docker.scaleUp(home)),
+    ...placements.map((placement) => docker.scaleUp(placement)),
   ])
   order.show('starting tasks')
-  const waiting = async () => unconverged(homes, await readServices(dockerd), await readTasks(dockerd))
+  const waiting = async () => unconverged(placements, await readServices(dockerd), await readTasks(dockerd))
   const awaitTasks = (name: string) =>
     order.once(
       name,
       limited(env, runTimeoutMs, async () => (await waiting()).length === 0),
     )
   await awaitTasks('await-tasks')
-  for (const home of homes.filter(isSpread)) await docker.restorePrevious([home])
-  if (homes.some(isSpread)) await awaitTasks('await-replicas')
+  for (const placement of placements.filter(isSpread)) await docker.restorePrevious([placement])
+  if (placements.some(isSpread)) await awaitTasks('await-replicas')
   await order.once('check-tasks', async () => {
     // If no host had stopped its tasks (`isEarly`), the migration has moved none.
     const moved = order.saved.isEarly ? [] : misplaced(order.plan, await readTasks(dockerd))
@@ -107,7 +107,7 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
     return true
   })
   await order.onEachHost((host) => order.steps(host, 'check-containers'))
-  await Promise.all(homes.map((home) => docker.forget(home)))
+  await Promise.all(placements.map((placement) => docker.forget(placement)))
   await runClean(order)
 }
 
@@ -139,7 +139,7 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))
   // Find services with local data where a new task runs on another node or has new anonymous volumes, because the plan
   // now points to the wrong data. Other new tasks are harmless: Skep just restarts the task that they replaced.
-  const moved = plan.homes.filter(
+  const moved = plan.placements.filter(
     ({ serviceId, nodeIds, volumes }) =>
       nodeIds.length > 0 &&
       newcomers.some(
@@ -171,7 +171,8 @@ async function haveStarted(order: Order, host: PlannedHost, skepd: DockerApi, sh
   const ended = tasks.filter((task) => !isRunning(task) && task.DesiredState !== 'running')
   show(`starting tasks: ${running} of ${counted(tasks.length, 'task')} running`)
   if (running + ended.length < tasks.length) return false
-  const getServiceName = (id = '') => order.plan.homes.find(({ serviceId }) => serviceId === id)?.name ?? id
+  const getServiceName = (id = '') =>
+    order.plan.placements.find(({ serviceId }) => serviceId === id)?.name ?? id
   await order.warn(
     ended.map(
       ({ ServiceID }) =>

@@ -60,7 +60,7 @@ const ImageId = Type.String({ pattern: '^(sha256:)?[0-9a-f]{1,64}$' })
  * Records which nodes hold a service's tasks and data. When a migration is undone, this is used to put the tasks back
  * next to their data, because Docker's scheduler ignores local volumes.
  */
-const HomeSchema = Type.Object({
+const PlacementSchema = Type.Object({
   serviceId: text,
   name: text,
   /** The number of replicas in Docker's spec. */
@@ -74,7 +74,7 @@ const HomeSchema = Type.Object({
   /** When an undo can keep the target of `docker service rollback`: `on-one-node` means that all data is on one node. */
   keepsPrevious: Type.Enum(['always', 'on-one-node', 'never']),
 })
-export type ServiceHome = Spec<typeof HomeSchema>
+export type ServicePlacement = Spec<typeof PlacementSchema>
 
 /** A hash of an object's spec at the time of the migration, which is used to detect later changes. */
 const DigestSchema = Type.Object({ id: text, title: text, digest: text })
@@ -89,9 +89,9 @@ export const PlanSchema = Type.Object({
   hosts: Type.Array(HostSchema),
   /** The stop grace period of each service, by ID. */
   graceSeconds: Type.Record(text, Type.Integer()),
-  /** `digests` and `homes` are filled in only when the plan is sent to a manager. Workers get empty lists. */
+  /** `digests` and `placements` are filled in only when the plan is sent to a manager. Workers get empty lists. */
   digests: Type.Array(DigestSchema),
-  homes: Type.Array(HomeSchema),
+  placements: Type.Array(PlacementSchema),
 })
 export type MigrationPlan = Spec<typeof PlanSchema>
 

@@ -179,7 +179,7 @@ async function plan(context: RouteContext, request: StackRequest, draftOf: Draft
     effects,
     volumeNotes: [
       ...(draft.notesOn?.(shown) ?? []),
-      ...volumeNotes(view, stack.services, stack.homes ?? []),
+      ...volumeNotes(view, stack.services, stack.dataNodes ?? []),
       ...notes,
     ],
     unplaced,
@@ -308,13 +308,18 @@ function toStackSpec({
   }
 }
 
-async function checkData(env: Env, access: RequestAccess, view: View, { services, homes = [] }: StackSpec) {
+async function checkData(
+  env: Env,
+  access: RequestAccess,
+  view: View,
+  { services, dataNodes = [] }: StackSpec,
+) {
   const { checkStackData } = await import('../manager/data/check-stack.js')
-  return checkStackData(view, services, homes, createInspector(env, access))
+  return checkStackData(view, services, dataNodes, createInspector(env, access))
 }
 
 function completed(body: StackBody): StackSpec {
-  const { networks = [], configs = [], secrets = [], services, dependencies = [], homes = [] } = body
+  const { networks = [], configs = [], secrets = [], services, dependencies = [], dataNodes = [] } = body
   return {
     networks,
     configs,
@@ -329,7 +334,11 @@ function completed(body: StackBody): StackSpec {
         ...(rollsBack && { rollsBack }),
       }),
     ),
-    homes: homes.map(({ serviceName = '', target = '', nodeId = '' }) => ({ serviceName, target, nodeId })),
+    dataNodes: dataNodes.map(({ serviceName = '', target = '', nodeId = '' }) => ({
+      serviceName,
+      target,
+      nodeId,
+    })),
     untouched: body.untouched ?? [],
     sources: body.sources ?? [],
   }

@@ -80,7 +80,7 @@ export async function withFileVersion(
     if (isNew && !options.yes) await mustBeCurrent(api, project, spec, current?.spec)
     if (needed.length > 0) await withStdoutOnStderr(startDependencies)
     await createNetworks(api, stack.networks, changes)
-    const placed = current === undefined ? atHomes(spec, stack.homes) : spec
+    const placed = current === undefined ? constrainToDataNodes(spec, stack.dataNodes) : spec
     return run({ ...current, spec: await withStoredFiles(api, placed, stack, changes) })
   })
 }
@@ -114,9 +114,12 @@ async function createNetworks(
 }
 
 /** Puts a task on the node on which a first deployment would look for its data. */
-function atHomes(spec: ServiceSpec, homes: Stack['homes'] = []): ServiceSpec {
+function constrainToDataNodes(spec: ServiceSpec, dataNodes: Stack['dataNodes'] = []): ServiceSpec {
   const { Placement = {}, ...task } = spec.TaskTemplate ?? {}
-  const Constraints = [...(Placement.Constraints ?? []), ...homes.map(({ nodeId }) => `node.id==${nodeId}`)]
+  const Constraints = [
+    ...(Placement.Constraints ?? []),
+    ...dataNodes.map(({ nodeId }) => `node.id==${nodeId}`),
+  ]
   return { ...spec, TaskTemplate: { ...task, Placement: { ...Placement, Constraints } } }
 }
 

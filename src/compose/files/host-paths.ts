@@ -50,11 +50,11 @@ export async function placeHostPaths(
     const writers = asked.filter(
       (bind) => keepsData(bind) && reader.source !== '/' && overlap(reader.source, bind.source),
     )
-    const home = await homeOf(reader, writers, nodes, facts)
+    const dataNode = await findDataNode(reader, writers, nodes, facts)
     // A writer creates its directory, but a reader may start first.
     change(reader, { mount: nodeMount(reader, reader.source, writers.length > 0, facts.deployed) })
-    if (home !== undefined) {
-      const { nodeId, hostname } = home
+    if (dataNode !== undefined) {
+      const { nodeId, hostname } = dataNode
       change(reader, { nodeId, follows: true, text: `is written on ${hostname}, so the service runs there` })
       for (const writer of writers) change(writer, { nodeId })
     } else if (writers.length === 0) change(reader, avoidingNodesWithout(reader, nodes, facts))
@@ -72,7 +72,7 @@ function mustExist({ service, source }: Bind, binds: readonly Bind[], { deployed
 }
 
 /** Returns the one node on which a service writes the files that `reader` reads, if there is such a node. */
-async function homeOf(
+async function findDataNode(
   reader: Bind,
   writers: readonly Bind[],
   nodes: readonly NodePaths[],
@@ -91,12 +91,12 @@ async function homeOf(
   )
   // A directory such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
   const isFree = getConstraints(service).length === 0 && deployedDataMounts(service).length === 0
-  const [home, ...otherHomes] = listDataNodes(inside.length === 0 && isFree ? all : inside)
-  if (home !== undefined) {
+  const [dataNode, ...otherDataNodes] = listDataNodes(inside.length === 0 && isFree ? all : inside)
+  if (dataNode !== undefined) {
     const isMissing = nodes.some(
-      ({ nodeId, paths }) => nodeId === home.nodeId && paths?.includes(source) === false,
+      ({ nodeId, paths }) => nodeId === dataNode.nodeId && paths?.includes(source) === false,
     )
-    return otherHomes.length > 0 || (isMissing && writers.length === 0) ? undefined : home
+    return otherDataNodes.length > 0 || (isMissing && writers.length === 0) ? undefined : dataNode
   }
   // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
   if (writers.length === 0 || services.some((spec) => getConstraints(spec).length > 0)) return undefined

@@ -3,7 +3,7 @@ import type { NodeRef } from '../../model/objects.js'
 import {
   leaveDataFlags,
   mountName,
-  type DataHome,
+  type DataNode,
   type ServiceData,
   type StoredData,
 } from '../../model/volumes/service-data.js'
@@ -79,14 +79,14 @@ export async function locate(
 
   const fresh = binds.filter((bind) => !isKnown(bind))
   const manager = await managerWith(fresh, binds, facts)
-  const [home, ...otherHomes] = listDataNodes(data)
-  if (manager !== undefined && (home?.nodeId ?? manager.nodeId) === manager.nodeId) {
+  const [dataNode, ...otherDataNodes] = listDataNodes(data)
+  if (manager !== undefined && (dataNode?.nodeId ?? manager.nodeId) === manager.nodeId) {
     const text = `is on ${manager.hostname}, so the service runs there`
     return { binds, nodeId: manager.nodeId, text }
   }
 
-  if (home !== undefined || users.length > 0) {
-    const nodeId = otherHomes.length > 0 ? undefined : (home?.nodeId ?? users[0]?.nodeId)
+  if (dataNode !== undefined || users.length > 0) {
+    const nodeId = otherDataNodes.length > 0 ? undefined : (dataNode?.nodeId ?? users[0]?.nodeId)
     const isElsewhere = await someAsync(binds, async ({ content, source, nodePath }) => {
       if (isBlank(content)) return false
       const here = await facts.compare(source, nodePath)
@@ -100,7 +100,7 @@ export async function locate(
     return {
       binds,
       // Without a record, the files may be on a file system that all nodes share.
-      nodeId: needsNode || home !== undefined ? nodeId : undefined,
+      nodeId: needsNode || dataNode !== undefined ? nodeId : undefined,
       text: `stays on ${where}${isElsewhere ? ': the files on this machine are not used' : ''}`,
       isWarning: isElsewhere,
     }
@@ -124,7 +124,7 @@ async function takesOwnFiles(
   facts: BindFacts,
 ): Promise<boolean> {
   const data = group.flatMap(({ nodePath }) => written(nodePath))
-  const homes = listDataNodes(data)
+  const dataNodes = listDataNodes(data)
   for (const { source, nodePath, content, name, isOutside, refusal } of group) {
     if (isBlank(content)) continue
     const { same, nodeId, hostname } = await facts.compare(source)
@@ -133,11 +133,11 @@ async function takesOwnFiles(
       // No service has written there, so this checkout only has a newer version of the project's files.
       return !isOutside && findUsers(group, facts).every((user) => (user.nodeId ?? nodeId) === nodeId)
     }
-    const isAtHome = homes.length === 0 || homes.some((home) => home.nodeId === nodeId)
-    if (isAtHome && (await facts.compare(source, nodePath)).same) continue
+    const isOnDataNode = dataNodes.length === 0 || dataNodes.some((dataNode) => dataNode.nodeId === nodeId)
+    if (isOnDataNode && (await facts.compare(source, nodePath)).same) continue
     const mounts = [...new Set(data.map(({ writer, target }) => mountName(writer.spec, target)))]
     if (source !== nodePath && mounts.every((mount) => facts.leaveData.includes(mount))) return true
-    const there = `${nodePath} on ${homes.map((home) => home.hostname).join(', ') || 'its node'}`
+    const there = `${nodePath} on ${dataNodes.map((dataNode) => dataNode.hostname).join(', ') || 'its node'}`
     const switches =
       source === nodePath
         ? `run ${inline(argv('skep volume use', data[0]?.source ?? source, hostname))} first`
@@ -213,7 +213,7 @@ function needsOneNode(group: readonly NodeBind[]): boolean {
 }
 
 /** A service's named volume that bind-mounts a project directory via `driver_opts`. It ties the service to one node. */
-interface DeviceVolume extends DataHome {
+interface DeviceVolume extends DataNode {
   /** A sentence for the deployment plan that the user sees. */
   readonly note: string
 }
@@ -238,9 +238,11 @@ export async function locateDeviceVolumes(
       throw refusal(
         `${hostname} does not have ${device}: remove driver_opts, or run skep deploy on a manager that has this directory`,
       )
-    const homes = listDataNodes(deployed.flatMap(({ data }) => data).filter(({ source }) => source === name))
-    if (homes.length > 0 && !homes.some((home) => home.nodeId === nodeId))
-      throw refusal(`the data of volume ${name} is on ${homes[0]?.hostname}: run skep deploy there`)
+    const dataNodes = listDataNodes(
+      deployed.flatMap(({ data }) => data).filter(({ source }) => source === name),
+    )
+    if (dataNodes.length > 0 && !dataNodes.some((dataNode) => dataNode.nodeId === nodeId))
+      throw refusal(`the data of volume ${name} is on ${dataNodes[0]?.hostname}: run skep deploy there`)
     for (const service of services) {
       const { Name: serviceName = '' } = service
       const note = `${device} is on ${hostname}, so the service runs there`

@@ -1,7 +1,7 @@
 import { isWithin, getMountTarget } from '../../model/volumes/local-volumes.js'
 import { withDeclared } from '../../model/volumes/mount-kinds.js'
 import { withPin } from '../../model/placement/pins.js'
-import { mountName, type DataHome } from '../../model/volumes/service-data.js'
+import { mountName, type DataNode } from '../../model/volumes/service-data.js'
 import { shippedFilesLabel } from '../../model/stacks/shipped-files.js'
 import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { noteText, type ServiceNote } from '../service-note.js'
@@ -38,7 +38,7 @@ export interface PlacedBinds {
   readonly warnings: readonly string[]
   /** The mounts that were writable, and whose very files are now shipped. Replacing them loses no data. */
   readonly leaveData: readonly string[]
-  readonly homes: readonly DataHome[]
+  readonly dataNodes: readonly DataNode[]
 }
 
 type Obstacle = Pick<NodeBind, 'reason' | 'remedy'>
@@ -123,13 +123,13 @@ export async function placeBinds(
     services: services.map((service) =>
       tied(applied(service, listDecisions(service)), listDecisions(service)),
     ),
-    homes: [
+    dataNodes: [
       ...decisions.flatMap(({ bind: { service, mount }, nodeId }) =>
         nodeId === undefined
           ? []
           : { serviceName: service.Name ?? '', target: getMountTarget(mount), nodeId },
       ),
-      ...devices.map(({ note: _note, ...home }) => home),
+      ...devices.map(({ note: _note, ...dataNode }) => dataNode),
     ],
     secrets: [
       ...new Map(shipped.flatMap(({ archive }) => (archive ? [[archive.Name, archive]] : []))).values(),

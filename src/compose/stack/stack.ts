@@ -1,6 +1,6 @@
 import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { ComposeService, StackSource } from '../../model/objects.js'
-import type { DataHome } from '../../model/volumes/service-data.js'
+import type { DataNode } from '../../model/volumes/service-data.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js'
@@ -21,7 +21,7 @@ export interface Stack {
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
   readonly sources?: readonly StackSource[]
-  readonly homes?: readonly DataHome[]
+  readonly dataNodes?: readonly DataNode[]
   /** The names of the project's services that `services` leaves out, and that stay as they are. */
   readonly untouched?: readonly string[]
   /** Compose keys that a swarm ignores, or treats differently. */

@@ -141,14 +141,14 @@ function administratorsService(view: View, stack: string, { Name }: ServiceSpec)
  * One transaction validates a whole stack, and compares its objects in pairs.
  * @throws {SwarmError} InvalidArgument if that could block the leader.
  */
-function checkSize({ services, networks, secrets, configs, dependencies, homes = [] }: StackSpec): void {
+function checkSize({ services, networks, secrets, configs, dependencies, dataNodes = [] }: StackSpec): void {
   const json = JSON.stringify(services)
   const sizes = [
     ['services', services.length, 200],
     ['networks', networks.length, 200],
     ['secrets and configs', secrets.length + configs.length, 1000],
     ['dependencies', dependencies.length, 1000],
-    ['homes', homes.length, 1000],
+    ['dataNodes', dataNodes.length, 1000],
     ['characters in its services', json.length, 2 ** 20],
     ['placeholders', json.split('{{').length - 1, 5000],
   ] as const

@@ -12,7 +12,7 @@ import type {
   Service,
   VolumeRestore,
 } from '../../model/objects.js'
-import type { DataHome } from '../../model/volumes/service-data.js'
+import type { DataNode } from '../../model/volumes/service-data.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -35,7 +35,7 @@ export interface StackSpec {
   readonly dependencies: readonly Dependency[]
   readonly composeServices?: readonly ComposeService[]
   readonly sources?: readonly StackSource[]
-  readonly homes?: readonly DataHome[]
+  readonly dataNodes?: readonly DataNode[]
   /** The names of further services that belong to the stack, and stay as they are. */
   readonly untouched?: readonly string[]
 }

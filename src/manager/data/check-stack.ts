@@ -1,7 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
-import type { DataHome } from '../../model/volumes/service-data.js'
-import { copiesNeededBy, isNewTo, findTwins, wantsOneCopy } from './homes.js'
+import type { DataNode } from '../../model/volumes/service-data.js'
+import { copiesNeededBy, isNewTo, findTwins, wantsOneCopy } from './locations.js'
 import { askNodes, summarizeSearch, type NodeResponse } from './search.js'
 import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
@@ -37,7 +37,7 @@ interface Use {
   /** Whether the service has never used this data. */
   readonly isFirstStart: boolean
   /** The node that the deployment has chosen for new data. */
-  readonly homeId: string | undefined
+  readonly dataNodeId: string | undefined
 }
 
 interface Verdict {
@@ -54,7 +54,7 @@ interface Verdict {
 export async function checkStackData(
   view: View,
   services: readonly ServiceSpec[],
-  homes: readonly DataHome[],
+  dataNodes: readonly DataNode[],
   inspect: InspectData,
 ): Promise<readonly string[]> {
   const uses = services.flatMap((spec) =>
@@ -64,8 +64,9 @@ export async function checkStackData(
         spec,
         mount,
         isFirstStart: isNewTo(serviceOfReplica(view, spec.Name ?? '')?.id, listCopies(view, mount)),
-        homeId: homes.find(({ serviceName, target }) => serviceName === spec.Name && target === mount.target)
-          ?.nodeId,
+        dataNodeId: dataNodes.find(
+          ({ serviceName, target }) => serviceName === spec.Name && target === mount.target,
+        )?.nodeId,
       })),
   )
   const volumes = [...groupBy(uses, ({ mount }) => volumeKey(mount)).values()].flatMap((group) =>
@@ -124,8 +125,9 @@ function judgeUnknown(
   all: readonly NodeResponse[],
 ): Verdict {
   const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
-  const suits = ({ spec, homeId }: Use, node: Node) =>
-    (homeId ?? node.id) === node.id && nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
+  const suits = ({ spec, dataNodeId }: Use, node: Node) =>
+    (dataNodeId ?? node.id) === node.id &&
+    nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
   const responses = all.filter(
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )

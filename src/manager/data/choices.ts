@@ -17,7 +17,7 @@ import {
 } from '../../model/volumes/local-volumes.js'
 import { isData } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, NodeRef, Service, DataMarker, Task } from '../../model/objects.js'
-import type { DataHome } from '../../model/volumes/service-data.js'
+import type { DataNode } from '../../model/volumes/service-data.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
@@ -37,7 +37,7 @@ import {
   tasksUsing,
 } from './copies.js'
 import { setKeptState } from './kept-volumes.js'
-import { copiesToRead, wantsOneCopy } from './homes.js'
+import { copiesToRead, wantsOneCopy } from './locations.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
 import { droppedMounts, leaveMounts } from './services.js'
@@ -193,9 +193,9 @@ function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task:
  * Records the nodes that a deployment has chosen for new data. Never overrides a location that a task or a user has
  * established.
  */
-export function recordHomes(tx: Tx, services: readonly Service[], homes: readonly DataHome[]): void {
+export function recordDataNodes(tx: Tx, services: readonly Service[], dataNodes: readonly DataNode[]): void {
   const wanted = services.flatMap((service) => {
-    const own = homes.filter(
+    const own = dataNodes.filter(
       ({ serviceName, nodeId }) => serviceName === service.spec.Name && tx.nodes.get(nodeId),
     )
     const slots =

@@ -45,15 +45,15 @@ import { listTaskDataMounts, declaringSpec, hasStarted, isUnrecorded, wasOnShare
 import { findTaskSharingResources } from '../policy/successors.js'
 import {
   copiesNeededBy,
-  homesOf,
+  findDataLocations,
   isNewTo,
   listMissingVolumes,
   orphanedCopies,
   requiredCopies,
   findTwins,
   getVolumeGroup,
-  type Home,
-} from './homes.js'
+  type DataLocation,
+} from './locations.js'
 import { leasesLeftBy } from './leases.js'
 import { mayRespond } from './search.js'
 
@@ -101,27 +101,27 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     const locked = findLock(view, task, task.nodeId)
     return locked === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'locked', ...locked })
   }
-  const homes = homesOf(view, task)
+  const locations = findDataLocations(view, task)
   // A lock also concerns scratch, because a move or a backup of another service's data must have no writer.
   const locked = findFirstLock(
     listTaskMounts(task).flatMap((mount) => {
-      const own = homes.find(({ volume }) => volume.index === mount.index)?.own
+      const own = locations.find(({ volume }) => volume.index === mount.index)?.own
       return own ?? copiesInReach(view, mount)
     }),
   )
   if (locked !== undefined) return wait({ kind: 'locked', ...locked })
   const leased = listTaskMounts(task)
     .flatMap((mount) => leasesLeftBy(view, replicaName(task), mount))
-    .find(({ id }) => !homes.some(({ own }) => own?.id === id))
+    .find(({ id }) => !locations.some(({ own }) => own?.id === id))
   if (leased !== undefined) return wait({ kind: 'leased', copy: copyName(view, leased) })
-  if (homes.length === 0)
+  if (locations.length === 0)
     return (
       nearAnonymousData(task, context) ??
       nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
     )
 
-  const unplaced = homes.filter(
-    (home) => home.isShared && requiredCopies(home).every(({ isFound }) => isFound),
+  const unplaced = locations.filter(
+    (location) => location.isShared && requiredCopies(location).every(({ isFound }) => isFound),
   )
   // A current task and its candidate must not wait for each other's start. Without data yet, they stay together
   // instead.
@@ -132,11 +132,11 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const others = sharers.filter(({ id }) => id !== mate?.id)
   return (
     awaitRecords(view, task, others) ??
-    awaitSearch(view, task, homes) ??
-    awaitTwins(task, homes, context) ??
-    chooseCopy(task, homes, context) ??
+    awaitSearch(view, task, locations) ??
+    awaitTwins(task, locations, context) ??
+    chooseCopy(task, locations, context) ??
     (mate?.nodeId === undefined ? undefined : { kind: 'node', nodeId: mate.nodeId, isTaken: true }) ??
-    nearScratch(task, chooseNewHome(task, homes, context), context)
+    nearScratch(task, chooseNodeForNewData(task, locations, context), context)
   )
 }
 
@@ -193,12 +193,12 @@ function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice
 }
 
 /** Waits until the nodes have said whether they have the volumes that no task uses. A dead node delays nothing. */
-function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | undefined {
-  const unknown = homes.find((home) => home.isUnknown)
+function awaitSearch(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
+  const unknown = locations.find((location) => location.isUnknown)
   if (unknown === undefined) return undefined
   if (task.data?.unsearchedNodes === undefined) return { kind: 'wait' }
   // The search cannot change the node of a task that already has data.
-  if (homes.some(({ own }) => own !== undefined)) return undefined
+  if (locations.some(({ own }) => own !== undefined)) return undefined
   const hostnames = task.data.unsearchedNodes
     .flatMap((id) => view.nodes.get(id) ?? [])
     .filter(mayRespond)
@@ -209,11 +209,17 @@ function awaitSearch(view: View, task: Task, homes: readonly Home[]): Choice | u
 }
 
 /** Holds a first start while a twin of the service (see `findTwins`) writes to the data that the task would get. */
-function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: ChoiceContext): Choice | undefined {
+function awaitTwins(
+  task: Task,
+  locations: readonly DataLocation[],
+  { view, placed }: ChoiceContext,
+): Choice | undefined {
   const spec = view.services.get(task.serviceId)?.spec ?? {}
-  for (const home of homes.filter(({ volume }) => isNewTo(task.serviceId, listCopies(view, volume)))) {
-    const { volume, key } = home
-    const nodes = requiredCopies(home).map(({ nodeId }) => nodeId)
+  for (const location of locations.filter(({ volume }) =>
+    isNewTo(task.serviceId, listCopies(view, volume)),
+  )) {
+    const { volume, key } = location
+    const nodes = requiredCopies(location).map(({ nodeId }) => nodeId)
     // A task without a copy conflicts with a twin only if its constraints allow the twin's node.
     const constraints = parseStoredConstraints(task.spec.Placement)
     const isInReach = ({ nodeId }: Task) => {
@@ -225,7 +231,7 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
     // Between two of its tasks, as after a reboot, the twin still owns the data.
     const returns = (other: Task) =>
       isDesired(other) &&
-      requiredCopies(home).some(
+      requiredCopies(location).some(
         (copy) => copy.users.includes(replicaName(other)) && !isNewTo(other.serviceId, [copy]),
       )
     const twin = findTwins(view, spec, volume).find(
@@ -240,15 +246,19 @@ function awaitTwins(task: Task, homes: readonly Home[], { view, placed }: Choice
 }
 
 /** Chooses the node that has the task's data. Returns undefined if the task has no data yet. */
-function chooseCopy(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
+function chooseCopy(
+  task: Task,
+  locations: readonly DataLocation[],
+  context: ChoiceContext,
+): Choice | undefined {
   const { view } = context
-  const copies = homes.flatMap(requiredCopies)
-  const complete = copies.filter(({ nodeId }) => listMissingVolumes(homes, nodeId).length === 0)
+  const copies = locations.flatMap(requiredCopies)
+  const complete = copies.filter(({ nodeId }) => listMissingVolumes(locations, nodeId).length === 0)
   const [first] = [...complete, ...copies]
   if (first === undefined) return undefined
   const doubted = copies.find(({ isUnconfirmed }) => isUnconfirmed)
   if (doubted !== undefined) return wait(whyUnconfirmed(view, doubted))
-  const [apart] = listMissingVolumes(homes, first.nodeId)
+  const [apart] = listMissingVolumes(locations, first.nodeId)
   if (apart !== undefined) return wait(whyApart(first, apart, context))
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
@@ -303,19 +313,23 @@ const copyName = (view: View, copy: LocalVolume): Copy => ({
  * Chooses a node for a task that has no usable volume data yet. If several services share a volume, the first task to
  * be scheduled picks the node, and the others follow it.
  */
-function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContext): Choice {
+function chooseNodeForNewData(
+  task: Task,
+  locations: readonly DataLocation[],
+  context: ChoiceContext,
+): Choice {
   const { view, placed } = context
   const { keys, constraints } = getVolumeGroup(view, task)
-  const sharedKeys = homes.filter(({ isShared }) => isShared).map(({ key }) => key)
+  const sharedKeys = locations.filter(({ isShared }) => isShared).map(({ key }) => key)
   const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
   return (
     firstUsable(task, copies, context) ??
-    chooseOrphaned(task, homes, context) ??
+    chooseOrphaned(task, locations, context) ??
     awaitRecords(view, task, [...sharedKeys, ...keys].flatMap(placed)) ?? {
       kind: 'anywhere',
       constraints,
       avoided: new Set([
-        ...homes.flatMap((home) => nodesToAvoid(task, home, context)),
+        ...locations.flatMap((location) => nodesToAvoid(task, location, context)),
         // A node that has rejected the replica probably lacks one of its paths.
         ...placed(replicaName(task)).flatMap(
           ({ status, nodeId }) => (status.state === TaskState.Rejected && nodeId) || [],
@@ -326,14 +340,18 @@ function chooseNewHome(task: Task, homes: readonly Home[], context: ChoiceContex
 }
 
 /** Gives a new replica the copy of a removed service, or lets it wait for that copy. */
-function chooseOrphaned(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
+function chooseOrphaned(
+  task: Task,
+  locations: readonly DataLocation[],
+  context: ChoiceContext,
+): Choice | undefined {
   const { view } = context
-  const copies = homes.flatMap(({ key, volume }) => {
+  const copies = locations.flatMap(({ key, volume }) => {
     const busy = nodesOfSiblings(task, key, context)
     return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
   })
   // If the task has named volumes, they alone decide whether it waits.
-  const type = homes.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
+  const type = locations.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
   const needed = copies.find((copy) => copy.type === type)
   return firstUsable(task, copies, context) ?? (needed && wait(whyUnusable(needed, context)))
 }
@@ -348,7 +366,7 @@ function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): Re
  * Returns the nodes on which a new replica should not create its data. If there are copies that no replica has
  * taken, these are all other nodes. Otherwise they are the nodes with an old copy, or with that of an idle replica.
  */
-function nodesToAvoid(task: Task, { key, volume }: Home, context: ChoiceContext): readonly string[] {
+function nodesToAvoid(task: Task, { key, volume }: DataLocation, context: ChoiceContext): readonly string[] {
   const { view } = context
   const copies = listCopies(view, volume)
   const isSibling = (replica: string) => parseServiceName(replica) === task.serviceAnnotations.name

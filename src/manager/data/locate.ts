@@ -9,7 +9,7 @@ import {
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { findCopy, isOnHost, serviceOfReplica } from './copies.js'
-import { copiesNeededBy } from './homes.js'
+import { copiesNeededBy } from './locations.js'
 import { abandonMove } from './moves.js'
 import { mayRespond, type NodeResponse } from './search.js'
 

@@ -8,10 +8,10 @@ import {
   type LocalMount,
 } from '../../model/volumes/local-volumes.js'
 import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kinds.js'
-import type { DataHome } from '../../model/volumes/service-data.js'
+import type { DataNode } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { listCopies, hostnameOfCopy, serviceOfReplica } from './copies.js'
-import { copiesNeededBy, wantsOneCopy } from './homes.js'
+import { copiesNeededBy, wantsOneCopy } from './locations.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
 
@@ -34,12 +34,12 @@ type Note = { readonly name: string | undefined } & (
 export function volumeNotes(
   view: View,
   services: readonly ServiceSpec[],
-  homes: readonly DataHome[],
+  dataNodes: readonly DataNode[],
 ): readonly string[] {
   const deployed = services.flatMap(({ Name = '' }) => serviceOfReplica(view, Name)?.spec ?? [])
-  const known = allNotes(view, deployed, homes)
+  const known = allNotes(view, deployed, dataNodes)
   const isOneHost = view.nodes.list().length === 1
-  return allNotes(view, services, homes)
+  return allNotes(view, services, dataNodes)
     .filter(({ kind }) => kind === 'overlap' || !isOneHost)
     .filter((note) => !known.some((other) => isDeepStrictEqual(note, other)))
     .map(noteText)
@@ -61,8 +61,12 @@ function noteText(note: Note): string {
   return `${name}: the data in ${targets.join(', ')} ties ${tie}`
 }
 
-function allNotes(view: View, services: readonly ServiceSpec[], homes: readonly DataHome[]): readonly Note[] {
-  const loose = services.filter(({ Name }) => !homes.some(({ serviceName }) => serviceName === Name))
+function allNotes(
+  view: View,
+  services: readonly ServiceSpec[],
+  dataNodes: readonly DataNode[],
+): readonly Note[] {
+  const loose = services.filter(({ Name }) => !dataNodes.some(({ serviceName }) => serviceName === Name))
   return services.flatMap((spec) => {
     const mounts = listDataMounts(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
     if (mounts.length === 0) return []

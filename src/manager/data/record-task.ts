@@ -31,7 +31,7 @@ import {
   withoutMounts,
 } from './copies.js'
 import { recordInit } from './failed-init.js'
-import { copiesToRead } from './homes.js'
+import { copiesToRead } from './locations.js'
 import { isDownOrRemoved, isLeased } from './leases.js'
 import {
   listTaskDataMounts,

@@ -9,7 +9,7 @@ import { listCopies, ensureCopy, isOnHost, isUnknown } from './copies.js'
 import type { LoopFactory } from '../loop/loop.js'
 import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
-import { homesOf } from './homes.js'
+import { findDataLocations } from './locations.js'
 import { askNodes, summarizeSearch, type NodeResponse, type Question } from './search.js'
 
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
@@ -110,7 +110,8 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
 
 /** Asks only the nodes that meet the task's constraints. Another node could otherwise claim any volume. */
 function planQuestions(view: View, task: Task): readonly Question[] {
-  const unknown = task.nodeId === undefined ? homesOf(view, task).filter((home) => home.isUnknown) : []
+  const unknown =
+    task.nodeId === undefined ? findDataLocations(view, task).filter((location) => location.isUnknown) : []
   if (unknown.length === 0) return []
   const constraints = parseStoredConstraints(task.spec.Placement)
   const nodes = view.nodes.list().filter((node) => node.witness !== true && nodeMatches(constraints, node))

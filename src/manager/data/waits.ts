@@ -9,7 +9,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { restoreGoal, serviceOfReplica } from './copies.js'
-import { locationText } from './homes.js'
+import { locationText } from './locations.js'
 
 export interface DataRemedy {
   /** An imperative in lower case, such as `bring the node back`. */

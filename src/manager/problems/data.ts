@@ -28,7 +28,7 @@ import { argv, commandLine, inline } from '../../model/text/shell.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import { isRollback } from '../../model/services/update-state.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
-import { homesOf, requiredCopies } from '../data/homes.js'
+import { findDataLocations, requiredCopies } from '../data/locations.js'
 import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
 import { listTaskDataMounts, declaringSpec, mayMount } from '../data/mounts.js'
@@ -338,11 +338,11 @@ export function suggestScratch(view: View, task: Task): readonly Remedy[] {
   const { dataWait, data: { fault: dataFault } = {} } = task.status
   const isIntact = dataWait ? placementWaits.includes(dataWait.kind) : dataFault?.writer !== undefined
   if (!isIntact) return []
-  const mounts = homesOf(view, task)
-    .filter((home) =>
+  const mounts = findDataLocations(view, task)
+    .filter((location) =>
       dataFault === undefined
-        ? home.isUnknown || requiredCopies(home).length > 0
-        : home.volume.index === dataFault.index,
+        ? location.isUnknown || requiredCopies(location).length > 0
+        : location.volume.index === dataFault.index,
     )
     .map(({ volume }) => volume)
   const spec = declaringSpec(view, task)

@@ -11,7 +11,7 @@ import { waitText } from '../data/waits.js'
 import { releaseAfter } from '../policy/current-task.js'
 import { slotMates } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { homesOf, locationText, listMissingVolumes, requiredCopies } from '../data/homes.js'
+import { findDataLocations, locationText, listMissingVolumes, requiredCopies } from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
 import { NodeSet } from './node-set.js'
 import { getRequirements } from './requirements.js'
@@ -64,9 +64,9 @@ export async function explainTask(
   )
   const requirements = getRequirements(task, facts, visibility)
   const nameTask = (taskId: string) => describeTask(view, taskId, visibility)
-  const homes = homesOf(view, task)
+  const locations = findDataLocations(view, task)
   const withData = (verdict: NodeVerdict): NodeVerdict => {
-    const missing = listMissingVolumes(homes, verdict.nodeId)
+    const missing = listMissingVolumes(locations, verdict.nodeId)
     const reasons = [
       ...verdict.reasons,
       ...missing.map((copy) => ({ filter: 'local data', text: locationText(view, copy) })),
@@ -83,7 +83,7 @@ export async function explainTask(
   return {
     summary: summarizeTask(task, view, env.nowMs(), visibility),
     strategy: requirements.strategy ?? 'swarm',
-    localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
+    localData: locations.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
     nodes: verdicts.sort(byName),
   }
 }

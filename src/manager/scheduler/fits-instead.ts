@@ -6,7 +6,7 @@ import { isRealNode } from '../../model/cluster/simulated-nodes.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { failingFilter } from './filters/index.js'
-import { homesOf, listMissingVolumes } from '../data/homes.js'
+import { findDataLocations, listMissingVolumes } from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
 import { getTaskLoad } from './node-info.js'
 import { NodeSet } from './node-set.js'
@@ -128,5 +128,5 @@ function fitTest(store: TimedView, task: Task, others: readonly Task[]): (nodeId
 }
 
 function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {
-  return listMissingVolumes(homesOf(view, task), nodeId).length > 0
+  return listMissingVolumes(findDataLocations(view, task), nodeId).length > 0
 }

@@ -21,7 +21,7 @@ import { wantsEncryption } from '../../model/networks/encryption.js'
 import { cutOffNodeIds } from '../policy/broken-networks.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import { homesOf, requiredCopies } from '../data/homes.js'
+import { findDataLocations, requiredCopies } from '../data/locations.js'
 import { listClusterMounts, type ClusterMount, type VolumeSet } from './volume-set.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
@@ -151,7 +151,7 @@ function listAllowedFullNodes(
   const nodes = view.nodes.unsorted()
   const full = underDiskPressure(nodes)
   if (full.length === 0) return []
-  const homes = hasLocalMounts(task) ? homesOf(view, task).flatMap(requiredCopies) : []
+  const copies = hasLocalMounts(task) ? findDataLocations(view, task).flatMap(requiredCopies) : []
   const hasAlternative = nodes.some(
     (node) => node.diskPressure === undefined && acceptsTasks(node) && nodeMatches(constraints, node),
   )
@@ -159,7 +159,7 @@ function listAllowedFullNodes(
     view.tasks.by('node', id).some(({ serviceId }) => serviceId === task.serviceId)
   return full
     .map(({ id }) => id)
-    .filter((id) => homes.some(({ nodeId }) => nodeId === id) || (!hasAlternative && hasRunService(id)))
+    .filter((id) => copies.some(({ nodeId }) => nodeId === id) || (!hasAlternative && hasRunService(id)))
 }
 
 /**
@@ -177,8 +177,8 @@ function listCutOffNodes(
   const hasAlternative = nodes.some(
     (node) => !cutOff.includes(node.id) && acceptsTasks(node) && nodeMatches(constraints, node),
   )
-  const homes = hasLocalMounts(task) ? homesOf(facts.view, task).flatMap(requiredCopies) : []
-  return hasAlternative ? cutOff.filter((id) => !homes.some(({ nodeId }) => nodeId === id)) : []
+  const copies = hasLocalMounts(task) ? findDataLocations(facts.view, task).flatMap(requiredCopies) : []
+  return hasAlternative ? cutOff.filter((id) => !copies.some(({ nodeId }) => nodeId === id)) : []
 }
 
 /** Returns the nodes that have a task's local image, and still run a task of its service with another image. */

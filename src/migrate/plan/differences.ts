@@ -4,7 +4,7 @@ import { listSpecMounts, type LocalMount } from '../../model/volumes/local-volum
 import { listDataMounts, isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
-import { createVolumeLookup, declaredSpec, indexRunningTasks } from './homes.js'
+import { createVolumeLookup, declaredSpec, indexRunningTasks } from './placements.js'
 import { hasIpv6, isEncrypted } from './networks.js'
 
 /** The properties of a service that `rules` checks to predict whether it will behave differently under Skep. */

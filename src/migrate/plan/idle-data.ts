@@ -4,7 +4,7 @@ import { listDataMounts } from '../../model/volumes/mount-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Inventories } from '../protocol.js'
 import { getHostname, type SwarmObjects } from '../swarm-objects.js'
-import { declaredSpec } from './homes.js'
+import { declaredSpec } from './placements.js'
 
 /** A volume or path of a replicated service of which no task has had a container. */
 export interface IdleData {

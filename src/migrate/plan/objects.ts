@@ -8,7 +8,7 @@ import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNode, SwarmObjects } from '../swarm-objects.js'
-import { declaredSpec } from './homes.js'
+import { declaredSpec } from './placements.js'
 import { importNetworks } from './networks.js'
 import { importService, importTasks, convertMeta, revisionsFrom } from './services.js'
 

@@ -2,7 +2,7 @@
 // to the previous spec, and back. This file decides when that cannot harm the service.
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import type { ServiceHome } from '../protocol.js'
+import type { ServicePlacement } from '../protocol.js'
 
 export interface ServiceSpecs {
   readonly Spec: ServiceSpec
@@ -17,7 +17,10 @@ export const dropsOldTasks = (config: ServiceSpec['UpdateConfig']): boolean =>
   config?.Order !== 'start-first' && config?.FailureAction !== 'rollback'
 
 /** Decides whether an undo can keep the service's previous spec, which may depend on how many nodes have its data. */
-export function previousSpecRule({ Spec, PreviousSpec = Spec }: ServiceSpecs): ServiceHome['keepsPrevious'] {
+export function previousSpecRule({
+  Spec,
+  PreviousSpec = Spec,
+}: ServiceSpecs): ServicePlacement['keepsPrevious'] {
   const differs = (part: (spec: ServiceSpec) => unknown) => !isDeepStrictEqual(part(Spec), part(PreviousSpec))
   const hasOtherTasks = differs(({ TaskTemplate }) => TaskTemplate)
   const hasOtherScale = differs(({ Mode }) => Mode)

@@ -12,7 +12,7 @@ import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
 import { byAge, type ApiService, type ApiTask, type SwarmObjects } from '../swarm-objects.js'
-import { createContainerLookup } from './homes.js'
+import { createContainerLookup } from './placements.js'
 import { hasIpv6 } from './networks.js'
 
 /**

@@ -15,14 +15,14 @@ import { changesSince, computeDigests } from './changes.js'
 import { listDifferences } from './differences.js'
 import {
   createVolumeLookup,
-  findHomes,
+  findPlacements,
   isRenumbered,
   isSpread,
   keepsPreviousSpec,
-  moveHomes,
+  updatePlacements,
   indexPlacedTasks,
   indexRunningTasks,
-} from './homes.js'
+} from './placements.js'
 import { idleDataTexts } from './idle-data.js'
 import { getNodeAddress, type DockerSwarm } from './objects.js'
 import { obstacleIf, findObstacles } from './obstacles.js'
@@ -100,7 +100,7 @@ export function planSwitch({ objects, inventories }: DockerSwarm): PlanContent {
     hosts: listHosts(objects),
     graceSeconds: computeGracePeriod(objects),
     digests: computeDigests(objects),
-    homes: findHomes(objects, inventories, indexPlacedTasks(objects)),
+    placements: findPlacements(objects, inventories, indexPlacedTasks(objects)),
   }
 }
 
@@ -114,7 +114,7 @@ export function reportUndo(
   responses: HostResponses,
 ): MigrationReport {
   const now = skep?.objects
-  const { homes } = planUndo(plan, skep, responses.inventories)
+  const { placements } = planUndo(plan, skep, responses.inventories)
   const getHostName = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   const added = (now?.nodes ?? []).filter(({ ID }) => !plan.hosts.some(({ nodeId }) => nodeId === ID))
   const hasSkep = [...responses.inventories.values()].some(({ phase }) => phase === 'skep')
@@ -125,13 +125,13 @@ export function reportUndo(
       `${counted(responses.hosts.length, 'node')}, with the services and settings from before the switch`,
     ],
     differences: [
-      ...homes
+      ...placements
         .filter(({ nodeIds }) => nodeIds.length > 0)
-        .map((home) => {
-          const { name, nodeIds, slots, volumes } = home
+        .map((placement) => {
+          const { name, nodeIds, slots, volumes } = placement
           const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
           const numbers =
-            isSpread(home) && isRenumbered(home)
+            isSpread(placement) && isRenumbered(placement)
               ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
               : ''
           return `${name} gets a constraint for ${[...new Set(nodeIds)].map(getHostName).join(', ')}${mounts}${numbers}`
@@ -141,9 +141,9 @@ export function reportUndo(
     lostChanges: [
       ...(now === undefined
         ? [unknownChanges].filter(() => hasSkep)
-        : [...changesSince(plan.digests, now), ...lostVolumes(now, homes, responses.inventories)]),
-      ...homes
-        .filter((home) => !keepsPreviousSpec(home))
+        : [...changesSince(plan.digests, now), ...lostVolumes(now, placements, responses.inventories)]),
+      ...placements
+        .filter((placement) => !keepsPreviousSpec(placement))
         .map(({ name }) => `the previous spec of ${name}, so "docker service rollback" will change nothing`),
     ],
     lostContainers: [...ofHosts.lostContainers, ...strandedContainers(plan, responses)],
@@ -178,7 +178,7 @@ export function planUndo(
   return {
     ...plan,
     graceSeconds: computeGracePeriod(skep.objects),
-    homes: moveHomes(plan.homes, skep, inventories),
+    placements: updatePlacements(plan.placements, skep, inventories),
   }
 }
 
@@ -264,10 +264,10 @@ function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: 
  * Warns about services that lose their anonymous volumes if the migration is undone. Docker could reuse such a volume
  * only by naming it in the service spec, and then all replicas would share it.
  */
-function lostVolumes(now: SwarmObjects, homes: MigrationPlan['homes'], inventories: Inventories) {
+function lostVolumes(now: SwarmObjects, placements: MigrationPlan['placements'], inventories: Inventories) {
   const [tasksOf, volumesOf] = [indexRunningTasks(now), createVolumeLookup(inventories)]
   return now.services
-    .filter(({ ID }) => homes.some(({ serviceId, volumes }) => serviceId === ID && volumes.length === 0))
+    .filter(({ ID }) => placements.some(({ serviceId, volumes }) => serviceId === ID && volumes.length === 0))
     .filter((service) => tasksOf(service).some((task) => volumesOf(task).length > 0))
     .map(
       ({ Spec }) => `the tasks of ${Spec.Name} get empty anonymous volumes. The old ones stay on the hosts`,

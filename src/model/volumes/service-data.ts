@@ -31,7 +31,7 @@ export interface StoredData {
 }
 
 /** The node on which a deployment has found, or will create, the files of a service's mount. */
-export interface DataHome {
+export interface DataNode {
   readonly serviceName: string
   /** The mount's path in the container. */
   readonly target: string

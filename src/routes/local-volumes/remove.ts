@@ -56,7 +56,7 @@ function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume
     .sort()
   if (services.length > 0 && findCopy(view, parseVolumeName(name), copy.nodeId)?.isNewer)
     throw refusal`volume ${name} on ${hostname} has newer files than those that the restored swarm has started on: ${otherStep('forget that copy', argv('skep volume forget', name, { '--node': copy.nodeId }))} first`
-  const homes = new Set(
+  const dataNodeIds = new Set(
     [
       ...all.filter(({ users }) => users.length > 0),
       ...listCopies(view, parseVolumeName(name)).filter(isChosen),
@@ -64,7 +64,7 @@ function mustBeUnused(view: View, copy: ListedVolume, all: readonly ListedVolume
   )
   // With another driver, all nodes may show the same files.
   const isSpare = ({ driver, nodeId }: ListedVolume) =>
-    driver === 'local' && homes.size > 0 && !homes.has(nodeId)
+    driver === 'local' && dataNodeIds.size > 0 && !dataNodeIds.has(nodeId)
   if (services.length === 0 || isSpare(copy)) return
   const text = `volume ${name} on ${hostname} is in use by ${services.join(', ')}`
   throw all.some(isSpare)

@@ -41,8 +41,8 @@ const ComposeServiceSchema = struct(
   'A service with the defaults of `skep deploy`. Without a restart policy, it is not restarted after an exit with 0. Its replicas with data keep their host names. `start-first` applies only if the old task accepts connections, and the node has the memory for both.',
 )
 
-const DataHomeSchema = struct(
-  'DataHome',
+const DataNodeSchema = struct(
+  'DataNode',
   {
     serviceName: text('Name of a service of the stack.'),
     target: example('/data', text("Path of the service's data mount in the container.")),
@@ -126,8 +126,8 @@ const StackSpecSchema = requestStruct(
         'The files of the services. A service that none of them names keeps its source.',
       ),
     ),
-    homes: optional(
-      list(DataHomeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
+    dataNodes: optional(
+      list(DataNodeSchema, 'The nodes for new data. Data that a task has used stays where it is.'),
     ),
     untouched: optional(
       list(

@@ -51,14 +51,14 @@ test(
     const dump = async () => (await inDatabase('cat /dumps/dump.sql')).text
 
     await deploy('0 0 29 2 *')
-    const home = await insert('before')
+    const dataNode = await insert('before')
     assert.equal(await ok('run shop_backup'), 'saved\n')
     assert.match(await dump(), /^before$/m)
 
     // The image has a VOLUME, which the job does not need.
     assert.doesNotMatch(await ok('volume ls'), /shop_backup_/)
 
-    const other = 3 - home.number
+    const other = 3 - dataNode.number
     await ok(`volume move shop_data ${cluster.node(other).name}`)
     assert.equal((await insert('after')).number, other)
     assert.match(await dump(), /^before$/m)

@@ -8,12 +8,12 @@ suite(
   'restores of a database whose host is cut off',
   { skip: needs('cli', 'engine', 'podman', 'nftables', 'conda') },
   () => {
-    const { lab, home, untilReady } = useLeasedDatabase()
+    const { lab, dataNode, untilReady } = useLeasedDatabase()
 
     test('a restore waits until the host that is cut off has stopped its task', async (t) => {
       await lab.run('skep backup now db')
       await untilReady()
-      const { host, skepd, status } = await home()
+      const { host, skepd, status } = await dataNode()
       host.cut('both')
       skepd.signal('SIGSTOP')
       await eventually('the remedy', async () =>
@@ -38,7 +38,7 @@ suite(
     })
 
     test('a node that lacks a mounted file does not get the data', async (t) => {
-      const { host } = await home()
+      const { host } = await dataNode()
       const file = '/run/db.conf'
       await host.exec('touch', file)
       await lab.run(
@@ -55,7 +55,7 @@ suite(
       t.diagnostic(output)
       assert.match(output, /Nothing was replaced.\ndb.1 cannot run on node-.*db.conf/)
       await eventually('a green status', () => lab.run('skep status'))
-      assert.equal((await home()).host, host)
+      assert.equal((await dataNode()).host, host)
       await lab.run('docker service update -q --no-resolve-image --mount-rm /conf db')
     })
   },

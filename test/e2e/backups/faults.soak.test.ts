@@ -7,7 +7,7 @@ import { eventually } from '../../lib/eventually.js'
 import { needs } from '../../lib/needs.js'
 import { firstSeed } from '../../sim/seeds.js'
 
-const home = 3
+const dataNode = 3
 const maxStopMs = 15_000
 /** The time for an election and the start of a task. */
 const marginMs = 20_000
@@ -23,16 +23,16 @@ suite(
       eventually(
         'a leader',
         async () =>
-          (await lab.cluster.list(home)).findIndex((line) => line.endsWith('leader')) + 1 || undefined,
+          (await lab.cluster.list(dataNode)).findIndex((line) => line.endsWith('leader')) + 1 || undefined,
       )
     const untilAllAreReady = () =>
       eventually('all managers', async () =>
-        (await lab.cluster.list(home)).every((line) => /ready active (leader|reachable)/.test(line)),
+        (await lab.cluster.list(dataNode)).every((line) => /ready active (leader|reachable)/.test(line)),
       )
 
     async function moveLeaderAway(): Promise<void> {
-      while ((await leader()) === home) {
-        await lab.cluster.node(home).skepd.restart()
+      while ((await leader()) === dataNode) {
+        await lab.cluster.node(dataNode).skepd.restart()
         await untilAllAreReady()
       }
     }
@@ -44,7 +44,7 @@ suite(
         return () => lab.cluster.node(number).skepd.restart()
       },
       async node() {
-        await lab.cluster.node(home).skepd.restart('SIGKILL')
+        await lab.cluster.node(dataNode).skepd.restart('SIGKILL')
         return () => Promise.resolve()
       },
       async bucket() {
@@ -63,7 +63,7 @@ suite(
       for (const number of [2, 3]) await lab.cluster.join(number, 'manager')
       await lab.follow('skep backup target')
       const labels = `-l skep.backup=@yearly -l skep.backup.mode=stop -l skep.backup.max-stop=${maxStopMs}ms -l skep.backup.paths=all -l 'skep.backup.before=sleep 0.3'`
-      const flags = `-d --no-resolve-image --name db --constraint node.hostname==node-${home} --mount src=data,dst=/d`
+      const flags = `-d --no-resolve-image --name db --constraint node.hostname==node-${dataNode} --mount src=data,dst=/d`
       await lab.run(`docker service create ${flags} ${labels} busybox sh -c '${server}'`)
       await eventually('the record', () => lab.state('db.1'))
       await lab.run('skep backup now db')
@@ -75,8 +75,8 @@ suite(
         test(`kill -9 of the ${victim} in the step ${step}`, async (t) => {
           if (victim === 'leader') await moveLeaderAway()
           const leading = await leader()
-          const activity = async () => (await lab.state('db.1', home)).activity
-          await lab.cluster.node(home).skepd.request('POST', '/skep/v1/backups/run?name=db')
+          const activity = async () => (await lab.state('db.1', dataNode)).activity
+          await lab.cluster.node(dataNode).skepd.request('POST', '/skep/v1/backups/run?name=db')
           // Poll without a pause, because some steps are short.
           for (let now = ''; backupSteps.findIndex((one) => one === now) < at;) {
             now = await activity()
@@ -101,7 +101,7 @@ suite(
     for (const [victim, inject] of faultsAt(backupSteps.length)) {
       test(`a restore outlasts kill -9 of the ${victim}`, async () => {
         if (victim === 'leader') await moveLeaderAway()
-        const [leading, { skepd }] = [await leader(), lab.cluster.node(home)]
+        const [leading, { skepd }] = [await leader(), lab.cluster.node(dataNode)]
         await lab.inTask('db', 'touch /d/newer')
         const started = await skepd.request('POST', '/skep/v1/backups/restore-volumes', {
           body: { volumes: ['data'] },

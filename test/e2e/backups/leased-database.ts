@@ -7,7 +7,7 @@ export function useLeasedDatabase() {
   const lab = new BackupLab()
 
   /** The database's node and container, as they are now. */
-  async function home() {
+  async function dataNode() {
     const { host, id } = await lab.task('db')
     const status = async () =>
       ((await host.request('GET', `/containers/${id}/json`)).json() as { State: { Status: string } }).State
@@ -30,5 +30,5 @@ export function useLeasedDatabase() {
   })
   after(() => lab.stop())
 
-  return { lab, home, untilReady }
+  return { lab, dataNode, untilReady }
 }

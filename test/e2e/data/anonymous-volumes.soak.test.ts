@@ -15,14 +15,14 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
   t.after(() => cluster.stop())
   const manager = cluster.node(1)
   const { docker } = manager
-  const [other, home] = [cluster.hosts.host(1), cluster.hosts.host(2)]
+  const [other, dataNode] = [cluster.hosts.host(1), cluster.hosts.host(2)]
   // The engine fills `/etc` from the image.
   const images = { db: ['/data', '/files'], web: ['/etc', '/empty'] }
   for (const [name, paths] of Object.entries(images)) {
     const Volumes = Object.fromEntries(paths.map((path) => [path, {}]))
     const Cmd = ['sh', '-c', 'trap "exit 0" TERM; while :; do sleep 0.1; done']
     const archive = new ImageRoot().save(`${name}:latest`, { Cmd, Volumes }, other.dir)
-    for (const host of [other, home]) await host.docker.ok(`load -i ${archive}`)
+    for (const host of [other, dataNode]) await host.docker.ok(`load -i ${archive}`)
   }
   const file = join(other.dir, 'shop.yaml')
   const deploy = { restart_policy: { delay: '100ms' }, update_config: { monitor: '100ms' } }
@@ -33,7 +33,7 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
       services: { db: { image: 'db', deploy }, web: { image: 'web', deploy } },
     }),
   )
-  const containerOn = (host: typeof home, service: string) =>
+  const containerOn = (host: typeof dataNode, service: string) =>
     eventually(`${service} on ${host.name}`, async () => (await host.containersOf(`shop_${service}`))[0])
   const run = async (line: string) => {
     const { code, stdout, stderr } = await skep(manager, line.split(' '))
@@ -49,15 +49,18 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
 
   await docker.ok('node update --availability pause node-1')
   await docker.ok(`stack deploy --resolve-image never -c ${file} shop`)
-  await containerOn(home, 'web')
-  await home.shellIn(await containerOn(home, 'db'), 'echo orders >/data/table; echo photo >/files/a; sync')
+  await containerOn(dataNode, 'web')
+  await dataNode.shellIn(
+    await containerOn(dataNode, 'db'),
+    'echo orders >/data/table; echo photo >/files/a; sync',
+  )
   await docker.ok('node update --availability active node-1')
 
   const restoreHeartbeats = await cluster.shortenHeartbeats()
-  await home.reboot()
+  await dataNode.reboot()
   for (const service of ['db', 'web']) await containerOn(other, service)
   await restoreHeartbeats()
-  await home.startEngine()
+  await dataNode.startEngine()
   await cluster.node(2).skepd.restart('SIGKILL')
   await eventually('only the two problems of db', async () => {
     const texts = (await problems()).map(({ text }) => text.replace(/\. They.*/, ''))
@@ -77,7 +80,7 @@ test("the data in an image's VOLUME outlasts a reboot of its node", { skip }, as
     [data?.text],
   )
   await docker.ok(data?.remedies[0]?.command?.slice(1).join(' ') ?? '')
-  const read = async () => home.shellIn(await containerOn(home, 'db'), 'cat /data/table')
+  const read = async () => dataNode.shellIn(await containerOn(dataNode, 'db'), 'cat /data/table')
   assert.equal(await eventually('the old files', read), 'orders\n')
   await eventually('a clean status', async () => (await skep(manager, ['status'])).code === 0)
 })

@@ -15,7 +15,7 @@ type Accident = (cluster: Cluster, invariants: Invariants) => Promise<() => Prom
 
 const accidents: Readonly<Record<string, Accident>> = {
   'pruned volumes'(cluster, invariants) {
-    homeOf(cluster, invariants).engine.volumes.forget(volumeName)
+    findDataNode(cluster, invariants).engine.volumes.forget(volumeName)
     return Promise.resolve(async () => {
       const oldCopies = cluster.machines.map(({ engine }) => engine.volumes.get(volumeName))
       invariants.noteEmptyStart()
@@ -28,7 +28,7 @@ const accidents: Readonly<Record<string, Accident>> = {
   },
 
   async 'second writers'(cluster, invariants) {
-    const { engine } = homeOf(cluster, invariants)
+    const { engine } = findDataNode(cluster, invariants)
     await engine.images.pull('app:1', { delayMs: 0 })
     const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
     const container = engine.create('compose-db-1', () => ({ Image: 'app:1', HostConfig: { Mounts } }))
@@ -72,6 +72,6 @@ export async function haveAccidents(
   }
 }
 
-function homeOf({ machines }: Cluster, { dataHost }: Invariants) {
+function findDataNode({ machines }: Cluster, { dataHost }: Invariants) {
   return machines.find(({ name }) => name === dataHost) ?? assert.fail('the database has no data')
 }

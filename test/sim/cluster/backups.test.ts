@@ -39,7 +39,7 @@ class Shop {
   readonly operator: Operator
   readonly bucket: SimulatedBucket
   /** The machine with the database's data, as the finished moves and restores say. */
-  #home: Machine | undefined
+  #dataNode: Machine | undefined
   readonly #seenMoves = new Set<string>()
 
   constructor(cluster: Cluster) {
@@ -50,7 +50,8 @@ class Shop {
     this.bucket.onPublish = ({ paths, isTorn, machine }) => {
       if (paths.includes('/swarm')) return
       if (isTorn) cluster.world.fail(new Error('a backup was published that was made while the database ran'))
-      if (machine !== this.home.name) cluster.world.fail(new Error(`a backup has the old copy on ${machine}`))
+      if (machine !== this.dataNode.name)
+        cluster.world.fail(new Error(`a backup has the old copy on ${machine}`))
     }
   }
 
@@ -62,13 +63,13 @@ class Shop {
     return this.view?.backups.get(replica)
   }
 
-  get home(): Machine {
+  get dataNode(): Machine {
     for (const { id, state, to } of this.cluster.managers.flatMap(({ view }) => view.volumeMoves.list())) {
       if (state !== 'done' || this.#seenMoves.has(id)) continue
       this.#seenMoves.add(id)
-      this.#home = this.cluster.machines.find(({ name }) => name === to.hostname)
+      this.#dataNode = this.cluster.machines.find(({ name }) => name === to.hostname)
     }
-    return this.#home ?? assert.fail('the database has not started')
+    return this.#dataNode ?? assert.fail('the database has not started')
   }
 
   async start(
@@ -106,8 +107,8 @@ class Shop {
 
   watch(machine: Machine): void {
     machine.engine.onStart(() => {
-      this.#home ??= machine
-      if (this.home !== machine)
+      this.#dataNode ??= machine
+      if (this.dataNode !== machine)
         this.cluster.world.fail(new Error(`the database starts without its data on ${machine.name}`))
     })
   }
@@ -195,7 +196,7 @@ class Shop {
       return () => (bucket.isDown = false)
     }
     const fault = faults[cluster.world.chance.pick(['kill', 'power loss', 'isolation'])] ?? assert.fail()
-    return fault(cluster, (victim === 'leader' ? cluster.leader : undefined) ?? this.home)
+    return fault(cluster, (victim === 'leader' ? cluster.leader : undefined) ?? this.dataNode)
   }
 }
 
@@ -244,7 +245,7 @@ history('a backup fails if its replica does not return, and keeps the snapshot',
   await shop.request()
   await shop.until('the stop', () => shop.job?.run?.step === 'copying changes', 60_000, 1)
   const { length } = shop.bucket.published(repository)
-  obstacles['refusing nodes']?.(shop.cluster, shop.home)
+  obstacles['refusing nodes']?.(shop.cluster, shop.dataNode)
   await shop.until('the end', () => shop.job?.run === undefined)
   assert.deepEqual(shop.job?.failure, {
     count: 1,
@@ -258,7 +259,7 @@ history('backups follow moves, and restores end under faults', async (shop) => {
   const { chance } = cluster.world
   await shop.start(['manager', 'manager'], { 'skep.backup': '@yearly' })
   await shop.backUp()
-  const other = () => chance.pick(cluster.machines.filter((machine) => machine !== shop.home))
+  const other = () => chance.pick(cluster.machines.filter((machine) => machine !== shop.dataNode))
   await shop.request()
   await shop.until('the first copy', () => shop.job?.run?.step === 'copying')
   const to = other()
@@ -267,18 +268,18 @@ history('backups follow moves, and restores end under faults', async (shop) => {
   assert.equal(shop.bucket.published(repository).at(-1)?.machine, to.name)
 
   for (const victim of victims) {
-    const home = chance.pick(cluster.machines)
-    const id = await shop.restore(home.name)
+    const dataNode = chance.pick(cluster.machines)
+    const id = await shop.restore(dataNode.name)
     await pause(cluster.world, chance.below(3500))
     const repair = shop.injectFault(victim)
     await pause(cluster.world, chance.below(20_000))
     await repair()
     await shop.settle()
     assert.equal(shop.view?.volumeMoves.get(id)?.state, 'done')
-    assert.equal(shop.home, home)
+    assert.equal(shop.dataNode, dataNode)
   }
 
-  const lost = shop.home
+  const lost = shop.dataNode
   const lostId = lost.membership?.identity.nodeId
   lost.losePower()
   await shop.until('the loss', () => shop.view?.nodes.get(lostId)?.status.state === 'down')
@@ -288,12 +289,12 @@ history('backups follow moves, and restores end under faults', async (shop) => {
   )
   await shop.restore()
   await shop.until('the database', () =>
-    shop.home.engine.containers().some(({ state }) => state === 'running'),
+    shop.dataNode.engine.containers().some(({ state }) => state === 'running'),
   )
   await cluster.start(lost)
   await shop.until('a retry', () => shop.cluster.leader !== undefined && shop.job?.failure === undefined)
   await shop.settle()
-  assert.notEqual(shop.home, lost)
+  assert.notEqual(shop.dataNode, lost)
 })
 
 history('empty data never follows a backup with files, also after the target was off', async (shop) => {
@@ -364,9 +365,9 @@ history(
   async (shop) => {
     await shop.start(['worker'], { 'skep.backup': '@yearly' })
     const { control, view } = shop.cluster.leader?.manager ?? assert.fail()
-    const home = shop.home.membership?.identity.nodeId ?? ''
+    const dataNode = shop.dataNode.membership?.identity.nodeId ?? ''
     const setAvailability = (Availability: 'active' | 'pause' | 'drain') => {
-      const { id, version, spec } = view.nodes.get(home) ?? assert.fail()
+      const { id, version, spec } = view.nodes.get(dataNode) ?? assert.fail()
       return control.updateNode({ id, version, spec: { ...spec, Availability } })
     }
     const failure = async () => {
@@ -590,7 +591,7 @@ history('a rebuilt swarm waits for its data, and saves nothing until it takes ov
   await control.setBackupTarget({ target })
   await shop.restore()
   await pause(cluster.world, 150_000)
-  assert.equal(shop.home.name, fresh.name, JSON.stringify(view.volumeMoves.list()))
+  assert.equal(shop.dataNode.name, fresh.name, JSON.stringify(view.volumeMoves.list()))
   assert.ok(view.tasks.list().some(isRunning))
   assert.equal(JSON.stringify([...bucket.repositories]), saved)
   assert.equal(shop.problems(), 'backup: the swarm was restored, and makes no backups until it takes over')

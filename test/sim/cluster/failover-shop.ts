@@ -81,7 +81,7 @@ export class FailoverShop {
     )
   }
 
-  get home(): Machine {
+  get dataNode(): Machine {
     return this.starts.at(-1) ?? assert.fail('the database has not started')
   }
 
@@ -159,7 +159,7 @@ export class FailoverShop {
   async rebuild(equip?: (machine: Machine) => void): Promise<Machine> {
     const { cluster, bucket } = this
     for (const machine of cluster.machines) machine.losePower()
-    const fresh = cluster.add(this.home.build)
+    const fresh = cluster.add(this.dataNode.build)
     // The restored Raft log has other entries at the same indexes.
     cluster.observers.length = 0
     cluster.machines.splice(0, cluster.machines.length - 1)
@@ -210,7 +210,7 @@ export class FailoverShop {
   }
 
   untilLeft(machine: Machine): Promise<void> {
-    return this.until('the failover', () => this.home !== machine)
+    return this.until('the failover', () => this.dataNode !== machine)
   }
 
   async settle(): Promise<void> {

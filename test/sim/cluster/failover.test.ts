@@ -18,19 +18,19 @@ const outages = [
 
 async function failOver(shop: FailoverShop, fault: string): Promise<void> {
   await shop.backUp()
-  const old = shop.home
+  const old = shop.dataNode
   const repair = injectFault(shop, fault, old)
   await shop.wait(delayMs)
-  assert.equal(shop.home, old, `${fault}: it has failed over too early`)
+  assert.equal(shop.dataNode, old, `${fault}: it has failed over too early`)
   await shop.untilLeft(old)
   await repair()
   await shop.settle()
-  assert.notEqual(shop.home, old)
+  assert.notEqual(shop.dataNode, old)
 }
 
 history('a failover takes the backup that its node has published in its last moment', async (shop) => {
   const published = () => shop.bucket.published('services/db')
-  const [old, { length }] = [shop.home, published()]
+  const [old, { length }] = [shop.dataNode, published()]
   shop.bucket.onPublish = ({ paths }) =>
     paths.includes('/volumes/data') && published().length === length + 1 && old.losePower()
   await shop.requestBackup()
@@ -50,11 +50,11 @@ test('the checker notices a watchdog that comes too late', async () => {
 })
 
 history('the status fails until a person has read which writes may be lost', async (shop) => {
-  const old = shop.home
+  const old = shop.dataNode
   await failOver(shop, 'power loss')
   assert.match(
     shop.problems('failover'),
-    new RegExp(`^db.1 has failed over from ${old.name} to ${shop.home.name}, with its backup of 2026`),
+    new RegExp(`^db.1 has failed over from ${old.name} to ${shop.dataNode.name}, with its backup of 2026`),
   )
   assert.ok(
     shop.manager.view.localVolumes
@@ -75,7 +75,7 @@ history('a host that returns in any step keeps its data, unless the restore is d
   const steps = ['checking', 'copying', 'stopping', 'installing']
   for (const [at, step] of steps.entries()) {
     await shop.backUp()
-    const old = shop.home
+    const old = shop.dataNode
     const repair = injectFault(shop, shop.cluster.world.chance.pick(['power loss', 'kill']), old)
     await shop.wait(delayMs)
     await shop.until(step, () => shop.moves.some(({ state }) => steps.indexOf(state) >= at), 1)
@@ -89,48 +89,48 @@ history('a host that returns in any step keeps its data, unless the restore is d
     shop.bucket.isDown = false
     shop.cluster.network.delaysMs.clear()
     await shop.settle()
-    if (at < 2) assert.deepEqual([shop.home.name, shop.problems('failover')], [old.name, ''])
+    if (at < 2) assert.deepEqual([shop.dataNode.name, shop.problems('failover')], [old.name, ''])
   }
 })
 
 history('a lost quorum stops the database, which then starts on its own data', async (shop) => {
-  const { home, cluster } = shop
-  const others = cluster.machines.filter((machine) => machine !== home && machine.manager).slice(0, 2)
+  const { dataNode, cluster } = shop
+  const others = cluster.machines.filter((machine) => machine !== dataNode && machine.manager).slice(0, 2)
   const repairs = others.map((machine) => injectFault(shop, 'power loss', machine))
   await shop.wait(0.6 * delayMs)
   assert.equal(shop.writers.length, 0)
   await shop.wait(delayMs)
   await Promise.all(repairs.map((repair) => repair()))
   await shop.settle()
-  assert.deepEqual([shop.home.name, shop.moves], [home.name, []])
+  assert.deepEqual([shop.dataNode.name, shop.moves], [dataNode.name, []])
   assert.ok(shop.manager.view.tasks.list().some(({ status }) => status.err?.includes('skep.failover')))
 })
 
 history(
   'restarts, elections and clock steps stop nothing, and neither does a removed label',
   async (shop) => {
-    const { home, cluster } = shop
+    const { dataNode, cluster } = shop
     for (const machine of cluster.machines) {
-      const repairs = ['clock step', machine === home ? 'kill' : 'power loss'].map((fault) =>
+      const repairs = ['clock step', machine === dataNode ? 'kill' : 'power loss'].map((fault) =>
         injectFault(shop, fault, machine),
       )
-      await shop.wait(machine === home ? 2000 : 0.6 * delayMs)
+      await shop.wait(machine === dataNode ? 2000 : 0.6 * delayMs)
       for (const repair of repairs) await repair()
       await shop.settle()
     }
     await shop.relabel({ 'skep.failover': '' })
     await shop.wait(10_000)
-    injectFault(shop, 'isolation', home)
+    injectFault(shop, 'isolation', dataNode)
     await shop.wait(2 * delayMs)
     assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
   },
 )
 
 history('with two managers, a reboot of the other one does not stop the database', async (shop) => {
-  const { home, cluster } = shop
-  const other = cluster.machines.find((machine) => machine !== home && machine.manager) ?? assert.fail()
-  for (const machine of [home, ...cluster.machines]) {
-    await shop.updateNode(machine, { Role: [home, other].includes(machine) ? 'manager' : 'worker' })
+  const { dataNode, cluster } = shop
+  const other = cluster.machines.find((machine) => machine !== dataNode && machine.manager) ?? assert.fail()
+  for (const machine of [dataNode, ...cluster.machines]) {
+    await shop.updateNode(machine, { Role: [dataNode, other].includes(machine) ? 'manager' : 'worker' })
     await shop.settle()
   }
   await shop.wait(10_000)
@@ -152,7 +152,7 @@ history('with two managers, a reboot of the other one does not stop the database
 const futile: Readonly<Record<string, Play>> = {
   'all other nodes are drained': async (shop) => {
     for (const machine of shop.cluster.machines)
-      if (machine !== shop.home) await shop.updateNode(machine, { Availability: 'drain' })
+      if (machine !== shop.dataNode) await shop.updateNode(machine, { Availability: 'drain' })
   },
   'its backups hang': async (shop) => {
     shop.bucket.isDown = true
@@ -166,19 +166,19 @@ for (const [cause, play] of Object.entries(futile)) {
   history(`a database that is cut off keeps running if ${cause}`, async (shop) => {
     await play(shop)
     await shop.wait(10_000)
-    injectFault(shop, 'isolation', shop.home)
+    injectFault(shop, 'isolation', shop.dataNode)
     await shop.wait(2 * delayMs)
     assert.deepEqual([shop.starts.length, shop.writers.length], [1, 1])
   })
 }
 
 history('a node that cannot start the database does not get its data', async (shop) => {
-  const { home, cluster } = shop
-  const others = cluster.machines.filter((machine) => machine !== home)
+  const { dataNode, cluster } = shop
+  const others = cluster.machines.filter((machine) => machine !== dataNode)
   const pulls = others.map(({ engine }) =>
     mock.method(engine.images, 'pull', () => Promise.reject(new TaskError('no image here'))),
   )
-  const repair = injectFault(shop, 'power loss', home)
+  const repair = injectFault(shop, 'power loss', dataNode)
   await shop.until(
     'a trial of each node',
     () => shop.moves.filter(({ state }) => state === 'failed').length === 3,
@@ -186,16 +186,16 @@ history('a node that cannot start the database does not get its data', async (sh
   assert.match(shop.problems('move-failed'), /db.1 cannot run on .*no image here/)
   await repair()
   await shop.settle()
-  assert.deepEqual([shop.home.name, cluster.problems()], [home.name, []])
+  assert.deepEqual([shop.dataNode.name, cluster.problems()], [dataNode.name, []])
   pulls.at(-1)?.mock.restore()
   await failOver(shop, 'power loss')
-  assert.equal(shop.home.name, others.at(-1)?.name)
+  assert.equal(shop.dataNode.name, others.at(-1)?.name)
 })
 
 history('a shorter delay that the node has not heard of does not count', async (shop) => {
   await shop.relabel({ 'skep.failover': '4m' })
   await shop.wait(10_000)
-  const old = shop.home
+  const old = shop.dataNode
   injectFault(shop, 'isolation', old)
   await shop.wait(30_000)
   await shop.relabel({})
@@ -203,7 +203,7 @@ history('a shorter delay that the node has not heard of does not count', async (
 })
 
 history('a failover waits until the target has listed the backups', async (shop) => {
-  const old = shop.home
+  const old = shop.dataNode
   shop.bucket.refusal = 'connection refused'
   old.losePower()
   await shop.wait(2 * delayMs)
@@ -214,14 +214,14 @@ history('a failover waits until the target has listed the backups', async (shop)
 })
 
 const refusals: Readonly<Record<string, Play>> = {
-  'has reported its own stop': async ({ home }) => {
-    await home.node?.stop('host')
-    home.losePower()
+  'has reported its own stop': async ({ dataNode }) => {
+    await dataNode.node?.stop('host')
+    dataNode.losePower()
   },
   'has not confirmed that it stops the tasks': async (shop) => {
     await shop.relabel({ 'skep.failover': '' })
     await shop.wait(10_000)
-    injectFault(shop, 'isolation', shop.home)
+    injectFault(shop, 'isolation', shop.dataNode)
     await shop.wait(30_000)
     await shop.relabel({})
   },
@@ -229,7 +229,7 @@ const refusals: Readonly<Record<string, Play>> = {
     shop.bucket.isDown = true
     await shop.relabel({ 'skep.backup': '* * * * *' })
     await shop.wait(300_000)
-    shop.home.losePower()
+    shop.dataNode.losePower()
     shop.bucket.isDown = false
   },
   'no backup of its present data in this mode': async (shop) => {
@@ -237,16 +237,16 @@ const refusals: Readonly<Record<string, Play>> = {
     shop.bucket.onPublish = () => undefined
     await shop.backUp()
     await shop.relabel({})
-    shop.home.losePower()
+    shop.dataNode.losePower()
   },
   'another service shares its data': async (shop) => {
     await shop.add('web', 'web:1', ['data', 'extra'])
-    injectFault(shop, 'isolation', shop.home)
+    injectFault(shop, 'isolation', shop.dataNode)
     await shop.wait(delayMs)
     assert.equal(shop.writers.length, 1, 'it has stopped in vain')
   },
   'its restore was cancelled': async (shop) => {
-    shop.home.losePower()
+    shop.dataNode.losePower()
     await shop.until('the restore', () => shop.moves.length > 0)
     await shop.manager.control.cancelVolumeMove({ ref: 'data' })
   },
@@ -264,7 +264,7 @@ for (const [reason, play] of Object.entries(refusals)) {
 history(
   'a twin that waits for the data still waits after a failover, until the database is removed',
   async (shop) => {
-    const old = shop.home
+    const old = shop.dataNode
     await shop.add('twin', image, ['data'])
     old.losePower()
     await shop.untilLeft(old)
@@ -276,7 +276,7 @@ history(
 )
 
 history('an alarm is removed with its label, even if the watchdog misses a call', async (shop) => {
-  const { tools } = shop.home
+  const { tools } = shop.dataNode
   const watchdog = tools.watchdog.bind(tools)
   await shop.relabel({ 'skep.failover': '' })
   tools.watchdog = () => Promise.reject(new Error('no answer'))
@@ -295,7 +295,7 @@ history('random faults never give the database two writers', async (shop) => {
   for (let round = 0; round < 3; round++) {
     const repairs = []
     for (const [names, victim] of [
-      [outages, shop.home],
+      [outages, shop.dataNode],
       [['clock step', 'split', 'one cut direction', 'kill', 'power loss'], chance.pick(machines)],
     ] as const) {
       repairs.push(injectFault(shop, chance.pick(names), victim))
@@ -307,25 +307,25 @@ history('random faults never give the database two writers', async (shop) => {
 })
 
 history('no fault leaves a database frozen, and a pause restarts nothing', async (shop) => {
-  const { home, cluster, bucket } = shop
+  const { dataNode, cluster, bucket } = shop
   const breaks: readonly (() => () => unknown)[] = [
     () => ((bucket.isDown = true), () => (bucket.isDown = false)),
-    () => injectFault(shop, 'isolation', cluster.leader ?? home),
-    () => injectFault(shop, 'kill', home),
-    () => injectFault(shop, 'suspension', home),
+    () => injectFault(shop, 'isolation', cluster.leader ?? dataNode),
+    () => injectFault(shop, 'kill', dataNode),
+    () => injectFault(shop, 'suspension', dataNode),
     () => {
-      home.tools.killWatchdog()
-      home.kill()
-      const started = cluster.start(home)
+      dataNode.tools.killWatchdog()
+      dataNode.kill()
+      const started = cluster.start(dataNode)
       return () => started
     },
   ]
   await shop.relabel({ 'skep.backup.max-stop': '6s' })
   for (const breakIt of breaks) {
     await shop.requestBackup()
-    await shop.until('the pause', () => home.tools.paused.size > 0)
+    await shop.until('the pause', () => dataNode.tools.paused.size > 0)
     const repair = breakIt()
-    assert.ok(await cluster.until(7100, () => home.tools.paused.size === 0), String(breakIt))
+    assert.ok(await cluster.until(7100, () => dataNode.tools.paused.size === 0), String(breakIt))
     await repair()
     await shop.settle()
   }
@@ -335,7 +335,7 @@ history('no fault leaves a database frozen, and a pause restarts nothing', async
 })
 
 history('an update waits for a pause, and a pause that someone ends makes no backup', async (shop) => {
-  const { paused } = shop.home.tools
+  const { paused } = shop.dataNode.tools
   const untilPaused = () =>
     shop.requestBackup().then(() => shop.until('the pause', () => paused.size > 0, 10))
   await untilPaused()
@@ -359,7 +359,7 @@ history('an update waits for a pause, and a pause that someone ends makes no bac
   await shop.settle()
   assert.match(shop.job?.failure?.error ?? '', /was unpaused/)
 
-  for (const container of shop.home.engine.containers()) paused.add(container.id)
+  for (const container of shop.dataNode.engine.containers()) paused.add(container.id)
   await shop.requestBackup()
   await shop.until('the second copy', () => shop.job?.run?.step === 'copying changes', 10)
   await shop.wait(200)

@@ -47,7 +47,7 @@ const suggested = ({ cluster }: FailoverShop) =>
 
 /** With a suspended skepd, only the watchdog ends the old task, and that is the latest possible end. */
 async function cutOff(shop: FailoverShop, fault = 'suspension') {
-  const old = shop.home
+  const old = shop.dataNode
   const repair = injectFault(shop, fault, old)
   await shop.untilDown(old)
   return { old, repair }
@@ -55,13 +55,13 @@ async function cutOff(shop: FailoverShop, fault = 'suspension') {
 
 /** Returns the database's machine, once another one is the leader. */
 async function awayFromLeader(shop: FailoverShop): Promise<Machine> {
-  while (shop.cluster.leader === shop.home) {
-    const repair = injectFault(shop, 'kill', shop.home)
+  while (shop.cluster.leader === shop.dataNode) {
+    const repair = injectFault(shop, 'kill', shop.dataNode)
     await shop.until('another leader', () => shop.cluster.leader !== undefined)
     await repair()
     await shop.settle()
   }
-  return shop.home
+  return shop.dataNode
 }
 
 async function actAtOnce(shop: FailoverShop, ...some: readonly Deed[]): Promise<void> {
@@ -78,9 +78,9 @@ history('a restore by hand waits out the lease, shows that, and ends with a new 
   assert.deepEqual([shop.writers, shop.problems('move-stuck')], [[old], ''])
   assert.match(String(shown().warnings), /^db.1 loses what it wrote after \S+, until \S+ went down at \S+$/)
   await shop.until('the end', () => shown().recovery?.step === 'ended')
-  assert.equal(shop.bucket.published('services/db').at(-1)?.machine, shop.home.name)
-  assert.equal(shop.job?.last?.hostname, shop.home.name)
-  assert.notEqual(shop.home, old)
+  assert.equal(shop.bucket.published('services/db').at(-1)?.machine, shop.dataNode.name)
+  assert.equal(shop.job?.last?.hostname, shop.dataNode.name)
+  assert.notEqual(shop.dataNode, old)
 })
 
 history('a lease that has run out delays no restore', async (shop) => {
@@ -89,7 +89,7 @@ history('a lease that has run out delays no restore', async (shop) => {
   await shop.wait(delayMs)
   await shop.restore()
   await shop.wait(10_000)
-  assert.notEqual(shop.home, old)
+  assert.notEqual(shop.dataNode, old)
 })
 
 history(
@@ -99,7 +99,7 @@ history(
     await shop.relabel({ 'skep.failover': '' })
     const { id } = await shop.restore()
     await shop.wait(10_000)
-    assert.notEqual(shop.home, old)
+    assert.notEqual(shop.dataNode, old)
     assert.match(
       String(moveResponse(shop.manager.view, id).warnings),
       /old task of db.1 may still run and write/,
@@ -114,7 +114,7 @@ history('a removed node keeps its lease against an empty start', (shop) => actAt
 history(
   'a restore that begins before the node counts as down waits too, also under a new leader',
   async (shop) => {
-    const { home: old, cluster } = shop
+    const { dataNode: old, cluster } = shop
     await shop.restore({ node: cluster.machines.find((one) => one !== old)?.name ?? '' })
     await cutOff(shop)
     await injectFault(shop, 'kill', cluster.leader ?? assert.fail())()
@@ -149,8 +149,8 @@ history('a target that dies while it installs does not block the next failover',
   assert.ok(shop.moves.some(({ needsUndo }) => needsUndo))
   await repair()
   await shop.until('the undo', () => shop.moves.every(({ isCleanedUp }) => isCleanedUp))
-  assert.deepEqual(shop.writers, [shop.home])
-  assert.notEqual(shop.home, target)
+  assert.deepEqual(shop.writers, [shop.dataNode])
+  assert.notEqual(shop.dataNode, target)
 })
 
 history('a restore in place on a dead node fails, and the next one takes another node', async (shop) => {
@@ -172,7 +172,7 @@ history('a host that returns during the wait keeps its data', async (shop) => {
   await repair()
   await shop.settle()
   assert.deepEqual(
-    [shop.home.name, shop.moves[0]?.state, shop.cluster.problems()],
+    [shop.dataNode.name, shop.moves[0]?.state, shop.cluster.problems()],
     [old.name, 'cancelled', []],
   )
 })

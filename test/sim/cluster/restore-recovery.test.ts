@@ -100,7 +100,7 @@ for (const mode of [replicated, { ReplicatedJob: {} }]) {
         await stack.deploy(2)
         if (hasFailed) await stack.deploy(3, 1)
         const { record } = stack
-        shop.home.losePower()
+        shop.dataNode.losePower()
         assert.deepEqual(await stack.recovery(), [image, 'migrate:2', 'seed:2', 'web:2'])
         assert.equal(stack.record, record)
         await stack.deploy(4)
@@ -111,7 +111,7 @@ for (const mode of [replicated, { ReplicatedJob: {} }]) {
 
 history('a failover reruns no job whose work is in the backup', async (shop) => {
   const stack = await new Stack(shop).start()
-  shop.home.losePower()
+  shop.dataNode.losePower()
   assert.deepEqual(await stack.recovery(), [image, 'web:1'])
 })
 

@@ -267,7 +267,7 @@ async function backUpInState(scene: Scene): Promise<string> {
   const { 'skep.backup.before': command, 'skep.backup.mode': mode } = spec.Labels ?? {}
   // The service counts as writing all the time, so a dump is current only in the backup that has made it.
   let [isDumped, saved] = [false, 0]
-  shop.home.onCommand = () => (isDumped = true)
+  shop.dataNode.onCommand = () => (isDumped = true)
   shop.bucket.onPublish = ({ paths, isTorn }) => {
     if (paths.includes('/swarm')) return
     if ((isTorn && mode !== 'live') || (command && !isDumped))
@@ -299,7 +299,7 @@ async function loseNode(scene: Scene): Promise<string> {
   await backUp(shop)
   await enter(scene)
   await shop.wait(10_000)
-  shop.home.losePower()
+  shop.dataNode.losePower()
   await shop.wait(2 * delayMs)
   if (shop.moves.some(({ state }) => state === 'done'))
     return (await startIfDown(scene)) ? 'fails over, and runs after a start' : 'fails over'
@@ -364,7 +364,7 @@ async function restartOnVolume(scene: Scene): Promise<string> {
         spec: {
           volumes: [name = ''],
         },
-      }) => shop.home.engine.volumes.get(name),
+      }) => shop.dataNode.engine.volumes.get(name),
     )
   const [before] = volumes()
   const lost = await enter(scene)
@@ -390,7 +390,7 @@ async function move(scene: Scene): Promise<string> {
   await shop.until('the move', () => shop.moves[0]?.state === 'done')
   await shop.wait(15_000)
   const end = await startIfDown(scene)
-  return shop.home === manager ? `runs on the moved data${end}` : 'runs on the old copy'
+  return shop.dataNode === manager ? `runs on the moved data${end}` : 'runs on the old copy'
 }
 
 /** Also adds a site with a password just before the loss. No backup of data follows that. */
@@ -406,18 +406,18 @@ async function rebuild(scene: Scene): Promise<string> {
   })
   await shop.wait(20_000)
 
-  const lost = shop.nodeOf(shop.home)
+  const lost = shop.nodeOf(shop.dataNode)
   const { name } = await shop.rebuild()
   assert.deepEqual(
     collectSites(shop.manager.view).services.map(({ auth }) => auth?.length),
     [1],
   )
-  await shop.untilDown(shop.home)
+  await shop.untilDown(shop.dataNode)
   await shop.manager.control.removeNode({ id: lost.id, force: true })
   await shop.restore()
   // This gives up long before the delay of the failover.
   await shop.until('the restore', () => shop.moves[0]?.state === 'done')
   await shop.wait(15_000)
   const end = await startIfDown(scene)
-  return shop.home.name === name ? `runs on its backup${end}` : 'runs elsewhere'
+  return shop.dataNode.name === name ? `runs on its backup${end}` : 'runs elsewhere'
 }

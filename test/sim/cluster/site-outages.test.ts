@@ -67,8 +67,8 @@ scene('visitors wait during an update, but get 503 during a move', async (cluste
   await control.updateService({ id, version, spec, registryAuthFrom: 'spec', rollback: 'none' })
   assert.deepEqual(await answers(), ['wait', 200])
 
-  const home = view.tasks.by('service', id)[0]?.nodeId
-  const other = view.nodes.list().find((node) => node.id !== home) ?? assert.fail()
+  const dataNode = view.tasks.by('service', id)[0]?.nodeId
+  const other = view.nodes.list().find((node) => node.id !== dataNode) ?? assert.fail()
   await control.moveVolume({ name: 'data', to: other.id, replace: false })
   assert.deepEqual(await answers(), [503, 200])
 })

@@ -28,9 +28,9 @@ for (const [where, report, wasOnShare, source = '/mnt/data'] of [
 
 /** A service without replicas, whose volume was pruned some minutes ago. */
 async function pruned(hasFiles: boolean) {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   const marker = { id: 'directory', atMs: 1 }
-  const putBack = () => world.disks.set(`${home} data`, { isLocal: true, exists: true, hasFiles, marker })
+  const putBack = () => world.disks.set(`${dataNode} data`, { isLocal: true, exists: true, hasFiles, marker })
   const problems = () => world.problems().open.map(({ text }) => text)
   putBack()
   await world.write((tx) => {
@@ -42,14 +42,16 @@ async function pruned(hasFiles: boolean) {
   assert.deepEqual(problems(), [])
   world.disks.clear()
   await world.run(300_000)
-  return { world, home, putBack, problems }
+  return { world, dataNode, putBack, problems }
 }
 
 test('the status fails while a service without replicas lacks its volume', async () => {
-  const { world, home, putBack, problems } = await pruned(true)
-  world.muteNodes.add(home)
+  const { world, dataNode, putBack, problems } = await pruned(true)
+  world.muteNodes.add(dataNode)
   await world.run(20_000)
-  assert.deepEqual(problems(), [`db has its data in volume data on ${home}, which no longer has these files`])
+  assert.deepEqual(problems(), [
+    `db has its data in volume data on ${dataNode}, which no longer has these files`,
+  ])
   world.muteNodes.clear()
   putBack()
   await world.run(20_000)
@@ -57,8 +59,8 @@ test('the status fails while a service without replicas lacks its volume', async
 })
 
 test('unpacked files end the problem of a service without replicas', async () => {
-  const { world, home, problems } = await pruned(true)
-  world.disks.set(`${home} data`, { isLocal: true, exists: true, hasFiles: true, isBlank: false })
+  const { world, dataNode, problems } = await pruned(true)
+  world.disks.set(`${dataNode} data`, { isLocal: true, exists: true, hasFiles: true, isBlank: false })
   await world.run(20_000)
   assert.deepEqual(problems(), [])
 })

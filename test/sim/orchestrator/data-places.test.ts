@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMove } from '../../../src/manager/control/volume-moves.js'
-import { noteRemoval, recordHomes } from '../../../src/manager/data/choices.js'
+import { noteRemoval, recordDataNodes } from '../../../src/manager/data/choices.js'
 import { ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
 import { markDataUnconfirmed } from '../../../src/manager/data/locate.js'
 import { lockVolumes } from '../../../src/manager/data/moves.js'
@@ -11,24 +11,24 @@ import { stackLabel } from '../../../src/model/stacks/stack.js'
 import { composed, data, database, on, required, specOf, World, type Options } from './data-world.js'
 
 const files = { isLocal: true, exists: true, hasFiles: true }
-const othersThan = (home: string) => ['node001', 'node002', 'node003'].filter((id) => id !== home)
+const othersThan = (dataNode: string) => ['node001', 'node002', 'node003'].filter((id) => id !== dataNode)
 
 /** A database whose record has the marker `directory` from the time 100. */
 async function startWithMarker(options: Options = {}) {
-  const { world, db, home } = await database(options)
-  const marker = { id: 'directory', atMs: 100, nodeId: home }
-  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
-  world.disks.set(`${home} data`, { ...files, marker })
-  const [other = '', third = ''] = othersThan(home)
+  const { world, db, dataNode } = await database(options)
+  const marker = { id: 'directory', atMs: 100, nodeId: dataNode }
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, dataNode).id, { marker }))
+  world.disks.set(`${dataNode} data`, { ...files, marker })
+  const [other = '', third = ''] = othersThan(dataNode)
   const remove = (atMs = 200) =>
-    world.settled(world.write((tx) => noteRemoval(tx, home, { name: 'data', atMs })))
-  return { world, db, home, other, third, marker, remove }
+    world.settled(world.write((tx) => noteRemoval(tx, dataNode, { name: 'data', atMs })))
+  return { world, db, dataNode, other, third, marker, remove }
 }
 
 test('after docker volume rm, the files that the user creates on any node are the data', async () => {
-  const { world, db, home, other, remove } = await startWithMarker()
+  const { world, db, dataNode, other, remove } = await startWithMarker()
   await world.scale(db, 0)
-  world.disks.delete(`${home} data`)
+  world.disks.delete(`${dataNode} data`)
   await remove()
   world.disks.set(`${other} data`, files)
   await world.scale(db, 1)
@@ -36,13 +36,13 @@ test('after docker volume rm, the files that the user creates on any node are th
 })
 
 test('after docker volume rm, nothing waits for the node, and no task takes an old copy', async () => {
-  const { world, db, home, other, third, marker, remove } = await startWithMarker()
+  const { world, db, dataNode, other, third, marker, remove } = await startWithMarker()
   world.disks.set(`${other} data`, files)
   await world.command((control) => control.useVolume({ name: 'data', nodeId: other, marker }))
-  await world.command((control) => control.useVolume({ name: 'data', nodeId: home, marker }))
+  await world.command((control) => control.useVolume({ name: 'data', nodeId: dataNode, marker }))
   await world.scale(db, 0)
   await remove()
-  await world.setNodeState(home, 'down')
+  await world.setNodeState(dataNode, 'down')
   await world.scale(db, 1)
   assert.equal(world.where(db), third)
 })
@@ -54,12 +54,12 @@ test('a late report of docker volume rm does not forget newer data', async () =>
 })
 
 test('the node of an old copy writes that into its marker, also if it was down', async () => {
-  const { world, home } = await startWithMarker()
-  await world.settled(world.setNodeState(home, 'down'))
+  const { world, dataNode } = await startWithMarker()
+  await world.settled(world.setNodeState(dataNode, 'down'))
   await world.command((control) => control.forgetVolume({ name: 'data' }))
-  const retiredAtMs = () => world.disks.get(`${home} data`)?.marker?.retiredAtMs
+  const retiredAtMs = () => world.disks.get(`${dataNode} data`)?.marker?.retiredAtMs
   assert.equal(retiredAtMs(), undefined)
-  await world.settled(world.setNodeState(home, 'ready'))
+  await world.settled(world.setNodeState(dataNode, 'ready'))
   assert.ok(retiredAtMs())
 })
 
@@ -68,15 +68,15 @@ const retired = { retiredAtMs: 150 }
 const usedThere = { atMs: 200, nodeId: 'other' }
 
 const restores: Readonly<
-  Record<string, readonly [home: Disk, other: Disk, outcome: 'home' | 'other' | RegExp]>
+  Record<string, readonly [dataNode: Disk, other: Disk, outcome: 'dataNode' | 'other' | RegExp]>
 > = {
-  'nothing has changed': [{}, 'missing', 'home'],
-  'another node is down': [{}, 'down', 'home'],
+  'nothing has changed': [{}, 'missing', 'dataNode'],
+  'another node is down': [{}, 'down', 'dataNode'],
   'the volume was moved': [retired, usedThere, 'other'],
   'the volume was moved, and not used since': [retired, {}, 'other'],
   'the old copy has no mark yet': [{}, usedThere, 'other'],
   'the old copy was removed': ['missing', usedThere, 'other'],
-  'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...retired }, 'home'],
+  'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...retired }, 'dataNode'],
   'a backup was restored elsewhere': [retired, { ...usedThere, id: 'new' }, 'other'],
   'the newest copy is on a dead node': [retired, 'down', /no node has shown it since/],
   'somebody has copied the directory of a missing disk': ['missing', { atMs: 200 }, /has that directory now/],
@@ -87,12 +87,12 @@ const restores: Readonly<
   ],
   'two directories were in use': [{}, { ...usedThere, id: 'new' }, /has found newer files on node/],
 }
-for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
+for (const [history, [atDataNode, atOther, outcome]] of Object.entries(restores)) {
   test(`a restored swarm ${typeof outcome === 'string' ? 'finds the data' : 'waits'} if ${history}`, async () => {
-    const { world, db, home, other, marker } = await startWithMarker()
+    const { world, db, dataNode, other, marker } = await startWithMarker()
     await world.scale(db, 0)
     for (const [node, disk] of [
-      [home, atHome],
+      [dataNode, atDataNode],
       [other, atOther],
     ] as const) {
       if (disk === 'down') await world.setNodeState(node, 'down')
@@ -105,27 +105,29 @@ for (const [history, [atHome, atOther, outcome]] of Object.entries(restores)) {
     }
     await world.write(markDataUnconfirmed)
     await world.scale(db, 1)
-    if (typeof outcome === 'string') assert.equal(world.where(db), { home, other }[outcome])
+    if (typeof outcome === 'string') assert.equal(world.where(db), { dataNode, other }[outcome])
     else assert.match(world.reason(db), outcome)
   })
 }
 
 /** Restores a swarm while `other` is down, and lets the database write. Then `other` returns with this marker. */
 async function returnedWith(change: Exclude<Disk, string>, { wasOld = false } = {}) {
-  const { world, db, home, other, marker } = await startWithMarker()
+  const { world, db, dataNode, other, marker } = await startWithMarker()
   const theirs = { ...marker, atMs: 200, nodeId: other, ...change }
-  world.disks.set(`${home} data`, { ...files, marker: { ...marker, atMs: 150 } })
+  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, atMs: 150 } })
   world.disks.set(`${other} data`, { ...files, marker: theirs })
   await world.setNodeState(other, 'down')
   if (wasOld) await world.write((tx) => retireCopy(tx, ensureCopy(tx, data, other)))
   await world.settled(world.write(markDataUnconfirmed))
   const { questions } = world
   const written = { marker: { ...marker, atMs: 900 } }
-  world.disks.set(`${home} data`, { ...files, ...written })
-  await world.settled(world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, written)))
+  world.disks.set(`${dataNode} data`, { ...files, ...written })
+  await world.settled(
+    world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, dataNode).id, written)),
+  )
   assert.deepEqual(
     [world.where(db), world.problems().open.map(({ kind }) => kind), world.questions],
-    [home, ['node-down'], questions],
+    [dataNode, ['node-down'], questions],
   )
   world.muteNodes.add(other)
   await world.setNodeState(other, 'ready')
@@ -133,26 +135,26 @@ async function returnedWith(change: Exclude<Disk, string>, { wasOld = false } = 
   world.muteNodes.clear()
   await world.run(20_000)
   const isMarkedOld = () => world.disks.get(`${other} data`)?.marker?.retiredAtMs !== undefined
-  return { world, db, home, other, theirs, isMarkedOld }
+  return { world, db, dataNode, other, theirs, isMarkedOld }
 }
 
 test('a restored swarm names the newer files of a node that returns, and the user can switch to them', async () => {
-  const { world, db, home, other, theirs } = await returnedWith({ id: 'new' })
+  const { world, db, dataNode, other, theirs } = await returnedWith({ id: 'new' })
   const [problem] = world.problems().open
   assert.match(problem?.text ?? '', new RegExp(`^${other} has returned with newer files in volume data`))
   assert.deepEqual(
     [world.where(db), problem?.remedies.map(({ command }) => command?.join(' '))],
-    [home, [`skep volume use data ${other}`, `skep volume forget data --node ${other}`]],
+    [dataNode, [`skep volume use data ${other}`, `skep volume forget data --node ${other}`]],
   )
   await world.command((control) => control.useVolume({ name: 'data', nodeId: other, marker: theirs }))
   assert.deepEqual([world.where(db), world.problems().open], [other, []])
 })
 
 test('newer files that the backup calls old are marked only once the user forgets them', async () => {
-  const { world, db, home, other, isMarkedOld } = await returnedWith({}, { wasOld: true })
+  const { world, db, dataNode, other, isMarkedOld } = await returnedWith({}, { wasOld: true })
   assert.deepEqual([world.problems().open.length, isMarkedOld()], [1, false])
   await world.command((control) => control.forgetVolume({ name: 'data', node: other }))
-  assert.deepEqual([world.where(db), world.problems().open, isMarkedOld()], [home, [], true])
+  assert.deepEqual([world.where(db), world.problems().open, isMarkedOld()], [dataNode, [], true])
 })
 
 test('a node that returns to a restored swarm with older, retired or copied files is no problem', async () => {
@@ -163,10 +165,10 @@ test('a node that returns to a restored swarm with older, retired or copied file
 })
 
 test('a restored swarm marks no copy as old before it has found the data', async () => {
-  const { world, db, home, other, marker } = await startWithMarker()
+  const { world, db, dataNode, other, marker } = await startWithMarker()
   await world.scale(db, 0)
   // After the backup, the user has chosen the old copy, whose node was down until then.
-  world.disks.set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
+  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, ...retired } })
   world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
   world.muteNodes.add(other)
   await world.write((tx) => {
@@ -192,22 +194,22 @@ test('a restored swarm marks an old copy once it has found the data', async () =
 })
 
 test('a restored swarm does not repeat a move that has ended after the backup', async () => {
-  const { world, db, home, other, marker } = await startWithMarker()
+  const { world, db, dataNode, other, marker } = await startWithMarker()
   const end = (nodeId: string) => ({ nodeId, hostname: nodeId })
-  const move = { id: 'move', volumes: ['data'], from: end(home), to: end(other), replace: true }
+  const move = { id: 'move', volumes: ['data'], from: end(dataNode), to: end(other), replace: true }
   await world.settled(
     world.write((tx) => lockVolumes(tx, tx.volumeMoves.get(createMove(tx, move).id) ?? assert.fail())),
   )
-  world.disks.set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
+  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, ...retired } })
   world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
   await world.settled(world.write(markDataUnconfirmed))
   assert.deepEqual([world.store.view.volumeMoves.get('move')?.state, world.where(db)], ['cancelled', other])
 })
 
 test('a restored swarm takes no empty directory for data that never got a marker', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   await world.scale(db, 0)
-  world.disks.set(`${home} data`, { ...files, hasFiles: false })
+  world.disks.set(`${dataNode} data`, { ...files, hasFiles: false })
   await world.write(markDataUnconfirmed)
   await world.scale(db, 1)
   assert.match(world.reason(db), /no node has shown it since/)
@@ -218,12 +220,12 @@ test('a host that joins again gets its tasks back, unless its directory is older
     [100, true],
     [99, false],
   ] as const) {
-    const { world, db, home, other, marker } = await startWithMarker()
-    await world.settled(world.setNodeState(home, 'down'))
+    const { world, db, dataNode, other, marker } = await startWithMarker()
+    await world.settled(world.setNodeState(dataNode, 'down'))
     world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs } })
     await world.run(60_000)
     assert.equal(world.where(db), '', 'the old node may still run the task')
-    await world.settled(world.removeNode(home))
+    await world.settled(world.removeNode(dataNode))
     assert.equal(world.where(db), isBack ? other : '')
   }
 })
@@ -236,7 +238,7 @@ async function rejoined({
   isRestored = false,
   isPinned = false,
 }) {
-  const { world, db, home, other, marker } = await startWithMarker()
+  const { world, db, dataNode, other, marker } = await startWithMarker()
   const nodeOf = (id: string) => world.store.view.nodes.get(id) ?? assert.fail()
   const pin = (constraint: string) =>
     world.settled(
@@ -245,10 +247,12 @@ async function rejoined({
   const label = (id: string) =>
     world.settled(world.updateNode(id, { spec: { ...nodeOf(id).spec, Labels: { db: 'yes' } } }))
   if (isPinned) {
-    await label(home)
+    await label(dataNode)
     await pin('node.labels.db==yes')
   }
-  await world.settled(world.updateNode(home, { status: { state: 'down', message: '', addr: '192.0.2.1' } }))
+  await world.settled(
+    world.updateNode(dataNode, { status: { state: 'down', message: '', addr: '192.0.2.1' } }),
+  )
   if (isRestored) await world.write(markDataUnconfirmed)
   const { spec, role, description } = nodeOf(other)
   await world.settled(world.removeNode(other))
@@ -259,7 +263,7 @@ async function rejoined({
         id: other,
         spec,
         role,
-        description: { ...description, Hostname: isRenamed ? other : home },
+        description: { ...description, Hostname: isRenamed ? other : dataNode },
         status: { state: 'ready', message: '', addr },
       }),
     ),
@@ -303,10 +307,10 @@ test('a task that is pinned to files that the user has copied says how to use th
 })
 
 test('a host that has joined again has no old copy, so the user can replace its volume', async () => {
-  const { world, db, home, other, marker } = await startWithMarker()
+  const { world, db, dataNode, other, marker } = await startWithMarker()
   world.disks.set(`${other} data`, { ...files, marker })
-  await world.updateNode(other, { description: { Hostname: home } })
-  await world.settled(world.removeNode(home))
+  await world.updateNode(other, { description: { Hostname: dataNode } })
+  await world.settled(world.removeNode(dataNode))
   await world.scale(db, 0)
   await world.write((tx) => noteRemoval(tx, other, { name: 'data', atMs: 200 }))
   world.disks.set(`${other} data`, files)
@@ -315,14 +319,14 @@ test('a host that has joined again has no old copy, so the user can replace its 
 })
 
 test('after a prune and forget, a task starts where the old copy is gone', async () => {
-  const { world, db, home, other, third } = await startWithMarker()
+  const { world, db, dataNode, other, third } = await startWithMarker()
   await world.scale(db, 0)
   await world.write((tx) => [other, third].map((node) => retireCopy(tx, ensureCopy(tx, data, node))))
   world.disks.clear()
   for (const node of [other, third]) world.disks.set(`${node} data`, files)
   await world.command((control) => control.forgetVolume({ name: 'data' }))
   await world.scale(db, 1)
-  assert.equal(world.where(db), home)
+  assert.equal(world.where(db), dataNode)
 })
 
 const reading = (Source: string): Options => ({
@@ -363,7 +367,7 @@ test('a deployment places new data without a constraint, and never moves data th
         const db =
           tx.services.get('db') ??
           tx.create('services', { id: 'db', spec: specOf('db', options), specVersion: 0 })
-        recordHomes(
+        recordDataNodes(
           tx,
           [db],
           ['/0', '/1'].map((target) => ({ serviceName: 'db', target, nodeId })),
@@ -377,9 +381,9 @@ test('a deployment places new data without a constraint, and never moves data th
 })
 
 test("a removed stack's data is neither a problem nor a warning, even on a dead node", async () => {
-  const { world, db, home } = await startWithMarker({ Labels: { [stackLabel]: 'shop' } })
+  const { world, db, dataNode } = await startWithMarker({ Labels: { [stackLabel]: 'shop' } })
   await world.command((control) => control.removeService({ id: db }))
-  await world.settled(world.setNodeState(home, 'down'))
+  await world.settled(world.setNodeState(dataNode, 'down'))
   const { open, warnings } = world.problems()
   assert.deepEqual(
     open.filter(({ services }) => services.includes('db')),
@@ -404,19 +408,19 @@ test('after docker volume rm, a replica takes what the user has unpacked, and no
 })
 
 test('after docker volume rm, a task prefers the same node, also if the name has a template', async () => {
-  const { world, db, home } = await database({ sources: ['d-{{.Node.ID}}'] })
+  const { world, db, dataNode } = await database({ sources: ['d-{{.Node.ID}}'] })
   await world.scale(db, 0)
-  await world.write((tx) => noteRemoval(tx, home, { name: `d-${home}`, atMs: 1 }))
+  await world.write((tx) => noteRemoval(tx, dataNode, { name: `d-${dataNode}`, atMs: 1 }))
   assert.equal(world.store.view.localVolumes.countBy('replica', 'db.1'), 0)
   await world.scale(db, 1)
-  assert.equal(world.where(db), home)
+  assert.equal(world.where(db), dataNode)
 })
 
 test('a restored swarm lets the user choose between the moved directory and a foreign one', async () => {
-  const { world, db, home, other, third, marker } = await startWithMarker()
+  const { world, db, dataNode, other, third, marker } = await startWithMarker()
   await world.scale(db, 0)
   world.disks
-    .set(`${home} data`, { ...files, marker: { ...marker, ...retired } })
+    .set(`${dataNode} data`, { ...files, marker: { ...marker, ...retired } })
     .set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
     .set(`${third} data`, { ...files, marker: { id: 'foreign', atMs: 201, nodeId: third } })
   await world.write(markDataUnconfirmed)
@@ -425,13 +429,13 @@ test('a restored swarm lets the user choose between the moved directory and a fo
 })
 
 test('a restored swarm does not wait for long for a silent node, nor ask for data that nobody needs', async () => {
-  const { world, db, home, other } = await startWithMarker()
+  const { world, db, dataNode, other } = await startWithMarker()
   await world.settled(world.removeService(await world.deploy('gone', { sources: ['gone'] })))
   await world.scale(db, 0)
   world.muteNodes.add(other)
   await world.write(markDataUnconfirmed)
   await world.scale(db, 1)
-  assert.equal(world.where(db), home)
+  assert.equal(world.where(db), dataNode)
   const { questions } = world
   await world.run(600_000)
   assert.equal(world.questions, questions)
@@ -449,7 +453,7 @@ test("a deployment decides where a read-only directory is, whatever another stac
           spec: specOf('web', reading('/srv/site')),
           specVersion: 0,
         })
-        recordHomes(tx, [web], [{ serviceName: 'web', target: '/in', nodeId }])
+        recordDataNodes(tx, [web], [{ serviceName: 'web', target: '/in', nodeId }])
       }),
     )
     assert.equal(world.where(nodeId), nodeId)

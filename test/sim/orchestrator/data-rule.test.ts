@@ -29,20 +29,20 @@ test('without a label, a named volume waits for its node, and a bind mount moves
     [['/srv/db'], 1],
     [['/srv/db', 'data'], 0],
   ] as const) {
-    const { world, db, home } = await database({ sources })
-    await world.settled(world.setAvailability(home, 'drain'))
+    const { world, db, dataNode } = await database({ sources })
+    await world.settled(world.setAvailability(dataNode, 'drain'))
     assert.equal(world.running(db).length, running, sources.join())
   }
 })
 
 test('a database runs during a slow pull, and its successor expects the data as the old task left it', async () => {
   for (const options of [{}, path, { task: { Resources: { Reservations: { MemoryBytes: 5 * 2 ** 30 } } } }]) {
-    const { world, db, home } = await database(options)
+    const { world, db, dataNode } = await database(options)
     const [old] = world.running(db)
     const volume = 'sources' in options ? ({ type: 'bind', source: '/srv/db' } as const) : data
     const markerAt = (atMs: number) =>
       world.write((tx) =>
-        tx.update('localVolumes', ensureCopy(tx, volume, home).id, { marker: { ...marker, atMs } }),
+        tx.update('localVolumes', ensureCopy(tx, volume, dataNode).id, { marker: { ...marker, atMs } }),
       )
     await markerAt(1)
     world.behaviours.set('slow:1', { pullMs: 600_000 })
@@ -51,7 +51,7 @@ test('a database runs during a slow pull, and its successor expects the data as 
     assert.deepEqual(world.running(db), [old])
     await markerAt(2)
     await world.until('the new task', () => world.running(db).some(({ id }) => id !== old?.id), 11_000)
-    assert.equal(world.where(db), home)
+    assert.equal(world.where(db), dataNode)
     assert.deepEqual(
       expectations(world, db)?.map((expected) => expected.marker?.atMs),
       [2],
@@ -90,9 +90,9 @@ test('a task that can only run beside an old copy tells its node to accept no fi
 })
 
 test('a task tells its node the newest marker, and only the first one looks for other writers', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   assert.deepEqual(expectations(world, db), [{ index: 0, isFirstStart: true }])
-  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, dataNode).id, { marker }))
   await world.update(db)
   assert.deepEqual(expectations(world, db), [{ index: 0, marker }])
   await world.settled(world.removeService(db))
@@ -210,9 +210,9 @@ test('a search that has found the only copy is not repeated while the task waits
 
 test('a task that waits for the node with its data names the task that has its port', async () => {
   const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] }
-  const { world, db, home } = await database({ EndpointSpec })
+  const { world, db, dataNode } = await database({ EndpointSpec })
   await world.scale(db, 0)
-  await world.deploy('proxy', { sources: [], task: on(home), EndpointSpec })
+  await world.deploy('proxy', { sources: [], task: on(dataNode), EndpointSpec })
   await world.scale(db, 1)
   assert.match(world.reason(db), /proxy\.1/)
 })
@@ -229,9 +229,9 @@ test('a dead node delays no service whose data Skep has never seen in use', asyn
 
 test('a stack under a new name waits while the old one runs the same program on the data', async () => {
   const inStack = (name: string) => ({ Labels: { ...composed, [stackLabel]: name } })
-  const { world, db, home } = await database(inStack('old'))
+  const { world, db, dataNode } = await database(inStack('old'))
   const worker = await world.deploy('old_worker', inStack('old'))
-  assert.equal(world.where(worker), home)
+  assert.equal(world.where(worker), dataNode)
   await world.scale(worker, 0)
   const renamed = await world.deploy('new_db', inStack('new'))
   assert.match(
@@ -239,7 +239,7 @@ test('a stack under a new name waits while the old one runs the same program on 
     /^a service outside the stack runs the same program on volume data: stop that service/,
   )
   await world.scale(db, 0)
-  assert.equal(world.where(renamed), home)
+  assert.equal(world.where(renamed), dataNode)
 })
 
 test('an update that swaps a volume is a problem, and both remedies work', async () => {
@@ -249,7 +249,7 @@ test('an update that swaps a volume is a problem, and both remedies work', async
   ]
   const outcomes = []
   for (const cure of cures) {
-    const { world, db, home } = await database()
+    const { world, db, dataNode } = await database()
     const problems = () =>
       world
         .problems()
@@ -259,25 +259,27 @@ test('an update that swaps a volume is a problem, and both remedies work', async
             ...remedies.flatMap(({ command }) => command?.join(' ') ?? []),
           ].join('; '),
         )
-    await world.settled(world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(home) })))
+    await world.settled(
+      world.updateService(db, () => specOf('db', { sources: ['renamed'], task: on(dataNode) })),
+    )
     assert.deepEqual(problems(), [
-      `db no longer mounts volume data at /0; docker service rollback --detach db; skep volume forget data --node ${home}`,
+      `db no longer mounts volume data at /0; docker service rollback --detach db; skep volume forget data --node ${dataNode}`,
     ])
     await cure(world, db)
-    outcomes.push(problems().join().replace(home, 'HOME'))
+    outcomes.push(problems().join().replace(dataNode, 'NODE'))
   }
   assert.deepEqual(outcomes, [
-    'db no longer mounts volume renamed at /0; skep volume forget renamed --node HOME',
+    'db no longer mounts volume renamed at /0; skep volume forget renamed --node NODE',
     '',
   ])
 })
 
 test('a service under a new name waits while the old one still runs on the data', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   const renamed = await world.deploy('pg', { role: 'db' })
   assert.match(world.reason(renamed), /^service db runs the same program on volume data/)
   await world.settled(world.removeService(db))
-  assert.equal(world.where(renamed), home)
+  assert.equal(world.where(renamed), dataNode)
 })
 
 for (const source of ['data', '/srv/db']) {
@@ -290,12 +292,12 @@ for (const source of ['data', '/srv/db']) {
       Labels: required,
       task: { Placement },
     })
-    const homes = world.where(old)
+    const dataNodes = world.where(old)
     await world.settled(world.removeService(old))
     await world.loadNode('node003')
     assert.equal(
       world.where(await world.deploy('new', { replicas: 2, sources: [source], Labels: required })),
-      homes,
+      dataNodes,
     )
   })
 }
@@ -305,11 +307,11 @@ for (const [before, after] of [
   ['a-{{.Task.Slot}}', 'b-{{.Task.Slot}}'],
 ] as const) {
   test(`the swap of ${before} for ${after} counts as a loss, even if a backup still mounts it`, async () => {
-    const { world, db, home } = await database({ sources: [before] })
+    const { world, db, dataNode } = await database({ sources: [before] })
     const backup = await world.deploy('backup', { sources: [before.replace('{{.Task.Slot}}', '1')] })
     const lost = () => world.dropped().map((text) => text.split(' ')[0])
     await world.settled(
-      world.updateService(db, () => specOf('db', { sources: [before, 'more'], task: on(home) })),
+      world.updateService(db, () => specOf('db', { sources: [before, 'more'], task: on(dataNode) })),
     )
     assert.deepEqual(lost(), [])
     await world.settled(world.updateService(db, () => specOf('db', { sources: [after, 'more'] })))
@@ -321,10 +323,10 @@ for (const [before, after] of [
 }
 
 test('a renamed service waits if its constraint keeps it from the only copy', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   await world.settled(world.removeService(db))
-  const renamed = await world.deploy('pg', { task: on(othersThan(home)[0] ?? '') })
-  assert.match(world.reason(renamed), new RegExp(`^volume data is on ${home}, which cannot run the task`))
+  const renamed = await world.deploy('pg', { task: on(othersThan(dataNode)[0] ?? '') })
+  assert.match(world.reason(renamed), new RegExp(`^volume data is on ${dataNode}, which cannot run the task`))
 })
 
 test('a switch to another directory counts as a loss only if the directory was data', async () => {
@@ -339,12 +341,12 @@ test('a switch to another directory counts as a loss only if the directory was d
 })
 
 test("a job follows a service to its path, and a reader never gets an empty volume in place of a service's", async () => {
-  const { world, home } = await database(path)
+  const { world, dataNode } = await database(path)
   const job = await world.deploy('backup', {
     ...path,
     Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
   })
-  assert.equal(world.tasks(job)[0]?.nodeId, home)
+  assert.equal(world.tasks(job)[0]?.nodeId, dataNode)
 
   const db = await world.deploy('other')
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/d', ReadOnly: true }]
@@ -356,17 +358,17 @@ test("a job follows a service to its path, and a reader never gets an empty volu
 })
 
 test('after use of one old volume, the remedy names the old copy of the other', async () => {
-  const { world, db, home } = await database({ sources: ['data', 'wal'] })
-  await world.settled(world.setNodeState(home, 'down'))
+  const { world, db, dataNode } = await database({ sources: ['data', 'wal'] })
+  await world.settled(world.setNodeState(dataNode, 'down'))
   for (const name of ['data', 'wal']) await forget(world, name)
-  await world.setNodeState(home, 'ready')
-  await use(world, 'wal', home)
+  await world.setNodeState(dataNode, 'ready')
+  await use(world, 'wal', dataNode)
   assert.match(
     world.reason(db),
-    new RegExp(`: run 'skep volume use data ${home}' to take the old copy there`),
+    new RegExp(`: run 'skep volume use data ${dataNode}' to take the old copy there`),
   )
-  await use(world, 'data', home)
-  assert.equal(world.where(db), home)
+  await use(world, 'data', dataNode)
+  assert.equal(world.where(db), dataNode)
 })
 
 test('a host that has joined again does not pass its old copy off as an empty start', async () => {
@@ -395,17 +397,17 @@ test('a path that is data gets the same care as a volume', async () => {
 
 test('a stack with only a bind mount waits for its former self, too', async () => {
   const inStack = (name: string) => ({ ...path, role: 'db', Labels: { ...required, [stackLabel]: name } })
-  const { world, db, home } = await database(inStack('old'))
+  const { world, db, dataNode } = await database(inStack('old'))
   const renamed = await world.deploy('new_db', inStack('new'))
   assert.match(world.reason(renamed), /^a service outside the stack runs the same program on path/)
   await world.settled(world.removeService(db))
-  assert.equal(world.where(renamed), home)
+  assert.equal(world.where(renamed), dataNode)
 })
 
 test('a renamed service that requires its path waits for the drained node that has it', async () => {
-  const { world, db, home } = await database({ ...path, Labels: required })
+  const { world, db, dataNode } = await database({ ...path, Labels: required })
   await world.settled(world.removeService(db))
-  await world.setAvailability(home, 'drain')
+  await world.setAvailability(dataNode, 'drain')
   assert.match(world.reason(await world.deploy('pg', { ...path, Labels: required })), /which is drained/)
 })
 
@@ -452,18 +454,18 @@ test('replicas with a copy each get their nodes before any of them has started',
 
 test('a new replica does not avoid a node because another service uses the same path there', async () => {
   const world = await World.create()
-  const home = world.where(await world.deploy('other', path))
-  for (const node of othersThan(home))
+  const dataNode = world.where(await world.deploy('other', path))
+  for (const node of othersThan(dataNode))
     await world.deploy(`crowd-${node}`, { replicas: 3, sources: [], task: on(node) })
-  assert.equal(world.where(await world.deploy('db', path)), home)
+  assert.equal(world.where(await world.deploy('db', path)), dataNode)
 })
 
 test('a twin never keeps a restart waiting', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   await world.scale(db, 0)
   const twin = await world.deploy('pg', { role: 'db' })
   await world.scale(db, 1)
-  assert.deepEqual([world.where(db), world.where(twin)], [home, home])
+  assert.deepEqual([world.where(db), world.where(twin)], [dataNode, dataNode])
 })
 
 const mounting = (...Mounts: readonly Mount[]) =>
@@ -509,13 +511,13 @@ for (const [change, before, after, ...dropped] of [
 
 test('a record goes once both its service and its node are removed, in either order', async () => {
   for (const isNodeFirst of [true, false]) {
-    const { world, db, home } = await database()
+    const { world, db, dataNode } = await database()
     const steps = [
       () => world.removeService(db),
-      () => world.command((control) => control.removeNode({ id: home, force: true })),
+      () => world.command((control) => control.removeNode({ id: dataNode, force: true })),
     ]
     for (const step of isNodeFirst ? steps.toReversed() : steps) {
-      assert.ok(findCopy(world.store.view, data, home))
+      assert.ok(findCopy(world.store.view, data, dataNode))
       await world.settled(step())
     }
     assert.equal(world.running(await world.deploy('db')).length, 1)
@@ -531,25 +533,25 @@ test('a record goes once both its service and its volume are removed', async () 
     ['on a disk that is not mounted', emptyDirectory, true, 0],
     ['intact', { ...files, isPlain: true, marker }, true, 0],
   ] as const) {
-    const { world, db, home } = await database()
-    await world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, home).id, { marker }))
+    const { world, db, dataNode } = await database()
+    await world.write((tx) => tx.update('localVolumes', ensureCopy(tx, data, dataNode).id, { marker }))
     if (isRemoved) await world.settled(world.removeService(db))
-    world.disks.set(`${home} data`, facts)
+    world.disks.set(`${dataNode} data`, facts)
     if (running > 0)
       await assert.doesNotReject(
         checkStackData(world.store.view, [specOf('db', {})], [], async () => [facts]),
       )
-    await world.settled(world.setAvailability(home, 'drain'))
-    const id = isRemoved ? await world.deploy('db', { task: on(othersThan(home)[0] ?? '') }) : db
+    await world.settled(world.setAvailability(dataNode, 'drain'))
+    const id = isRemoved ? await world.deploy('db', { task: on(othersThan(dataNode)[0] ?? '') }) : db
     assert.equal(world.running(id).length, running, what)
   }
 })
 
 test('a deployment accepts a fresh clone in place of its directory, but not an empty directory', async () => {
-  const { world, home } = await database()
+  const { world, dataNode } = await database()
   const path = { type: 'bind', source: '/srv/web' } as const
   await world.write((tx) =>
-    tx.update('localVolumes', ensureCopy(tx, path, home).id, { marker, users: ['web.1'] }),
+    tx.update('localVolumes', ensureCopy(tx, path, dataNode).id, { marker, users: ['web.1'] }),
   )
   const Mounts = [{ Type: 'bind', Source: path.source, Target: '/html' }] as const
   const web = { Name: 'web', Labels: { 'skep.data': 'all' }, TaskTemplate: { ContainerSpec: { Mounts } } }
@@ -559,8 +561,8 @@ test('a deployment accepts a fresh clone in place of its directory, but not an e
 })
 
 test('a task with the restart condition none returns after Skep has stopped it for its data', async () => {
-  const { world, db, home } = await database({ task: { RestartPolicy: { Condition: 'none' } } })
-  const [target = ''] = othersThan(home)
+  const { world, db, dataNode } = await database({ task: { RestartPolicy: { Condition: 'none' } } })
+  const [target = ''] = othersThan(dataNode)
   await use(world, 'data', target)
   assert.equal(world.where(db), target)
 })

@@ -167,7 +167,7 @@ export function specOf(
 export async function database(options: Options = {}) {
   const world = await World.create()
   const db = await world.deploy('db', options)
-  const home = world.where(db)
-  await world.loadNode(home)
-  return { world, db, home }
+  const dataNode = world.where(db)
+  await world.loadNode(dataNode)
+  return { world, db, dataNode }
 }

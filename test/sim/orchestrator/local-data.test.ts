@@ -24,10 +24,10 @@ const shapes: Readonly<Record<string, Options>> = {
 for (const [shape, options] of Object.entries(shapes)) {
   for (const Order of ['stop-first', 'start-first']) {
     test(`a ${Order} update returns to the data, with ${shape}`, async () => {
-      const { world, db, home } = await database({ ...options, UpdateConfig: { Order, Parallelism: 1 } })
+      const { world, db, dataNode } = await database({ ...options, UpdateConfig: { Order, Parallelism: 1 } })
       world.behaviours.set('app:1', { stopMs: 3000 })
       await world.update(db)
-      assert.equal(world.where(db), home)
+      assert.equal(world.where(db), dataNode)
     })
   }
 }
@@ -53,17 +53,17 @@ test('running tasks are bound when their mount becomes data', async () => {
 test('replicas with one volume name spread, and each slot returns to its own copy', async () => {
   const world = await World.create()
   const db = await world.deploy('db', { replicas: 3, Labels: required })
-  const homes = world.where(db)
-  const [first = '', second = ''] = homes.split(',')
-  assert.equal(new Set(homes.split(',')).size, 3)
+  const dataNodes = world.where(db)
+  const [first = '', second = ''] = dataNodes.split(',')
+  assert.equal(new Set(dataNodes.split(',')).size, 3)
   await world.loadNode(second)
   await world.update(db)
-  assert.equal(world.where(db), homes)
+  assert.equal(world.where(db), dataNodes)
   await world.setAvailability(first, 'pause')
   await world.scale(db, 1)
   assert.equal(world.where(db), first)
   await world.scale(db, 3)
-  assert.equal(world.where(db), homes)
+  assert.equal(world.where(db), dataNodes)
 })
 
 test('an update keeps its parallelism while a task waits for its predecessor', async () => {
@@ -80,18 +80,18 @@ test('an update keeps its parallelism while a task waits for its predecessor', a
 })
 
 test('a new service of the same name finds the data, and waits for the old container', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   world.behaviours.set('app:1', { stopMs: 3000 })
   world.watchWriters()
   await world.removeService(db)
-  assert.equal(world.where(await world.deploy('db')), home)
+  assert.equal(world.where(await world.deploy('db')), dataNode)
   assert.deepEqual(world.violations, [])
 })
 
 for (const how of ['removed', 'scaled to 0'])
   test(`a task that waits for its data still needs it when its service is ${how}`, async () => {
-    const { world, db, home } = await database()
-    await world.settled(world.setNodeState(home, 'down'))
+    const { world, db, dataNode } = await database()
+    await world.settled(world.setNodeState(dataNode, 'down'))
     // The scheduler may learn of the change before the orchestrator has ended the task.
     world.loops = [schedulerLoop]
     await world.changeLeader()
@@ -102,36 +102,36 @@ for (const how of ['removed', 'scaled to 0'])
       world.live(db).map(({ nodeId }) => nodeId),
       [undefined],
     )
-    await world.settled(world.setNodeState(home, 'ready'))
+    await world.settled(world.setNodeState(dataNode, 'ready'))
     assert.deepEqual(
       world.running(db).map((task) => [task.nodeId, task.data?.expected?.length]),
-      [[home, 1]],
+      [[dataNode, 1]],
     )
   })
 
 test('a task waits for a node whose daemon restarts', async () => {
-  const { world, db, home } = await database()
-  await world.setNodeState(home, 'disconnected')
+  const { world, db, dataNode } = await database()
+  await world.setNodeState(dataNode, 'disconnected')
   await world.settled(world.updateService(db, withImage('app:2')))
   assert.match(world.reason(db), /has not reconnected yet/)
-  await world.settled(world.setNodeState(home, 'ready'))
-  assert.equal(world.where(db), home)
+  await world.settled(world.setNodeState(dataNode, 'ready'))
+  assert.equal(world.where(db), dataNode)
 })
 
 test('by default, a task with a named volume reports why it waits, until its data is forgotten', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   const says = async (action: Promise<void>, text: string) => {
     await world.settled(action)
-    assert.match(world.reason(db), new RegExp(`^volume data is on ${home}, which ${text}`))
+    assert.match(world.reason(db), new RegExp(`^volume data is on ${dataNode}, which ${text}`))
   }
-  const elsewhere = { Placement: { Constraints: [`node.hostname!=${home}`] } }
+  const elsewhere = { Placement: { Constraints: [`node.hostname!=${dataNode}`] } }
   await says(
     world.updateService(db, () => specOf('db', { task: elsewhere })),
     'cannot run the task .*hostname',
   )
-  await says(world.setAvailability(home, 'drain'), 'is drained: .*skep volume move data NODE')
-  await says(world.setNodeState(home, 'down'), 'is down: .*skep volume forget data')
-  await says(world.removeNode(home), 'was removed from the swarm')
+  await says(world.setAvailability(dataNode, 'drain'), 'is drained: .*skep volume move data NODE')
+  await says(world.setNodeState(dataNode, 'down'), 'is down: .*skep volume forget data')
+  await says(world.removeNode(dataNode), 'was removed from the swarm')
   await world.command((control) => control.forgetVolume({ name: 'data' }))
   assert.equal(world.running(db).length, 1)
 })
@@ -144,7 +144,7 @@ test('a partition before the first report starts no second copy', async () => {
   assert.match(world.reason(db), /which is down/)
 })
 
-test('a node that rejects the first task does not become its home', async () => {
+test('a node that rejects the first task does not become the data node', async () => {
   const world = await World.create()
   world.behaviours.set('app:1', { refuses: 'rejected' })
   await world.deploy('db', { Labels: required })
@@ -191,7 +191,7 @@ test('a task reports that its volumes are on two different nodes', async () => {
 })
 
 test('a job follows the data, but a parallel job with scratch spreads', async () => {
-  const { world, home } = await database()
+  const { world, dataNode } = await database()
   world.behaviours.set('app:1', { endsAfterMs: 500, endState: TaskState.Complete })
   const nodesOfJob = async (MaxConcurrent: number) => {
     const job = await world.deploy(`job${MaxConcurrent}`, {
@@ -200,20 +200,20 @@ test('a job follows the data, but a parallel job with scratch spreads', async ()
     })
     return world.tasks(job).map(({ nodeId }) => nodeId)
   }
-  assert.deepEqual(await nodesOfJob(1), [home, home, home])
+  assert.deepEqual(await nodesOfJob(1), [dataNode, dataNode, dataNode])
   assert.equal(new Set(await nodesOfJob(3)).size, 3)
 })
 
 test('a job that has a copy of its own returns to the copy of the service', async () => {
-  const { world, home } = await database()
-  const other = home === 'node001' ? 'node002' : 'node001'
+  const { world, dataNode } = await database()
+  const other = dataNode === 'node001' ? 'node002' : 'node001'
   await world.write(
     (tx) => void tx.update('localVolumes', ensureCopy(tx, data, other).id, { users: ['backup'] }),
   )
   const job = await world.deploy('backup', {
     Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
   })
-  assert.equal(world.tasks(job)[0]?.nodeId, home)
+  assert.equal(world.tasks(job)[0]?.nodeId, dataNode)
 })
 
 test('the first replica takes over the data of a slot that the service no longer has', async () => {
@@ -228,26 +228,26 @@ test('the first replica takes over the data of a slot that the service no longer
 
 for (const path of ['/srv/db/16', '/srv', '/srv//db/.']) {
   test(`a task stays with its files when its bind mount changes from /srv/db to ${path}`, async () => {
-    const { world, db, home } = await database({ sources: ['/srv/db'], Labels: required })
+    const { world, db, dataNode } = await database({ sources: ['/srv/db'], Labels: required })
     await world.settled(world.updateService(db, () => specOf('db', { sources: [path], Labels: required })))
-    assert.equal(world.where(db), home)
+    assert.equal(world.where(db), dataNode)
   })
 }
 
 test('a renamed service waits for the container of the removed one', async () => {
-  const { world, db, home } = await database({ Labels: composed })
+  const { world, db, dataNode } = await database({ Labels: composed })
   world.behaviours.set('app:1', { stopMs: 3000 })
   world.watchWriters()
   await world.removeService(db)
-  assert.equal(world.where(await world.deploy('postgres', { Labels: composed })), home)
+  assert.equal(world.where(await world.deploy('postgres', { Labels: composed })), dataNode)
   assert.deepEqual(world.violations, [])
 })
 
 test('a task reports how to keep its data after its node has rejoined', async () => {
-  const { world, db, home } = await database({ Labels: required })
-  const again = home === 'node001' ? 'node002' : 'node001'
-  await world.setNodeState(home, 'down')
-  await world.settled(world.updateNode(again, { description: { Hostname: home } }))
+  const { world, db, dataNode } = await database({ Labels: required })
+  const again = dataNode === 'node001' ? 'node002' : 'node001'
+  await world.setNodeState(dataNode, 'down')
+  await world.settled(world.updateNode(again, { description: { Hostname: dataNode } }))
   assert.match(world.reason(db), new RegExp(`run 'skep volume use data ${again}' to .* same host$`))
   await world.command((control) => control.useVolume({ name: 'data', nodeId: again, marker: { atMs: 1 } }))
   assert.equal(world.where(db), again)
@@ -256,17 +256,17 @@ test('a task reports how to keep its data after its node has rejoined', async ()
 test('the suggested move names its source if the volume has several copies', async () => {
   const world = await World.create()
   const db = await world.deploy('db', { replicas: 2, Labels: required })
-  const [home = ''] = world.where(db).split(',')
-  await world.settled(world.setAvailability(home, 'drain'))
-  assert.match(world.reason(db), new RegExp(`'skep volume move data NODE --from ${home}'`))
+  const [dataNode = ''] = world.where(db).split(',')
+  await world.settled(world.setAvailability(dataNode, 'drain'))
+  assert.match(world.reason(db), new RegExp(`'skep volume move data NODE --from ${dataNode}'`))
 })
 
 test('a lock stops all users of a copy until it ends', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   const global = await world.deploy('agent', { Mode: { Global: {} } })
   const setLock = (lock: VolumeLock | undefined) =>
     world.settled(
-      world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { lock })),
+      world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, dataNode).id, { lock })),
     )
   await setLock({ kind: 'move', ownerId: 'm', target: 'bert' })
   assert.deepEqual(
@@ -274,21 +274,21 @@ test('a lock stops all users of a copy until it ends', async () => {
     ['', 'volume data is being moved to bert', 2],
   )
   await setLock(undefined)
-  assert.deepEqual([world.where(db), world.running(global).length], [home, 3])
+  assert.deepEqual([world.where(db), world.running(global).length], [dataNode, 3])
 })
 
 test('the records of removed services are limited, and the least recently used are deleted first', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   const { localVolumes } = world.store.view
   const users = Array.from({ length: 2 * maxRemovedReplicas }, (_, at) => `gone${at}.1`)
-  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { users }))
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, dataNode).id, { users }))
   await world.update(db)
   assert.deepEqual(localVolumes.list()[0]?.users, [...users.slice(maxRemovedReplicas), 'db.1'])
 
   for (let first = 0; first < maxUnusedRecords; first += 1000) {
     await world.write((tx) => {
       for (let at = first; at < first + 1000; at++)
-        ensureCopy(tx, { type: 'volume', source: `old${at}` }, home)
+        ensureCopy(tx, { type: 'volume', source: `old${at}` }, dataNode)
     })
   }
   await world.settled(world.removeService(db))
@@ -304,11 +304,11 @@ for (const seed of seeds(5, 200)) {
       world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
     world.watchWriters()
     let db = await world.settled(world.createService(spec))
-    const home = world.where(db)
+    const dataNode = world.where(db)
     const faults = [
       () => world.updateService(db, withImage(`app:${Math.floor(random() * 3)}`)),
-      () => world.setNodeState(home, random() < 0.4 ? 'down' : 'ready'),
-      () => world.setAvailability(home, random() < 0.3 ? 'drain' : 'active'),
+      () => world.setNodeState(dataNode, random() < 0.4 ? 'down' : 'ready'),
+      () => world.setAvailability(dataNode, random() < 0.3 ? 'drain' : 'active'),
       () => world.changeLeader().then(() => world.watchWriters()),
       async () => {
         await world.removeService(db)
@@ -319,9 +319,12 @@ for (const seed of seeds(5, 200)) {
       await faults[Math.floor(random() * faults.length)]?.()
       await world.run(Math.floor(3000 ** random()))
     }
-    await world.setAvailability(home, 'active')
-    await world.settled(world.setNodeState(home, 'ready'))
-    assert.deepEqual([world.where(db), world.store.view.localVolumes.size, world.violations], [home, 1, []])
+    await world.setAvailability(dataNode, 'active')
+    await world.settled(world.setNodeState(dataNode, 'ready'))
+    assert.deepEqual(
+      [world.where(db), world.store.view.localVolumes.size, world.violations],
+      [dataNode, 1, []],
+    )
   })
 }
 
@@ -332,11 +335,11 @@ for (const next of [['app:1'], ['app:2'], ['app:3'], ['app:1', 'app:2']]) {
       world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
     world.watchWriters()
     const db = await world.settled(world.createService(specOf('db', { Labels: composed })))
-    const home = world.where(db)
+    const dataNode = world.where(db)
     for (const step of [
       () => world.updateService(db, withImage('app:2')),
-      () => world.setAvailability(home, 'drain'),
-      () => world.setAvailability(home, 'active'),
+      () => world.setAvailability(dataNode, 'drain'),
+      () => world.setAvailability(dataNode, 'active'),
     ]) {
       await step()
       await world.run(3)
@@ -359,14 +362,14 @@ for (const seed of seeds(5, 200)) {
       world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
     world.watchWriters()
     const db = await world.settled(world.createService(specOf('db', { Labels: composed })))
-    const home = world.where(db)
+    const dataNode = world.where(db)
     let image = 'app:1'
     for (let step = 0; step < 8; step++) {
-      if (random() < 0.5) await world.setAvailability(home, random() < 0.5 ? 'drain' : 'active')
+      if (random() < 0.5) await world.setAvailability(dataNode, random() < 0.5 ? 'drain' : 'active')
       else await world.updateService(db, withImage((image = `app:${Math.floor(random() * 3)}`)))
       await world.run(Math.floor(600 ** random()))
     }
-    await world.settled(world.setAvailability(home, 'active'))
+    await world.settled(world.setAvailability(dataNode, 'active'))
     const images = world.running(db).map(({ spec }) => spec.ContainerSpec?.Image)
     assert.deepEqual([images, world.violations], [[image], []])
   })

@@ -28,17 +28,17 @@ test("a service's architecture plants no command in the remedy", async () => {
 })
 
 test('a path with a space stays one argument, in the remedy and in the error', async () => {
-  const { world, db, home } = await database({ sources: ['/srv/my data'], Labels: required })
-  await world.settled(world.setNodeState(home, 'down'))
+  const { world, db, dataNode } = await database({ sources: ['/srv/my data'], Labels: required })
+  await world.settled(world.setNodeState(dataNode, 'down'))
   assert.deepEqual(commandsOf(world), [['skep', 'volume', 'forget', '/srv/my data']])
   assert.match(world.reason(db), /run “skep volume forget '\/srv\/my data'” to start without the data$/)
 })
 
 test('the remedy never calls data scratch if it is lost, has a backup, or is declared', async () => {
   const offersScratch = async (fate: 'down' | 'drain', Labels = {}) => {
-    const { world, home } = await database({ Labels })
-    const drain = () => world.updateNode(home, { spec: { Availability: 'drain' } })
-    await world.settled(fate === 'down' ? world.setNodeState(home, 'down') : drain())
+    const { world, dataNode } = await database({ Labels })
+    const drain = () => world.updateNode(dataNode, { spec: { Availability: 'drain' } })
+    await world.settled(fate === 'down' ? world.setNodeState(dataNode, 'down') : drain())
     assert.equal(problemsOf(world).length, 1)
     return commandsOf(world).some((words) => words.includes('--label-add'))
   }
@@ -49,35 +49,42 @@ test('the remedy never calls data scratch if it is lost, has a backup, or is dec
 })
 
 test('a dead node lists its consequences, and each of its steps leads to the next', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   const gone = await world.deploy('gone', {
     sources: ['archive'],
-    task: on(home),
+    task: on(dataNode),
     Labels: { [stackLabel]: 'a' },
   })
   await world.command((control) => control.removeService({ id: gone }))
-  await world.settled(world.setNodeState(home, 'down'))
+  await world.settled(world.setNodeState(dataNode, 'down'))
   const lines = () => problemLines(world.problems().open)
   const [, cause, pinned = '', ...rest] = lines()
-  assert.equal(cause, `! node ${home} is down`)
+  assert.equal(cause, `! node ${dataNode} is down`)
   assert.match(pinned, /^ {2}- service crowd is pending: .*no suitable node/)
   assert.deepEqual(rest.slice(0, -2), [
-    `  - service db is pending: db.1: volume data is on ${home}, which is down`,
-    `  Start ${home}, its engine and its skepd.`,
+    `  - service db is pending: db.1: volume data is on ${dataNode}, which is down`,
+    `  Start ${dataNode}, its engine and its skepd.`,
     '  If it will not return, give up the data in data, which has no backup.',
-    `      skep volume forget data --node ${home}`,
+    `      skep volume forget data --node ${dataNode}`,
   ])
   for (const name of ['data', 'archive']) {
-    assert.deepEqual(paste(commandLinesIn(lines()))[0], ['skep', 'volume', 'forget', name, '--node', home])
-    await world.command((control) => control.forgetVolume({ name, node: home }))
+    assert.deepEqual(paste(commandLinesIn(lines()))[0], [
+      'skep',
+      'volume',
+      'forget',
+      name,
+      '--node',
+      dataNode,
+    ])
+    await world.command((control) => control.forgetVolume({ name, node: dataNode }))
   }
   assert.equal(world.running(db).length, 1)
-  assert.deepEqual(paste(commandLinesIn(lines()))[0], ['skep', 'host', 'rm', home])
+  assert.deepEqual(paste(commandLinesIn(lines()))[0], ['skep', 'host', 'rm', dataNode])
 })
 
 test('the consequences of an acknowledged problem get their own steps', async () => {
-  const { world, home } = await database()
-  await world.settled(world.setNodeState(home, 'down'))
+  const { world, dataNode } = await database()
+  await world.settled(world.setNodeState(dataNode, 'down'))
   const [cause = assert.fail()] = world.problems().open
   assert.equal(problemsOf(world)[0]?.blockedBy, cause.id)
   await world.command((control) => control.acknowledgeProblem(cause))
@@ -85,12 +92,12 @@ test('the consequences of an acknowledged problem get their own steps', async ()
 })
 
 test('the status of the whole swarm has one step for a problem, and names the status with the others', async () => {
-  const { world, home } = await database()
-  await world.settled(world.updateNode(home, { spec: { Availability: 'drain' } }))
+  const { world, dataNode } = await database()
+  await world.settled(world.updateNode(dataNode, { spec: { Availability: 'drain' } }))
   assert.deepEqual(problemLines(problemsOf(world), ['db']).slice(1, -2), [
-    `! service db is pending: db.1: volume data is on ${home}, which is drained`,
+    `! service db is pending: db.1: volume data is on ${dataNode}, which is drained`,
     '  Use the node again.',
-    `      docker node update --availability active ${home}`,
+    `      docker node update --availability active ${dataNode}`,
     "  For other remedies, run 'skep status db'.",
   ])
 })

@@ -18,8 +18,8 @@ const kinds: Readonly<Record<string, readonly [Options, waits: boolean]>> = {
 }
 for (const [kind, [options, waits]] of Object.entries(kinds)) {
   test(`a service with ${kind} ${waits ? 'waits for' : 'leaves'} its dead node`, async () => {
-    const { world, db, home } = await database(options)
-    await world.settled(world.setNodeState(home, 'down'))
+    const { world, db, dataNode } = await database(options)
+    await world.settled(world.setNodeState(dataNode, 'down'))
     assert.deepEqual([world.running(db).length, records(world).length], waits ? [0, 1] : [1, 0])
     assert.deepEqual(world.dropped(), [])
   })
@@ -47,9 +47,9 @@ for (const [kind, [options, running]] of Object.entries(replicated)) {
 }
 
 test('recorded data stays data with more replicas', async () => {
-  const { world, db, home } = await database()
+  const { world, db, dataNode } = await database()
   await world.scale(db, 2)
-  await world.settled(world.setNodeState(home, 'down'))
+  await world.settled(world.setNodeState(dataNode, 'down'))
   assert.match(world.reason(db), /which is down/)
 })
 
@@ -66,9 +66,9 @@ test("the replicas' scratch does not become data while they leave", async () => 
 test('scratch prefers its last node, even if only the old task has the port there', async () => {
   const EndpointSpec = { Ports: [{ TargetPort: 1, PublishedPort: 1, PublishMode: 'host' }] }
   for (const options of [path, { ...path, EndpointSpec }]) {
-    const { world, db, home } = await database(options)
+    const { world, db, dataNode } = await database(options)
     await world.update(db)
-    assert.equal(world.where(db), home)
+    assert.equal(world.where(db), dataNode)
   }
 })
 
@@ -84,8 +84,8 @@ test('scratch ties no replicas together, and an update spreads them again', asyn
 })
 
 test('the status of a waiting service has the label that frees it', async () => {
-  const { world, db, home } = await database({ sources: ['a', 'b'], Labels: { 'skep.scratch': '/0' } })
-  await world.settled(world.updateNode(home, { spec: { Availability: 'drain' } }))
+  const { world, db, dataNode } = await database({ sources: ['a', 'b'], Labels: { 'skep.scratch': '/0' } })
+  await world.settled(world.updateNode(dataNode, { spec: { Availability: 'drain' } }))
   const problem = world.problems().open.find(({ services }) => services.includes('db'))
   assert.equal(
     problem?.remedies.at(-1)?.command?.join(' '),
@@ -96,9 +96,9 @@ test('the status of a waiting service has the label that frees it', async () => 
 })
 
 test('recorded data stays data when an update drops the label', async () => {
-  const { world, db, home } = await database({ ...path, Labels: required })
+  const { world, db, dataNode } = await database({ ...path, Labels: required })
   await world.settled(world.updateService(db, () => specOf('db', path)))
-  await world.settled(world.setNodeState(home, 'down'))
+  await world.settled(world.setNodeState(dataNode, 'down'))
   assert.match(world.reason(db), /which is down/)
 })
 
@@ -141,8 +141,8 @@ test('a new path in skep.data must have a mount, but an old one may lose it', as
 
 test('data keeps its record when it moves to another path among scratch', async () => {
   const declaring = (path: string) => ({ Labels: { ...scratch, 'skep.data': path } })
-  const { world, db, home } = await database(declaring('/0'))
-  await world.setNodeState(home, 'down')
+  const { world, db, dataNode } = await database(declaring('/0'))
+  await world.setNodeState(dataNode, 'down')
   await world.settled(
     world.updateService(db, () => specOf('db', { ...declaring('/1'), sources: ['other', 'data'] })),
   )
@@ -152,14 +152,14 @@ test('data keeps its record when it moves to another path among scratch', async 
 test('scratch that becomes data keeps the files in use, and is ambiguous only without a task', async () => {
   const files = { isLocal: true, exists: true, hasFiles: true }
   for (const role of ['db', 'changed']) {
-    const { world, db, home } = await database({ Labels: scratch })
+    const { world, db, dataNode } = await database({ Labels: scratch })
     for (const { id } of world.store.view.nodes.list()) world.disks.set(`${id} data`, files)
     const spec = specOf('db', { role })
     await checkStackData(world.store.view, [spec], [], async () => [files])
     await world.settled(world.updateService(db, () => spec))
     assert.deepEqual(
       [world.where(db), world.store.view.localVolumes.by('replica', 'db.1')[0]?.nodeId],
-      [home, home],
+      [dataNode, dataNode],
     )
   }
   const { world } = await database({ Labels: scratch, replicas: 0 })

@@ -157,9 +157,9 @@ export const events: Readonly<Record<string, (shop: Shop, state: State) => unkno
     )
   },
   async 'a failover'(shop) {
-    const { home } = shop
-    home.losePower()
-    await shop.until('the failover', () => shop.home !== home)
+    const { dataNode } = shop
+    dataNode.losePower()
+    await shop.until('the failover', () => shop.dataNode !== dataNode)
   },
 }
 

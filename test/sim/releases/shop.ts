@@ -34,7 +34,7 @@ export class Shop {
   readonly #order: Order
   readonly #tables = new Map<Machine | undefined, NetworkTables | undefined>()
   readonly #migrations = new Set<string | undefined>()
-  #home: Machine | undefined
+  #dataNode: Machine | undefined
 
   constructor(cluster: Cluster, order: Order) {
     this.cluster = cluster
@@ -58,13 +58,13 @@ export class Shop {
   }
 
   /** The machine on which `store` last started. */
-  get home(): Machine {
-    return this.#home ?? assert.fail('store has not started')
+  get dataNode(): Machine {
+    return this.#dataNode ?? assert.fail('store has not started')
   }
 
   /** The machine that has no data, and is not the first manager. */
   get other(): Machine {
-    return this.cluster.machines.findLast((machine) => machine !== this.home) ?? assert.fail()
+    return this.cluster.machines.findLast((machine) => machine !== this.dataNode) ?? assert.fail()
   }
 
   get backupJob() {
@@ -173,6 +173,6 @@ export class Shop {
     if (role !== 'store') return
     if (version < this.dataVersion) fail(`on the data of version ${this.dataVersion}`)
     this.dataVersion = version
-    this.#home = machine
+    this.#dataNode = machine
   }
 }

@@ -35,13 +35,13 @@ test('the record of its data replaces the pin of a service, and the others follo
   const withData = socket.replace(']', ', "/srv/certs:/certs"]')
   const specs = specsOf(withData, 'labels: [a=b]')
   const pinned = onOneHost(specs, [], 'here').services
-  const { services, homes } = withoutDataPins(pinned, [])
+  const { services, dataNodes } = withoutDataPins(pinned, [])
   assert.deepEqual(
     services.map(({ TaskTemplate: task }) => task?.Placement?.Constraints),
     [[], [here]],
   )
   assert.deepEqual(
-    homes.map(({ target, nodeId }) => [target, nodeId]),
+    dataNodes.map(({ target, nodeId }) => [target, nodeId]),
     [['/certs', 'here']],
   )
   assert.deepEqual(withoutDataPins(pinned, ['/srv/certs']).services, pinned)

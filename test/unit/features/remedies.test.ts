@@ -24,10 +24,10 @@ function writeTroubles(tx: Tx, name: string): void {
     return { nodeId: id, hostname: name + id }
   }
   const pathOf = (id: string) => ({ type: 'bind', source: `/${name}${id}` }) as const
-  /** Adds a service. If `home` is set, it has data there. */
-  const addService = (id: string, spec: ServiceSpec, home?: string, fields: Partial<Service> = {}) => {
+  /** Adds a service. If `dataNode` is set, it has data there. */
+  const addService = (id: string, spec: ServiceSpec, dataNode?: string, fields: Partial<Service> = {}) => {
     const [Name, target] = [name + id, `/${name}`]
-    const Mounts = home === undefined ? [] : [{ Type: 'bind', Source: pathOf(id).source, Target: target }]
+    const Mounts = dataNode === undefined ? [] : [{ Type: 'bind', Source: pathOf(id).source, Target: target }]
     const whole = {
       Name,
       Mode: { Replicated: { Replicas: 0 } },
@@ -36,9 +36,9 @@ function writeTroubles(tx: Tx, name: string): void {
       Labels: { 'skep.data': 'all', 'com.docker.stack.namespace': name, ...spec.Labels },
     }
     tx.create('services', newObject(aService({ id, spec: whole, ...fields })))
-    if (home === undefined) return
+    if (dataNode === undefined) return
     const mountedBy = [{ ...aRecordedMount(Name), serviceId: id, target }]
-    tx.update('localVolumes', ensureCopy(tx, pathOf(id), home).id, { users: [`${Name}.1`], mountedBy })
+    tx.update('localVolumes', ensureCopy(tx, pathOf(id), dataNode).id, { users: [`${Name}.1`], mountedBy })
   }
   const one = { Mode: { Replicated: { Replicas: 1 } } }
   const addTask = (id: string, status: Partial<TaskStatus>, fields: Partial<Task> = { nodeId: 'up' }) => {

@@ -125,7 +125,7 @@ export const aPlan = (fields: Partial<MigrationPlan> = {}): MigrationPlan => ({
   ],
   graceSeconds: {},
   digests: [],
-  homes: [],
+  placements: [],
   ...fields,
 })
 

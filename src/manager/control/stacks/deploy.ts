@@ -9,7 +9,7 @@ import { argv, inline } from '../../../model/text/shell.js'
 import { siteSecrets } from '../../../model/services/sites.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
-import { recordHomes } from '../../data/choices.js'
+import { recordDataNodes } from '../../data/choices.js'
 import {
   checkKeepsProtection,
   listSiteSpecs,
@@ -89,7 +89,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   for (const { id } of resumed) tx.update('services', id, withoutEarlierReleases)
   leaveDroppedData(tx, leaveData)
   const managed = tx.services.by('stack', name).filter(({ spec }) => !left.includes(spec.Name))
-  recordHomes(tx, managed, stack.homes ?? [])
+  recordDataNodes(tx, managed, stack.dataNodes ?? [])
   dropped.push(...dropNetworks(tx, args))
   beginDeployment(tx, name, {
     nonce: newId(context.env).slice(0, 12),

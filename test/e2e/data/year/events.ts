@@ -15,16 +15,16 @@ export interface Scene {
   /** The stack's database or its application. */
   readonly service: Service
   /** The server that has the data of `service`. */
-  readonly home: Server
+  readonly dataNode: Server
   readonly place: Place
   readonly pick: <T>(choices: readonly T[]) => T
 }
 
 export const events = {
-  reboot: ({ lab, home }) => reboot(lab, home, () => home.shutDown()),
+  reboot: ({ lab, dataNode }) => reboot(lab, dataNode, () => dataNode.shutDown()),
 
-  async 'power-loss'({ lab, home }) {
-    await reboot(lab, home, () => home.cutPower())
+  async 'power-loss'({ lab, dataNode }) {
+    await reboot(lab, dataNode, () => dataNode.cutPower())
   },
 
   async 'power-loss-everywhere'({ lab }) {
@@ -32,108 +32,115 @@ export const events = {
     await Promise.all(lab.servers.map((server) => server.boot()))
   },
 
-  async 'drain-and-reboot'({ lab, home, pick }) {
-    await lab.ok(`${pick(['skep drain', 'docker node update --availability drain'])} ${home.name}`)
-    await lab.until(`${home.name} to be empty`, async () => (await home.containers()).length === 0)
-    await reboot(lab, home, () => home.shutDown())
-    await lab.ok(`docker node update --availability active ${home.name}`)
+  async 'drain-and-reboot'({ lab, dataNode, pick }) {
+    await lab.ok(`${pick(['skep drain', 'docker node update --availability drain'])} ${dataNode.name}`)
+    await lab.until(`${dataNode.name} to be empty`, async () => (await dataNode.containers()).length === 0)
+    await reboot(lab, dataNode, () => dataNode.shutDown())
+    await lab.ok(`docker node update --availability active ${dataNode.name}`)
   },
 
-  async 'drain-with-data'({ lab, home, stack: { app }, pick }) {
-    if (lab.homeOf(app) === home && pick([true, false])) {
-      await moveByHand(lab, app, pick(lab.servers.filter((server) => server !== home)))
+  async 'drain-with-data'({ lab, dataNode, stack: { app }, pick }) {
+    if (lab.findDataNode(app) === dataNode && pick([true, false])) {
+      await moveByHand(lab, app, pick(lab.servers.filter((server) => server !== dataNode)))
       await lab.untilWrites(app)
     }
-    await lab.ok(`skep drain --move-data --wait ${home.name}`)
-    assert.deepEqual(await home.containers(), [])
+    await lab.ok(`skep drain --move-data --wait ${dataNode.name}`)
+    assert.deepEqual(await dataNode.containers(), [])
     for (const { db } of lab.stacks) await lab.untilWrites(db)
-    await lab.ok(`docker node update --availability active ${home.name}`)
+    await lab.ok(`docker node update --availability active ${dataNode.name}`)
   },
 
-  async 'slow-docker-restart'({ lab, home }) {
-    home.isUp = false
-    await home.host.killEngine('SIGTERM')
+  async 'slow-docker-restart'({ lab, dataNode }) {
+    dataNode.isUp = false
+    await dataNode.host.killEngine('SIGTERM')
     await untilStatusFails(lab)
-    await home.host.startEngine()
-    home.isUp = true
+    await dataNode.host.startEngine()
+    dataNode.isUp = true
   },
 
-  'kill-skepd': ({ home }) => home.skepd.restart('SIGKILL'),
+  'kill-skepd': ({ dataNode }) => dataNode.skepd.restart('SIGKILL'),
 
-  async partition({ lab, home }) {
-    home.isUp = false
-    home.host.cut('both')
-    await untilMissed(lab, home)
-    home.host.heal()
-    home.isUp = true
+  async partition({ lab, dataNode }) {
+    dataNode.isUp = false
+    dataNode.host.cut('both')
+    await untilMissed(lab, dataNode)
+    dataNode.host.heal()
+    dataNode.isUp = true
   },
 
-  async 'new-address'({ home }) {
-    await home.shutDown()
-    home.address = home.address === home.host.address ? `10.201.0.10${home.host.number}` : home.host.address
-    await home.boot()
+  async 'new-address'({ dataNode }) {
+    await dataNode.shutDown()
+    dataNode.address =
+      dataNode.address === dataNode.host.address
+        ? `10.201.0.10${dataNode.host.number}`
+        : dataNode.host.address
+    await dataNode.boot()
   },
 
-  async 'leave-and-join'({ lab, home }) {
-    home.isUp = false
-    await changeRole(lab, home, 'demote')
-    await home.docker.ok('swarm leave')
-    await lab.ok(`docker node rm --force ${home.name}`)
-    await lab.join(home)
-    home.isUp = true
+  async 'leave-and-join'({ lab, dataNode }) {
+    dataNode.isUp = false
+    await changeRole(lab, dataNode, 'demote')
+    await dataNode.docker.ok('swarm leave')
+    await lab.ok(`docker node rm --force ${dataNode.name}`)
+    await lab.join(dataNode)
+    dataNode.isUp = true
   },
 
-  async 'restore-snapshot'({ lab, home }) {
-    const residents = lab.services.filter((one) => one.role !== 'backup' && lab.homeOf(one) === home)
+  async 'restore-snapshot'({ lab, dataNode }) {
+    const residents = lab.services.filter(
+      (one) => one.role !== 'backup' && lab.findDataNode(one) === dataNode,
+    )
     const kept = residents.map(({ ledger }) => ledger.last?.n ?? 0)
-    const restore = await home.snapshot()
+    const restore = await dataNode.snapshot()
     // A snapshot passes for the newest data until the next marker. A new task renews the marker at once.
     await Promise.all(residents.map(({ name }) => lab.ok(`docker service update -q --force ${name}`)))
     for (const resident of residents) await lab.untilWrites(resident)
-    await reboot(lab, home, async () => {
-      await home.shutDown()
+    await reboot(lab, dataNode, async () => {
+      await dataNode.shutDown()
       restore()
       for (const [at, { ledger }] of residents.entries()) ledger.lose(kept[at] ?? 0)
     })
     // The manager has lost a part of its Raft log, so it needs a new one, as `docs/reference/backups.md` says.
-    home.isUp = false
-    await lab.untilNodeIs('ready', home)
-    await changeRole(lab, home, 'demote')
-    await changeRole(lab, home, 'promote')
-    home.isUp = true
+    dataNode.isUp = false
+    await lab.untilNodeIs('ready', dataNode)
+    await changeRole(lab, dataNode, 'demote')
+    await changeRole(lab, dataNode, 'promote')
+    dataNode.isUp = true
   },
 
   async 'out-of-memory'(scene) {
-    const { host } = scene.home
+    const { host } = scene.dataNode
     const id = await containerOf(scene)
     const pid = (await host.docker.ok(`inspect --format {{.State.Pid}} ${id}`)).trim()
-    await scene.home.sh(`echo 1000 >/proc/${pid}/oom_score_adj`)
+    await scene.dataNode.sh(`echo 1000 >/proc/${pid}/oom_score_adj`)
     await host.docker.run(['exec', id, 'tail', '/dev/zero'])
   },
 
-  async 'full-disk'({ lab, home, service }) {
-    home.isUp = false
-    await home.sh('fallocate -l 2G /srv/filler || cat /dev/zero >/srv/rest || :')
+  async 'full-disk'({ lab, dataNode, service }) {
+    dataNode.isUp = false
+    await dataNode.sh('fallocate -l 2G /srv/filler || cat /dev/zero >/srv/rest || :')
     await lab.run(`docker service update --detach --force ${service.name}`)
     await untilStatusFails(lab)
-    await home.sh('rm /srv/filler /srv/rest')
-    home.isUp = true
+    await dataNode.sh('rm /srv/filler /srv/rest')
+    dataNode.isUp = true
   },
 
-  'docker-stop': async (scene) => void (await scene.home.host.docker.ok(`stop ${await containerOf(scene)}`)),
+  'docker-stop': async (scene) =>
+    void (await scene.dataNode.host.docker.ok(`stop ${await containerOf(scene)}`)),
 
   // Skep may remove the container between its stop and its start, which fails the command.
   'docker-restart': async (scene) =>
-    void (await scene.home.host.docker.run(['restart', await containerOf(scene)])),
+    void (await scene.dataNode.host.docker.run(['restart', await containerOf(scene)])),
 
   async 'docker-pause'(scene) {
-    const [{ docker }, id] = [scene.home.host, await containerOf(scene)]
+    const [{ docker }, id] = [scene.dataNode.host, await containerOf(scene)]
     await docker.ok(`pause ${id}`)
     await untilStatusFails(scene.lab)
     await docker.ok(`unpause ${id}`)
   },
 
-  'docker-rm': async (scene) => void (await scene.home.host.docker.ok(`rm -f ${await containerOf(scene)}`)),
+  'docker-rm': async (scene) =>
+    void (await scene.dataNode.host.docker.ok(`rm -f ${await containerOf(scene)}`)),
 
   prune: ({ lab }) => prune(lab, lab.servers),
 
@@ -141,10 +148,10 @@ export const events = {
 
   'scale-to-0': (scene) => whileScaledTo0(scene, () => Promise.resolve()),
 
-  'prune-at-0': (scene) => whileScaledTo0(scene, () => prune(scene.lab, [scene.home])),
+  'prune-at-0': (scene) => whileScaledTo0(scene, () => prune(scene.lab, [scene.dataNode])),
 
   'prune-volumes-at-0': ({ lab, stack }) =>
-    whileScaledTo0({ lab, service: stack.db }, () => prune(lab, [lab.homeOf(stack.db)], '--volumes')),
+    whileScaledTo0({ lab, service: stack.db }, () => prune(lab, [lab.findDataNode(stack.db)], '--volumes')),
 
   async deploy({ lab, stack, service, place }) {
     service.release++
@@ -216,20 +223,20 @@ export const events = {
     assert.equal(code, 1)
   },
 
-  async 'leftover-compose'({ lab, stack, service, home }) {
+  async 'leftover-compose'({ lab, stack, service, dataNode }) {
     await remove(lab, stack)
     const name = `${stack.name}-${service.key}-1`
     const labels = [`com.docker.compose.project=${stack.name}`, `ledger=${service.ledger.name}`]
     const flags = `--name ${name} -l ${labels.join(' -l ')} -e LEDGER=${service.ledger.name}`
     const run = `run -d --rm ${flags} -v ${service.source}:${service.target} ${service.image} sh -c`
-    const started = await home.host.docker.run([...run.split(' '), scripts[service.role]])
+    const started = await dataNode.host.docker.run([...run.split(' '), scripts[service.role]])
     assert.equal(started.code, 0, started.stderr)
     await lab.untilWrites(service)
     const { code, stderr } = await lab.run(stack.command, stack)
     if (stack.tool === 'docker') return untilStatusFails(lab)
     assert.equal(code, 1)
     assert.match(stderr, new RegExp(`docker (stop|compose).* ${name}`))
-    await home.docker.ok(`stop ${name}`)
+    await dataNode.docker.ok(`stop ${name}`)
     await lab.deploy(stack)
   },
 
@@ -238,7 +245,7 @@ export const events = {
     await scene.lab.ok(line)
     if (service.role !== 'db') return
     await scene.lab.untilWrites(service)
-    assert.equal(scene.lab.homeOf(service), target)
+    assert.equal(scene.lab.findDataNode(service), target)
   },
 
   async 'cancel-move'(scene) {
@@ -276,22 +283,22 @@ export const events = {
 
   /** The disk loses the data of a stopped service. Its backup has all entries. */
   async 'restore-lost-data'(scene) {
-    const { lab, service, home } = scene
+    const { lab, service, dataNode } = scene
     await scene.lab.labelForBackups(scene.service, 'stop')
     await whileScaledTo0(scene, async () => {
       await lab.ok(`skep backup now ${service.name}`)
-      await home.sh(`find ${service.directory} -mindepth 1 -delete`)
+      await dataNode.sh(`find ${service.directory} -mindepth 1 -delete`)
       await lab.ok(`skep volume restore ${service.source}`)
     })
   },
 
   /** A panel restores its own backup of a database: into a new volume of the old name, on any node. */
   async 'replace-volume'({ lab, stack: { db }, pick }) {
-    const [home, target] = [lab.homeOf(db), pick(lab.servers)]
+    const [dataNode, target] = [lab.findDataNode(db), pick(lab.servers)]
     await whileScaledTo0({ lab, service: db }, async () => {
-      const archive = `${home.host.dir}/backup.tar`
-      await home.sh(`tar -C ${db.directory} -cf ${archive} .`)
-      for (const server of new Set([home, target])) await removeVolume(lab, server, db.source)
+      const archive = `${dataNode.host.dir}/backup.tar`
+      await dataNode.sh(`tar -C ${db.directory} -cf ${archive} .`)
+      for (const server of new Set([dataNode, target])) await removeVolume(lab, server, db.source)
       await target.docker.ok(`volume create ${db.source}`)
       await target.sh(`tar -C ${db.directory} -xpf ${archive}`)
     })
@@ -300,7 +307,7 @@ export const events = {
   async 'start-afresh'({ lab, stack, place }) {
     const { db } = stack
     await remove(lab, stack)
-    await removeVolume(lab, lab.homeOf(db), db.source)
+    await removeVolume(lab, lab.findDataNode(db), db.source)
     db.ledger.lose(0)
     db.ledger.acceptLoss()
     await lab.deploy(stack, place)
@@ -333,15 +340,15 @@ export const events = {
   },
 
   /** The only manager goes back to a backup from before a move. */
-  async 'restore-manager'({ lab, stack: { db }, home, pick }) {
-    const workers = lab.servers.filter((server) => server !== home)
+  async 'restore-manager'({ lab, stack: { db }, dataNode, pick }) {
+    const workers = lab.servers.filter((server) => server !== dataNode)
     for (const worker of workers) worker.isUp = false
     for (const worker of workers) await changeRole(lab, worker, 'demote')
     const files = '/srv/swarm.backup --key-file /srv/swarm.key'
     await lab.ok(`rm -f /srv/swarm.backup /srv/swarm.key; skep backup file --output ${files}`)
-    const target = pick(lab.servers.filter((server) => server !== lab.homeOf(db)))
+    const target = pick(lab.servers.filter((server) => server !== lab.findDataNode(db)))
     await lab.ok(`skep volume move --replace ${db.source} ${target.name}`)
-    await lab.until(`an entry on ${target.name}`, () => lab.homeOf(db) === target)
+    await lab.until(`an entry on ${target.name}`, () => lab.findDataNode(db) === target)
     await lab.ok(`docker swarm leave --force && skep swarm restore ${files}`)
     for (const worker of workers) {
       await lab.untilNodeIs('ready', worker)
@@ -386,7 +393,10 @@ async function changeRole(lab: Lab, server: Server, verb: 'promote' | 'demote'):
 /** Moves a bind mount without Skep's help. */
 function moveByHand(lab: Lab, service: Service, target: Server): Promise<void> {
   return whileScaledTo0({ lab, service }, async () => {
-    const [from, to] = [lab.homeOf(service).host.path(service.directory), target.host.path(service.directory)]
+    const [from, to] = [
+      lab.findDataNode(service).host.path(service.directory),
+      target.host.path(service.directory),
+    ]
     await rm(to, { recursive: true, force: true })
     await cp(from, to, { recursive: true })
     await lab.ok(`skep volume use ${service.source} ${target.name}`)
@@ -410,7 +420,7 @@ async function containerOf({ lab, service }: Scene): Promise<string> {
 async function prune(lab: Lab, servers: readonly Server[], flag?: '--volumes'): Promise<void> {
   await Promise.all(servers.map(({ host }) => host.docker.ok(`system prune -af ${flag ?? ''}`.trim())))
   for (const service of lab.services)
-    if (!existsSync(lab.homeOf(service).host.path(service.directory))) service.ledger.lose(0)
+    if (!existsSync(lab.findDataNode(service).host.path(service.directory))) service.ledger.lose(0)
 }
 
 async function whileScaledTo0(
@@ -435,6 +445,6 @@ async function remove(lab: Lab, stack: Stack): Promise<void> {
 
 function chooseMove({ lab, stack, pick }: Scene) {
   const service = pick([stack.db, stack.db, stack.backup])
-  const target = pick(lab.servers.filter((server) => server !== lab.homeOf(service)))
+  const target = pick(lab.servers.filter((server) => server !== lab.findDataNode(service)))
   return { service, target, line: `skep volume move --replace ${service.source} ${target.name}` }
 }

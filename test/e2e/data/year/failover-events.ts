@@ -5,30 +5,30 @@ import type { Scene } from './events.js'
 export const failoverEvents = {
   failover: (scene) =>
     withFailover(scene, async (kept) => {
-      const { lab, service, home, pick } = scene
+      const { lab, service, dataNode, pick } = scene
       service.ledger.expectFailover(kept)
-      home.isUp = false
+      dataNode.isUp = false
       const fault = pick(['power', 'in', 'out', 'SIGKILL', 'SIGSTOP'] as const)
       lab.note(`fault: ${fault}`)
-      if (fault === 'power') await home.cutPower()
-      else home.host.cut(fault === 'in' || fault === 'out' ? fault : 'both')
-      if (fault === 'SIGKILL' || fault === 'SIGSTOP') home.skepd.signal(fault)
-      await lab.until(`${service.name} to fail over`, () => lab.homeOf(service) !== home)
+      if (fault === 'power') await dataNode.cutPower()
+      else dataNode.host.cut(fault === 'in' || fault === 'out' ? fault : 'both')
+      if (fault === 'SIGKILL' || fault === 'SIGSTOP') dataNode.skepd.signal(fault)
+      await lab.until(`${service.name} to fail over`, () => lab.findDataNode(service) !== dataNode)
       for (let entries = 0; entries < 3; entries++) await lab.untilWrites(service)
       await lab.ok(acknowledgeFailovers)
-      if (fault === 'power') await home.boot()
-      else home.host.heal()
-      if (fault === 'SIGKILL') await home.skepd.restart()
-      if (fault === 'SIGSTOP') home.skepd.signal('SIGCONT')
-      home.isUp = true
+      if (fault === 'power') await dataNode.boot()
+      else dataNode.host.heal()
+      if (fault === 'SIGKILL') await dataNode.skepd.restart()
+      if (fault === 'SIGSTOP') dataNode.skepd.signal('SIGCONT')
+      dataNode.isUp = true
     }),
 
   /** The node stops its task, and is back before the failover. */
   'expired-lease': (scene) =>
     withFailover(scene, async () => {
-      const { lab, service, home, pick } = scene
+      const { lab, service, dataNode, pick } = scene
       // Without the other two, the swarm has no quorum.
-      const away = pick([[home], lab.servers.filter((server) => server !== home)])
+      const away = pick([[dataNode], lab.servers.filter((server) => server !== dataNode)])
       for (const { host } of away) host.cut('both')
       await lab.untilStopped(service)
       for (const { host } of away) host.heal()

@@ -102,7 +102,7 @@ export class Lab {
   }
 
   /** The server on which a service wrote its last entry. */
-  homeOf({ ledger }: Service): Server {
+  findDataNode({ ledger }: Service): Server {
     return this.servers[(ledger.last?.host ?? 0) - 1] ?? assert.fail(`${ledger.name} has no entry`)
   }
 
@@ -195,7 +195,7 @@ export class Lab {
 
   /** Reads a ledger back from the host of its last entry. @throws unless it is whole. */
   async compare(service: Service): Promise<void> {
-    const { host } = this.homeOf(service)
+    const { host } = this.findDataNode(service)
     await service.ledger.compare(async () => {
       if (service.role !== 'db')
         return parseEntries(await readFile(host.path(`${service.directory}/ledger`), 'utf8'))

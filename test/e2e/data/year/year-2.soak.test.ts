@@ -6,7 +6,7 @@ import { testYear } from './year.js'
 testYear(2, (t, lab) => t.test('an init script outlasts the health check', () => deploySlowDatabase(lab)))
 
 async function deploySlowDatabase(lab: Lab): Promise<void> {
-  const { name, host } = lab.homeOf(lab.stacks[0].db)
+  const { name, host } = lab.findDataNode(lab.stacks[0].db)
   const output = await lab.ok(`
 echo 'create table a (); select pg_sleep(8); create table b ();' >init.sql
 skep deploy -c - slow <<EOF

@@ -12,9 +12,9 @@ async function startDatabaseElsewhere(lab: Lab): Promise<void> {
   const flags = [
     // Skep refuses backups of a service that does not follow its data.
     ...Object.keys(db.labels).map((key) => `--label-rm ${key}`),
-    `--label-add skep.scratch=all --constraint-add node.hostname!=${lab.homeOf(db).name}`,
+    `--label-add skep.scratch=all --constraint-add node.hostname!=${lab.findDataNode(db).name}`,
   ].join(' ')
-  for (const server of lab.servers.filter((one) => one !== lab.homeOf(db)))
+  for (const server of lab.servers.filter((one) => one !== lab.findDataNode(db)))
     await server.host.docker.run(['volume', 'rm', db.source])
   await lab.ok(`docker service update --detach ${flags} ${db.name}`)
   await assert.rejects(settle(lab, []), /wiki-db started on the wrong data/)

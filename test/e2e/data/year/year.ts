@@ -53,8 +53,8 @@ async function play(lab: Lab, deck: readonly EventName[], played: string[]): Pro
     const stack = pick(lab.stacks)
     const service = pick([stack.db, stack.app])
     const place = pick<Place>(['laptop', 'clone', pick(lab.servers)])
-    const scene: Scene = { lab, stack, service, home: lab.homeOf(service), place, pick }
-    const title = `${played.length + 1}. ${name} (${service.name} on ${scene.home.name})`
+    const scene: Scene = { lab, stack, service, dataNode: lab.findDataNode(service), place, pick }
+    const title = `${played.length + 1}. ${name} (${service.name} on ${scene.dataNode.name})`
     played.push(title)
     lab.note(`=== ${title}`)
     const startMs = performance.now()

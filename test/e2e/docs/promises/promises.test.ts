@@ -107,14 +107,14 @@ suite("the promises in the README's table", { skip: needs(...siteNeeds, 'engine'
     const app = service('image: site, depends_on: { db: { condition: service_healthy } }')
     const project = lab.project('order', { 'compose.yaml': `services: { db: ${db}, app: ${app} }` })
     const deployed = project.run('skep deploy order')
-    const [home] = await eventually('the database to start', async () => {
+    const [dataNode] = await eventually('the database to start', async () => {
       const hosts = await lab.hostsOf('order_db')
       return hosts.length > 0 && hosts
     })
-    assert.ok(home)
+    assert.ok(dataNode)
     assert.match(await project.expect('skep status order', 1), /^order_app +pending .*order_db/m)
     assert.deepEqual(await hostNumbersOf(lab, 'order_app'), [])
-    await home.docker.ok(`exec ${await lab.swarm.taskOf('order_db', home)} touch /ready`)
+    await dataNode.docker.ok(`exec ${await lab.swarm.taskOf('order_db', dataNode)} touch /ready`)
     succeeded(await deployed)
     assert.equal((await hostNumbersOf(lab, 'order_app')).length, 1)
     await project.expect('docker stack rm order')
@@ -240,12 +240,12 @@ suite("the promises in the README's table", { skip: needs(...siteNeeds, 'engine'
 
   test('a database waits while its host is down, and returns with its data', async () => {
     const project = await databaseOnHost2(lab, 'kept')
-    const home = lab.host(2)
-    const [{ NodeID: homeId } = {}] = await lab.tasksOf('kept_db')
-    await home.losePower()
+    const dataNode = lab.host(2)
+    const [{ NodeID: dataNodeId } = {}] = await lab.tasksOf('kept_db')
+    await dataNode.losePower()
     await eventually('the replacement to wait or to move', async () => {
       const hasMoved = (await lab.tasksOf('kept_db')).some(
-        ({ NodeID = '' }) => ![homeId, ''].includes(NodeID),
+        ({ NodeID = '' }) => ![dataNodeId, ''].includes(NodeID),
       )
       return hasMoved || (await problemsOf(lab, 'kept_db')).some(({ text }) => text.includes('kept_data'))
     })
@@ -253,8 +253,8 @@ suite("the promises in the README's table", { skip: needs(...siteNeeds, 'engine'
       await project.expect('skep status kept', 1),
       /^kept_db +pending .*volume kept_data is on node-2/m,
     )
-    await home.startEngine()
-    await lab.swarm.skepd(home).restart()
+    await dataNode.startEngine()
+    await lab.swarm.skepd(dataNode).restart()
     assert.equal(await lab.inTask('kept_db', 'cat /data/file'), 'orders')
     for (const other of [1, 3]) assert.doesNotMatch(await lab.host(other).docker.ok('volume ls'), /kept_data/)
   })

@@ -100,23 +100,23 @@ async function place(mounts: readonly string[], situation: Situation = {}): Prom
     compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: onManager }),
     deployed: (before?.services ?? []).map((spec) => ({
       spec,
-      nodeId: homes.get(spec) ?? 'n2',
+      nodeId: dataNodes.get(spec) ?? 'n2',
       isRemoved: false,
       data: [],
     })),
   })
   for (const spec of placed.services)
-    homes.set(spec, placed.homes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId)
+    dataNodes.set(spec, placed.dataNodes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId)
   return placed
 }
 
 /** The node that `place` has named for the files of each service. */
-const homes = new WeakMap<ServiceSpec, string | undefined>()
+const dataNodes = new WeakMap<ServiceSpec, string | undefined>()
 
 function outcome(spec: ServiceSpec): string {
   const [mount] = getMounts(spec)
   if (mount === undefined) return 'shipped'
-  return homes.get(spec) ?? (mount.BindOptions?.CreateMountpoint === true ? 'created' : 'plain')
+  return dataNodes.get(spec) ?? (mount.BindOptions?.CreateMountpoint === true ? 'created' : 'plain')
 }
 
 const pinned = 'n1'
@@ -412,7 +412,7 @@ test('a mount on the node keeps its options, and the service keeps its placement
     Constraints: ['node.role==manager'],
     MaxReplicas: 3,
   })
-  assert.deepEqual(placed.homes, [{ serviceName: 'shop_s0', target: '/a', nodeId: 'n1' }])
+  assert.deepEqual(placed.dataNodes, [{ serviceName: 'shop_s0', target: '/a', nodeId: 'n1' }])
 })
 
 test('a service without bind mounts is not changed', async () => {
@@ -430,7 +430,7 @@ test('a service without bind mounts is not changed', async () => {
       notes: [],
       warnings: [],
       leaveData: [],
-      homes: [],
+      dataNodes: [],
     },
   )
 })
@@ -520,17 +520,17 @@ test('a deployed mount keeps its setting for a missing path, and a new mount get
   assert.deepEqual(await creates(['{ type: bind, source: /srv/new, target: /c }']), [false])
 })
 
-test('services that share files get no home if each already names a node', async () => {
+test('services that share files get no data node if each already names a node', async () => {
   const added = async (constraint: string) => {
     const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys: constrainedTo(constraint) })
-    return services.flatMap((spec) => homes.get(spec) ?? [])
+    return services.flatMap((spec) => dataNodes.get(spec) ?? [])
   }
   for (const constraint of ['node.id==x', 'node.hostname == x']) assert.deepEqual(await added(constraint), [])
   for (const constraint of ['node.hostname != x', 'node.labels.node.id==x'])
     assert.deepEqual(await added(constraint), [pinned, pinned])
 })
 
-test('services that share files get a home if only one of them names a node', async () => {
+test('services that share files get a data node if only one of them names a node', async () => {
   const keys = ['image: a', constrainedTo('node.hostname==node-1')]
   const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys })
   assert.deepEqual(services.map(outcome), [pinned, pinned])
@@ -556,7 +556,7 @@ test('an archive has no mount points if nothing is mounted below it', async () =
   )
 })
 
-test('one service needs no home for its own nested mounts', async () => {
+test('one service needs no data node for its own nested mounts', async () => {
   assert.deepEqual(await outcomesOf(['./certs:/a, ./certs/live:/b:ro']), ['created'])
 })
 
@@ -669,7 +669,7 @@ test('a volume ties its services to the manager only if it binds a directory of 
 volumes: { v1: { driver_opts: { ${options} } }, v2: }`
     const project = projectOfText(text, {}, directory)
     const placed = await placeBinds(project, toStack(project, () => undefined).services, facts)
-    return placed.homes.map(({ serviceName, target, nodeId }) => `${serviceName} ${target} ${nodeId}`)
+    return placed.dataNodes.map(({ serviceName, target, nodeId }) => `${serviceName} ${target} ${nodeId}`)
   }
   assert.deepEqual(await nodes('o: "rw,bind", device: /project/data'), ['shop_a /a n1'])
   assert.deepEqual(await nodes('o: addr=nas, device: /project/data'), [])

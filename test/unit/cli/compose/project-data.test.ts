@@ -6,7 +6,7 @@ import { placeBinds } from '../../../../src/compose/files/place.js'
 import { toStack } from '../../../../src/compose/stack/stack.js'
 import { withImage } from '../../../../src/deploy/choose-image.js'
 import { isWithin } from '../../../../src/model/volumes/local-volumes.js'
-import { mountLocation, writableMounts, type DataHome } from '../../../../src/model/volumes/service-data.js'
+import { mountLocation, writableMounts, type DataNode } from '../../../../src/model/volumes/service-data.js'
 import { projectOfText } from './stack-of.js'
 import { noteText } from '../../../../src/compose/service-note.js'
 
@@ -30,7 +30,7 @@ const named = (nodeId: string) => ({ nodeId, hostname: nodeId })
 
 /** Three nodes and some laptops. A task without constraints first starts on n3, and then stays with its data. */
 class World {
-  #homes: readonly DataHome[] = []
+  #dataNodes: readonly DataNode[] = []
   /** The directories that have files, as `HOST:PATH`. */
   readonly files = new Set<string>()
   readonly silent = new Set<string>()
@@ -72,14 +72,16 @@ class World {
     })
     this.notes = [...placed.notes.map(noteText), ...placed.warnings]
     this.leaveData = placed.leaveData
-    this.#homes = placed.homes
+    this.#dataNodes = placed.dataNodes
     this.deployed = placed.services.map((spec) => {
       const paths = writableMounts(spec).map(mountLocation)
-      const home = [...this.deployed, ...this.others].find(({ data }) =>
+      const dataNode = [...this.deployed, ...this.others].find(({ data }) =>
         data.some(({ source }) => source === paths[0]?.source),
       )
       const nodeId =
-        placed.homes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId ?? home?.nodeId ?? 'n3'
+        placed.dataNodes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId ??
+        dataNode?.nodeId ??
+        'n3'
       for (const { source } of paths) this.files.add(`${nodeId}:${source}`)
       return {
         spec,
@@ -97,7 +99,9 @@ class World {
   get ties(): readonly (readonly string[])[] {
     return this.deployed.map(({ spec }) => [
       ...getConstraints(spec),
-      ...new Set(this.#homes.flatMap(({ serviceName, nodeId }) => (serviceName === spec.Name ? nodeId : []))),
+      ...new Set(
+        this.#dataNodes.flatMap(({ serviceName, nodeId }) => (serviceName === spec.Name ? nodeId : [])),
+      ),
     ])
   }
 
@@ -121,13 +125,13 @@ for (const mount of ['./data:/d', '../data:/d', '~/data:/d']) {
     for (const [firstName, first] of Object.entries(places)) {
       for (const [secondName, second] of Object.entries(places)) {
         const world = new World()
-        const home = await world.deploy(first, [mount])
+        const dataNode = await world.deploy(first, [mount])
         const specs = world.deployed.map(({ spec }) => spec)
-        assert.deepEqual(await world.deploy(second, [mount]), home, `${firstName}, then ${secondName}`)
+        assert.deepEqual(await world.deploy(second, [mount]), dataNode, `${firstName}, then ${secondName}`)
         world.removeStack()
         assert.deepEqual(
           await world.deploy(second, [mount]),
-          home,
+          dataNode,
           `${firstName}, removal, then ${secondName}`,
         )
         assert.deepEqual(

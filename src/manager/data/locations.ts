@@ -36,7 +36,7 @@ import type { View } from '../../store/schema.js'
 import { listTaskDataMounts, declaringSpec, inheritsData, isNonLocal } from './mounts.js'
 
 /** Where the data of one of a task's volumes is. Volumes are local, so each node that has one holds its own "copy". */
-export interface Home {
+export interface DataLocation {
   readonly volume: LocalMount
   /** The volume's `volumeKey`. */
   readonly key: string
@@ -51,7 +51,7 @@ export interface Home {
 }
 
 /** Returns which nodes hold a task's data, with one entry for each data mount. */
-export function homesOf(view: View, task: Task): readonly Home[] {
+export function findDataLocations(view: View, task: Task): readonly DataLocation[] {
   const hasOneCopy = wantsOneCopy(declaringSpec(view, task))
   return listTaskDataMounts(view, task).map((mount) => {
     const key = volumeKey(mount)
@@ -74,7 +74,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
       )
     })
     const shared = usable.every(({ isFound }) => isFound) ? usable : usable.filter(({ isFound }) => !isFound)
-    const home = {
+    const location = {
       ...base,
       isShared,
       isUnknown: isLocal && own === undefined && (isRemoved || isUnknown(view, mount)),
@@ -82,8 +82,8 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     // Jobs prefer the copy of the volume that a service is using. Otherwise a backup job might read stale or no data.
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
-      return { ...home, own: undefined, shared: shared.filter(hasReplicas) }
-    return { ...home, shared }
+      return { ...location, own: undefined, shared: shared.filter(hasReplicas) }
+    return { ...location, shared }
   })
 }
 
@@ -166,13 +166,16 @@ export function copiesToRead(
 }
 
 /** Returns the copies of a volume on which a task may start. Empty if the volume is new. */
-export function requiredCopies({ own, shared }: Home): readonly LocalVolume[] {
+export function requiredCopies({ own, shared }: DataLocation): readonly LocalVolume[] {
   return own === undefined ? shared : [own]
 }
 
 /** Returns the volumes whose data the task would be missing on the given node, as one existing copy of each. */
-export function listMissingVolumes(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
-  return homes
+export function listMissingVolumes(
+  locations: readonly DataLocation[],
+  nodeId: string,
+): readonly LocalVolume[] {
+  return locations
     .map(requiredCopies)
     .flatMap((copies) => (copies.some((copy) => copy.nodeId === nodeId) ? [] : copies.slice(0, 1)))
 }

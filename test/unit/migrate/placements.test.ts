@@ -3,35 +3,38 @@ import { test } from 'node:test'
 import {
   lacksReplicas,
   misplaced,
-  moveHomes,
-  specAtHome,
+  updatePlacements,
+  constrainToPlacement,
   specForRestart,
-} from '../../../src/migrate/plan/homes.js'
+} from '../../../src/migrate/plan/placements.js'
 import { previousSpecRule } from '../../../src/migrate/plan/previous-specs.js'
 import { planSwitch } from '../../../src/migrate/plan/survey.js'
-import type { ServiceHome } from '../../../src/migrate/protocol.js'
+import type { ServicePlacement } from '../../../src/migrate/protocol.js'
 import { readReplicaData } from '../../../src/migrate/swarm-objects.js'
 import type { ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
 import { aPlan, fakeApi, RecordedSwarm } from './fixture.js'
 
-const describe = (homes: readonly ServiceHome[]) =>
-  homes
+const describe = (placements: readonly ServicePlacement[]) =>
+  placements
     .map(({ name, nodeIds, volumes }) => [name, ...nodeIds, ...volumes.map(({ target }) => target)].join(' '))
     .sort()
-const homesOf = (swarm: RecordedSwarm) => describe(planSwitch(swarm).homes)
+const describePlacements = (swarm: RecordedSwarm) => describe(planSwitch(swarm).placements)
 
-/** Returns the home of `db` after a switch, a change in Skep's swarm, and an undo. */
-function homeAfter(swarm: RecordedSwarm, change: () => void) {
-  const { homes } = planSwitch(swarm)
+/** Returns the placement of `db` after a switch, a change in Skep's swarm, and an undo. */
+function placementAfter(swarm: RecordedSwarm, change: () => void) {
+  const { placements } = planSwitch(swarm)
   change()
-  const own = homes.filter(({ name }) => name === 'db')
+  const own = placements.filter(({ name }) => name === 'db')
   return {
-    home: describe(moveHomes(own, swarm, swarm.inventories)).join(),
+    placement: describe(updatePlacements(own, swarm, swarm.inventories)).join(),
     needsRecords: lacksReplicas(own, swarm.objects),
   }
 }
 
-const aHome = (nodeIds: readonly string[], fields: Partial<ServiceHome> = {}): ServiceHome => ({
+const aPlacement = (
+  nodeIds: readonly string[],
+  fields: Partial<ServicePlacement> = {},
+): ServicePlacement => ({
   serviceId: 's',
   name: 'db',
   replicas: nodeIds.length,
@@ -45,17 +48,17 @@ const volumes = [{ name: 'anonymous', target: '/cache' }]
 
 test('only a replicated service with data has nodes, and only a single task keeps anonymous volumes', () => {
   const swarm = new RecordedSwarm()
-  assert.deepEqual(homesOf(swarm), ['agent', 'db m1 /cache', 'dual', 'idle', 'local', 'paused'])
+  assert.deepEqual(describePlacements(swarm), ['agent', 'db m1 /cache', 'dual', 'idle', 'local', 'paused'])
   swarm.addReplicas('db', 'w2', 'w1')
   swarm.objects.tasks.reverse()
-  assert.ok(homesOf(swarm).includes('db m1 w2 w1'))
+  assert.ok(describePlacements(swarm).includes('db m1 w2 w1'))
 })
 
 test("a host cannot add volumes to another host's task", () => {
   const swarm = new RecordedSwarm()
   swarm.addNode('w1')
   swarm.inventory('w1').taskContainers.push({ taskId: swarm.task('dual').ID, volumes })
-  assert.deepEqual(homesOf(swarm), homesOf(new RecordedSwarm()))
+  assert.deepEqual(describePlacements(swarm), describePlacements(new RecordedSwarm()))
 })
 
 test('the plan has the grace period of each service', () => {
@@ -67,43 +70,43 @@ test('the plan has the grace period of each service', () => {
   )
 })
 
-test('a replica that waits for its restart has its home where it ran last', () => {
+test('a replica that waits for its restart is placed where it ran last', () => {
   const swarm = new RecordedSwarm()
   swarm.addReplicas('db', 'w1')
   swarm.crash(swarm.task('db'), 'w2')
-  assert.ok(homesOf(swarm).includes('db m1 w1'))
+  assert.ok(describePlacements(swarm).includes('db m1 w1'))
   swarm.crash(swarm.task('db'), 'w2')
-  assert.ok(homesOf(swarm).includes('db m1 w1'))
+  assert.ok(describePlacements(swarm).includes('db m1 w1'))
 })
 
-test('a service that has ended gets no home, because a new constraint would run it again', () => {
+test('a service that has ended gets no placement, because a new constraint would run it again', () => {
   const swarm = new RecordedSwarm()
   swarm.crash(swarm.task('db'), 'w2')
   swarm.objects.tasks.pop()
-  assert.ok(!homesOf(swarm).some((home) => home.startsWith('db')))
+  assert.ok(!describePlacements(swarm).some((placement) => placement.startsWith('db')))
 })
 
-test("a home follows the running task in Skep's swarm, and loses the anonymous volumes that stay behind", () => {
+test("a placement follows the running task in Skep's swarm, and loses the anonymous volumes that stay behind", () => {
   const swarm = new RecordedSwarm()
   assert.deepEqual(
-    homeAfter(swarm, () => undefined),
-    { home: 'db m1 /cache', needsRecords: false },
+    placementAfter(swarm, () => undefined),
+    { placement: 'db m1 /cache', needsRecords: false },
   )
   assert.deepEqual(
-    homeAfter(swarm, () => (swarm.task('db').NodeID = 'w1')),
-    { home: 'db w1', needsRecords: false },
+    placementAfter(swarm, () => (swarm.task('db').NodeID = 'w1')),
+    { placement: 'db w1', needsRecords: false },
   )
 })
 
-test("a home keeps Docker's number of replicas", () => {
+test("a placement keeps Docker's number of replicas", () => {
   const swarm = new RecordedSwarm()
-  const { homes } = planSwitch(swarm)
+  const { placements } = planSwitch(swarm)
   swarm.addReplicas('db', 'w1')
-  const home = moveHomes(homes, swarm, swarm.inventories).find(({ name }) => name === 'db')
-  assert.deepEqual([home?.replicas, home?.nodeIds], [1, ['m1', 'w1']])
+  const placement = updatePlacements(placements, swarm, swarm.inventories).find(({ name }) => name === 'db')
+  assert.deepEqual([placement?.replicas, placement?.nodeIds], [1, ['m1', 'w1']])
 })
 
-for (const [nodeId, home] of [
+for (const [nodeId, placement] of [
   ['m1', 'db m1 /cache'],
   ['w1', 'db w1'],
 ] as const) {
@@ -111,8 +114,8 @@ for (const [nodeId, home] of [
     const swarm = new RecordedSwarm()
     swarm.replicaData.push({ service: 'other', slot: 1, nodeId: 'w2' }, { service: 'db', slot: 1, nodeId })
     assert.deepEqual(
-      homeAfter(swarm, () => swarm.crash(swarm.task('db'), nodeId)),
-      { home, needsRecords: true },
+      placementAfter(swarm, () => swarm.crash(swarm.task('db'), nodeId)),
+      { placement, needsRecords: true },
     )
   })
 }
@@ -122,7 +125,7 @@ test('a replica that does not run keeps its place among those that do', () => {
   swarm.addReplicas('db', 'w1')
   for (const [at, nodeId] of ['w2', 'w1', 'w3'].entries())
     swarm.replicaData.push({ service: 'db', slot: at + 1, nodeId })
-  assert.equal(homeAfter(swarm, () => swarm.crash(swarm.task('db'), 'w2')).home, 'db w2 w1')
+  assert.equal(placementAfter(swarm, () => swarm.crash(swarm.task('db'), 'w2')).placement, 'db w2 w1')
 })
 
 test("Skep's records give one node for each replica, and none for a job", async () => {
@@ -142,18 +145,18 @@ test("Skep's records give one node for each replica, and none for a job", async 
 
 test('a service on one node gets a constraint that replaces an earlier one, and its volumes by name', () => {
   const spec = { TaskTemplate: { Placement: { Constraints: ['node.role==worker', 'node.id==a'] } } }
-  assert.deepEqual(specAtHome(spec, aHome(['b'], { volumes }), 0, ['a', 'b']), {
+  assert.deepEqual(constrainToPlacement(spec, aPlacement(['b'], { volumes }), 0, ['a', 'b']), {
     TaskTemplate: {
       Placement: { Constraints: ['node.role==worker', 'node.id==b'] },
       ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'anonymous', Target: '/cache' }] },
     },
   })
-  assert.equal(specAtHome(spec, aHome([]), 0, ['a', 'b']), spec)
+  assert.equal(constrainToPlacement(spec, aPlacement([]), 0, ['a', 'b']), spec)
 })
 
 test('a service on several nodes may use one more node with each replica', () => {
   const steps = [0, 1, 2].map((replicas) => {
-    const { Mode, TaskTemplate } = specAtHome({}, aHome(['c', 'a']), replicas, ['a', 'b', 'c'])
+    const { Mode, TaskTemplate } = constrainToPlacement({}, aPlacement(['c', 'a']), replicas, ['a', 'b', 'c'])
     return `${Mode?.Replicated?.Replicas} ${TaskTemplate?.Placement?.Constraints?.join(' ')}`
   })
   assert.deepEqual(steps, ['0 node.id!=a node.id!=b node.id!=c', '1 node.id!=a node.id!=b', '2 node.id!=b'])
@@ -177,11 +180,11 @@ test('an update is forced only if the restart policy may not replace a stopped t
 
 test('a service that is scaled to zero follows its data, if one node has all of it', () => {
   const swarm = new RecordedSwarm()
-  const homes = planSwitch(swarm).homes.filter(({ name }) => name === 'idle')
-  assert.ok(lacksReplicas(homes, swarm.objects))
+  const placements = planSwitch(swarm).placements.filter(({ name }) => name === 'idle')
+  assert.ok(lacksReplicas(placements, swarm.objects))
   const after = ['w1', 'w2'].map((nodeId, at) => {
     swarm.replicaData.push({ service: 'idle', slot: at + 1, nodeId })
-    return describe(moveHomes(homes, swarm, swarm.inventories)).join()
+    return describe(updatePlacements(placements, swarm, swarm.inventories)).join()
   })
   assert.deepEqual(after, ['idle w1', 'idle'])
 })
@@ -190,7 +193,10 @@ test("replicas that share a volume's name may swap their nodes, but not leave on
   const swarm = new RecordedSwarm()
   swarm.addReplicas('db', 'w1')
   const warnings = (...nodeIds: string[]) =>
-    misplaced(aPlan({ homes: [aHome(nodeIds, { serviceId: swarm.service('db').ID })] }), swarm.objects.tasks)
+    misplaced(
+      aPlan({ placements: [aPlacement(nodeIds, { serviceId: swarm.service('db').ID })] }),
+      swarm.objects.tasks,
+    )
   assert.deepEqual(warnings('w1', 'm1'), [])
   assert.deepEqual(warnings('m1', 'm2'), ['Replica db.2 runs on host-w1, but its volumes are on host-m2'])
 })

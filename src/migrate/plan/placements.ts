@@ -5,7 +5,7 @@ import type { FormerContainer } from '../../model/objects.js'
 import { hasKey, parseConstraint } from '../../model/placement/parse-constraint.js'
 import { updateTraits } from '../../model/services/update-state.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import type { Inventories, MigrationPlan, ServiceHome } from '../protocol.js'
+import type { Inventories, MigrationPlan, ServicePlacement } from '../protocol.js'
 import {
   byAge,
   isDesired,
@@ -35,7 +35,7 @@ export function createContainerLookup(inventories: Inventories): (task: ApiTask)
 }
 
 /** Returns a function that finds the anonymous volumes of a task's container. */
-export function createVolumeLookup(inventories: Inventories): (task: ApiTask) => ServiceHome['volumes'] {
+export function createVolumeLookup(inventories: Inventories): (task: ApiTask) => ServicePlacement['volumes'] {
   const containerOf = createContainerLookup(inventories)
   return (task) =>
     containerOf(task).volumes.filter(
@@ -70,11 +70,11 @@ export function indexPlacedTasks(objects: SwarmObjects): (service: ApiService) =
  * Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `tasksOf`,
  * unless they have data and are scaled to zero.
  */
-export function findHomes(
+export function findPlacements(
   objects: SwarmObjects,
   inventories: Inventories,
   tasksOf: (service: ApiService) => readonly ApiTask[],
-): readonly ServiceHome[] {
+): readonly ServicePlacement[] {
   const volumesOf = createVolumeLookup(inventories)
   return objects.services.flatMap((service) => {
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
@@ -101,41 +101,44 @@ export function findHomes(
  * Skep. Uses the running tasks, or Skep's volume records if some replicas are not running. Keeps the replica counts
  * from Docker's specs.
  */
-export function moveHomes(
-  atSwitch: readonly ServiceHome[],
+export function updatePlacements(
+  atSwitch: readonly ServicePlacement[],
   { objects, replicaData }: SkepSwarm,
   inventories: Inventories,
-): readonly ServiceHome[] {
-  const running = findHomes(objects, inventories, indexRunningTasks(objects))
+): readonly ServicePlacement[] {
+  const running = findPlacements(objects, inventories, indexRunningTasks(objects))
   return atSwitch.map((former) => {
     const current = running.find(
       ({ serviceId, nodeIds }) => serviceId === former.serviceId && nodeIds.length > 0,
     )
     const { nodeIds, slots, volumes } = current ?? former
-    const home = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
-    const all = replicaData.filter(({ service }) => service === home.name)
-    if (home.replicas === 0) {
+    const placement = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
+    const all = replicaData.filter(({ service }) => service === placement.name)
+    if (placement.replicas === 0) {
       // No constraint can give each future replica its own node.
       const nodesWithData = [...new Set([...nodeIds, ...all.map(({ nodeId }) => nodeId)])]
-      return { ...home, nodeIds: nodesWithData.length === 1 ? nodesWithData : [] }
+      return { ...placement, nodeIds: nodesWithData.length === 1 ? nodesWithData : [] }
     }
-    const recorded = all.slice(0, home.replicas)
-    if (recorded.length <= (current?.nodeIds.length ?? 0)) return home
+    const recorded = all.slice(0, placement.replicas)
+    if (recorded.length <= (current?.nodeIds.length ?? 0)) return placement
     return {
-      ...home,
+      ...placement,
       nodeIds: recorded.map(({ nodeId }) => nodeId),
       slots: slots.length > 0 ? recorded.map(({ slot }) => slot) : [],
       // Drop the anonymous volumes if the replica is now on another node, because they do not move with it.
-      volumes: recorded[0]?.nodeId === nodeIds[0] ? home.volumes : [],
+      volumes: recorded[0]?.nodeId === nodeIds[0] ? placement.volumes : [],
     }
   })
 }
 
 /**
  * Whether any service with local data runs fewer replicas than before the migration, or none. If so, the running tasks do not
- * show where all the data is, and the caller must also give `moveHomes` Skep's records of which node has each volume.
+ * show where all the data is, and the caller must also give `updatePlacements` Skep's records of which node has each volume.
  */
-export function lacksReplicas(atSwitch: readonly ServiceHome[], { services, tasks }: SwarmObjects): boolean {
+export function lacksReplicas(
+  atSwitch: readonly ServicePlacement[],
+  { services, tasks }: SwarmObjects,
+): boolean {
   const running = groupBy(tasks.filter(isRunning), ({ ServiceID }) => ServiceID)
   const idle = services.filter(({ Spec }) => Spec.Mode?.Replicated?.Replicas === 0)
   return atSwitch.some(
@@ -148,15 +151,16 @@ export function lacksReplicas(atSwitch: readonly ServiceHome[], { services, task
  * Whether the service's replicas are on more than one node. If so, they must be started one at a time, so that Docker
  * puts each replica back on the node that has its data.
  */
-export const isSpread = ({ nodeIds, replicas }: ServiceHome): boolean =>
+export const isSpread = ({ nodeIds, replicas }: ServicePlacement): boolean =>
   new Set(nodeIds.slice(0, replicas)).size > 1
 
 /** Whether the replicas would mount other volumes if their slots started at 1 again. */
-export const isRenumbered = ({ slots }: ServiceHome): boolean => slots.some((slot, at) => slot !== at + 1)
+export const isRenumbered = ({ slots }: ServicePlacement): boolean =>
+  slots.some((slot, at) => slot !== at + 1)
 
 /** Whether `docker service rollback` leads to the same spec after an undo as before the migration. */
-export const keepsPreviousSpec = (home: ServiceHome): boolean =>
-  home.keepsPrevious === 'always' || (home.keepsPrevious === 'on-one-node' && !isSpread(home))
+export const keepsPreviousSpec = (placement: ServicePlacement): boolean =>
+  placement.keepsPrevious === 'always' || (placement.keepsPrevious === 'on-one-node' && !isSpread(placement))
 
 /**
  * Constrains a Docker service spec so that its tasks restart only on the nodes that have their data.
@@ -165,30 +169,30 @@ export const keepsPreviousSpec = (home: ServiceHome): boolean =>
  * @param allNodeIds all nodes of the swarm. Constraints have no "or", so the only way to allow several nodes is to
  * exclude the rest.
  */
-export function specAtHome(
+export function constrainToPlacement(
   spec: ServiceSpec,
-  home: ServiceHome,
+  placement: ServicePlacement,
   replicas: number,
   allNodeIds: readonly string[],
 ): ServiceSpec {
-  const [first] = home.nodeIds
+  const [first] = placement.nodeIds
   const { TaskTemplate: task = {} } = spec
   if (first === undefined) return spec
-  const allowed = home.nodeIds.slice(0, replicas)
-  const constraints = isSpread(home)
+  const allowed = placement.nodeIds.slice(0, replicas)
+  const constraints = isSpread(placement)
     ? allNodeIds.filter((id) => !allowed.includes(id)).map((id) => `node.id!=${id}`)
     : [`node.id==${first}`]
   const others = (task.Placement?.Constraints ?? []).filter(
     (text) => !hasKey(parseConstraint(text), 'node.id'),
   )
-  const mounts = withNamedVolumes(task.ContainerSpec?.Mounts ?? [], home.volumes)
+  const mounts = withNamedVolumes(task.ContainerSpec?.Mounts ?? [], placement.volumes)
   return {
     ...spec,
-    ...(isSpread(home) && { Mode: { Replicated: { Replicas: replicas } } }),
+    ...(isSpread(placement) && { Mode: { Replicated: { Replicas: replicas } } }),
     TaskTemplate: {
       ...task,
       Placement: { ...task.Placement, Constraints: [...others, ...constraints] },
-      ...(home.volumes.length > 0 && { ContainerSpec: { ...task.ContainerSpec, Mounts: mounts } }),
+      ...(placement.volumes.length > 0 && { ContainerSpec: { ...task.ContainerSpec, Mounts: mounts } }),
     },
   }
 }
@@ -209,12 +213,12 @@ export function specForRestart(spec: ServiceSpec, current = spec): ServiceSpec {
 
 /** Returns a warning for each service that was running before the migration and has not converged yet. */
 export function unconverged(
-  homes: readonly ServiceHome[],
+  placements: readonly ServicePlacement[],
   services: readonly ApiService[],
   tasks: readonly ApiTask[],
 ): readonly string[] {
   const live = tasks.filter(isDesired)
-  return homes.flatMap(({ serviceId, name }) => {
+  return placements.flatMap(({ serviceId, name }) => {
     const service = services.find(({ ID }) => ID === serviceId)
     const own = live.filter(({ ServiceID }) => ServiceID === serviceId)
     const isUpdating = updateTraits(service?.UpdateStatus?.State).phase === 'running'
@@ -229,21 +233,28 @@ export function unconverged(
  * Returns a warning for each replica that runs without its data. This can happen after a migration is undone, because
  * Docker then chooses the slot numbers and their nodes.
  */
-export function misplaced({ homes, hosts }: MigrationPlan, tasks: readonly ApiTask[]): readonly string[] {
+export function misplaced(
+  { placements, hosts }: MigrationPlan,
+  tasks: readonly ApiTask[],
+): readonly string[] {
   const getHostName = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
   return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {
-    const home = homes.find(({ serviceId, nodeIds }) => serviceId === ServiceID && nodeIds.length > 0)
-    if (home === undefined) return []
+    const placement = placements.find(
+      ({ serviceId, nodeIds }) => serviceId === ServiceID && nodeIds.length > 0,
+    )
+    if (placement === undefined) return []
     // Without slots in its mounts, a replica can use the volumes of any other. But no node's volumes may stay unused.
     const isUnused = (id: string) =>
       !tasks.some((task) => task.ServiceID === ServiceID && task.NodeID === id && isDesired(task))
     const nodeId =
-      home.nodeIds[home.slots.length > 0 ? home.slots.indexOf(Slot) : isSpread(home) ? Slot - 1 : 0]
-    if (nodeId === NodeID || (home.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))
+      placement.nodeIds[
+        placement.slots.length > 0 ? placement.slots.indexOf(Slot) : isSpread(placement) ? Slot - 1 : 0
+      ]
+    if (nodeId === NodeID || (placement.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))
       return []
     const reason =
       nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${getHostName(nodeId)}`
-    return `Replica ${home.name}.${Slot} runs on ${getHostName(NodeID)}, but ${reason}`
+    return `Replica ${placement.name}.${Slot} runs on ${getHostName(NodeID)}, but ${reason}`
   })
 }
 
