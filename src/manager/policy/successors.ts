@@ -10,7 +10,7 @@ import type { View } from '../../store/schema.js'
  * The successor gets the desired state READY while the old task runs. Its node then runs the agent's `prepare` step: it
  * gets the image, checks the platform, mounts, data and secrets, and creates the container. It reports READY if all of
  * that worked. It reports REJECTED for a fault that will stay, and `Status.Err` for one that may pass.
- * Moves, restores and backups have the node rehearse that step (`transfer/successors.ts`).
+ * Moves, restores and backups have the node try that step in a preflight check (`transfer/successors.ts`).
  * There are two exceptions. A drain's tasks also stop if no successor can be prepared (see `Rollout`). In a full subnet,
  * a task stops to free its address (see `planSlot`).
  */

@@ -530,7 +530,7 @@ export class Planner {
         : []
     if (harder.length === 0) return plan().place(tasks)
     const placed = this.nodes.reservingCapacity(
-      () => harder.flatMap((demand) => this.#rehearse(demand, nowMs)),
+      () => harder.flatMap((demand) => this.#placeTentatively(demand, nowMs)),
       () => plan().place(tasks),
     )
     return [...placed, ...plan().place(tasks.slice(placed.length))]
@@ -543,7 +543,7 @@ export class Planner {
       const tasks = firstTasks(group, decisionsPerStep).filter(({ id }) => !this.nodes.has(id))
       const [first] = tasks
       if (first === undefined || group.tasks.has(own[0]?.id ?? '')) return []
-      // A rehearsal must not claim cluster volumes.
+      // A tentative placement must not claim cluster volumes.
       const requirements = this.#tryTasks(tasks, () => ({
         ...getRequirements(first, this.#facts),
         mounts: [],
@@ -553,7 +553,7 @@ export class Planner {
   }
 
   /** Assumes the nodes that these tasks would get now, and returns the tasks. */
-  #rehearse({ tasks, requirements }: Demand, nowMs: number): readonly Task[] {
+  #placeTentatively({ tasks, requirements }: Demand, nowMs: number): readonly Task[] {
     const free = tasks.filter(({ nodeId }) => nodeId === undefined)
     const [first] = free
     if (first !== undefined) this.#newPlan(first, requirements, nowMs).place(free)

@@ -10,7 +10,7 @@ import { TaskState } from '../../model/tasks/task-state.js'
 import { secretAction } from '../../model/services/template.js'
 import { isPaused } from '../../model/services/update-state.js'
 import type { View, TimedView } from '../../store/store.js'
-import { rehearseCall } from '../../wire/calls/rehearse-call.js'
+import { preflightCall } from '../../wire/calls/preflight-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
 import { holdsData } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
@@ -18,7 +18,7 @@ import { releaseAfter } from '../policy/current-task.js'
 
 /**
  * The rule of `policy/successors.ts` for the stops of moves, restores and backups. Their successors cannot exist before
- * the stop, because the engine would create and fill their volumes. So the node rehearses the same `prepare` step.
+ * the stop, because the engine would create and fill their volumes. So the node runs the same `prepare` step as a preflight check.
  */
 
 export interface SuccessorContext {
@@ -48,9 +48,9 @@ export async function prepareSuccessors(
   { tasks, nodeId, restoredPaths = [], refusal }: PlannedStop,
   signal: AbortSignal,
 ): Promise<void> {
-  const rehearsed = new Set<string>()
+  const checked = new Set<string>()
   const getKey = (task: Task) => `${task.serviceId} ${releaseAfter(view, task)?.specVersion}`
-  // A pull takes time. Meanwhile, a service or the node may change, so this ends only after a round without rehearsals.
+  // A pull takes time. Meanwhile, a service or the node may change, so this ends only when no check is due.
   for (;;) {
     for (const task of tasks()) {
       const obstacles = [
@@ -59,15 +59,15 @@ export async function prepareSuccessors(
       ]
       if (obstacles.length > 0) throw wrongState(`${replicaName(task)} ${refusal}: ${obstacles.join('; ')}`)
     }
-    const due = [...groupBy(tasks(), getKey)].filter(([key]) => !rehearsed.has(key))
+    const due = [...groupBy(tasks(), getKey)].filter(([key]) => !checked.has(key))
     if (due.length === 0) return
     for (const [key, [task]] of due) {
-      rehearsed.add(key)
+      checked.add(key)
       const release = task && releaseAfter(view, task)
       if (task === undefined || release === undefined) continue
       const successor = { ...buildPreflightTask(view, release, task, restoredPaths), id: newId(env), nodeId }
       await getCallee(nodeId)
-        .call(rehearseCall, successor, { signal })
+        .call(preflightCall, successor, { signal })
         .catch((cause: unknown) => {
           if (!hasCode(cause, 'FailedPrecondition')) throw cause
           throw wrongState(`${replicaName(task)} ${refusal}: ${errorText(cause)}`, cause)

@@ -22,7 +22,7 @@ import type {
   TunnelMessage,
 } from '../../wire/index.js'
 import { overlapCall } from '../../wire/calls/overlap-call.js'
-import { rehearseCall } from '../../wire/calls/rehearse-call.js'
+import { preflightCall } from '../../wire/calls/preflight-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from '../data/checker.js'
 import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
@@ -447,8 +447,8 @@ export class Agent {
       return this.#running.worker
     }
     return [
-      handle(rehearseCall, async (task, { signal }) => {
-        await worker().rehearse(task, signal)
+      handle(preflightCall, async (task, { signal }) => {
+        await worker().preflight(task, signal)
         return null
       }),
       handle(overlapCall, ({ taskId }, { signal }) =>

@@ -209,15 +209,15 @@ export class Worker implements TaskManagerHost {
   }
 
   /**
-   * Runs the `prepare` step of a task that will never start, and removes what it has created. See `rehearseCall`.
+   * Runs the `prepare` step of a task that will never start, and removes what it has created. See `preflightCall`.
    * @throws {SwarmError} FailedPrecondition if this node refuses the task; Unavailable if the fault may pass by itself.
    */
-  async rehearse(task: AssignedTask, signal: AbortSignal): Promise<void> {
+  async preflight(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const requestImage = this.#helpers.images?.request
     const controller = this.#executor.controller(task, {
       ...this.#dependencies.of(task),
       ...(requestImage && { requestImage }),
-      isRehearsal: true,
+      isPreflight: true,
     })
     try {
       await this.createDataChecker(task)?.checkWriters(signal)

@@ -99,7 +99,7 @@ export interface Dependencies {
    * Set if the container will never start. `prepare` then creates no volume or directory, because data may arrive
    * there.
    */
-  readonly isRehearsal?: true
+  readonly isPreflight?: true
   /** Connects the container of a task with the label `skep.http.proxy` to its routes. Absent for all other tasks. */
   readonly linkProxy?: (container: ProxyContainer) => ProxyLink
   readonly node: {

@@ -143,7 +143,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     assert.match(
       await on(podman, 'ps -a --format {{.Names}}'),
       /^db\.1\.\w+$/,
-      'the rehearsal leaves nothing',
+      'the preflight check leaves nothing',
     )
     assert.equal(await on(podman, `exec ${await task(podman)} stat -c %u:%g /d`), '999:998')
     await assertMarkerMoved(docker, podman)

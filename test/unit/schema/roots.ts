@@ -10,7 +10,7 @@ import type { backupCalls, renewLeasesCall } from '../../../src/features/backups
 import type { csiCalls } from '../../../src/features/csi/calls.js'
 import type { fetchBlobCall, imageCalls, requestImageCall } from '../../../src/features/images/calls.js'
 import type { overlapCall } from '../../../src/wire/calls/overlap-call.js'
-import type { rehearseCall } from '../../../src/wire/calls/rehearse-call.js'
+import type { preflightCall } from '../../../src/wire/calls/preflight-call.js'
 import type {
   probeCall,
   trafficCall,
@@ -64,7 +64,7 @@ export interface Roots {
       calls: NodeCalls<typeof volumeCalls & { removed: typeof volumeRemovedCall }>
       archive: ArchiveRecord
     }
-    successors: NodeCalls<{ rehearse: typeof rehearseCall; overlap: typeof overlapCall }>
+    successors: NodeCalls<{ preflight: typeof preflightCall; overlap: typeof overlapCall }>
     backups: NodeCalls<typeof backupCalls & { renewLeases: typeof renewLeasesCall }>
     images: NodeCalls<
       typeof imageCalls & { fetchBlob: typeof fetchBlobCall; request: typeof requestImageCall }

@@ -24,7 +24,7 @@ import { wantedLeases } from './leases.js'
 import { listRestoreAttempts, createRestore } from './writes.js'
 
 const recheckMs = 5000
-const rehearseEveryMs = 30_000
+const preflightEveryMs = 30_000
 const retryMs = 60_000
 /** A host that has answered within this time counts as alive in the status. */
 const aliveMs = 10_000
@@ -39,8 +39,8 @@ interface Outage {
   readonly triedAtMs: Map<string, number>
 }
 
-/** The most nodes to rehearse on. The others are assumed to fit, and the restore still checks its target. */
-const maxRehearsals = 16
+/** The most nodes that get a preflight check. The others are assumed to fit, and the restore still checks its target. */
+const maxPreflights = 16
 
 /** The timer of `skep.failover`: keeps replicas ready, and begins a restore when a node has been silent for long enough. */
 export function failoverLoop(manager: ManagerContext): LoopFactory {
@@ -49,18 +49,18 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
     /** The running probes and offers, by node ID. */
     const probes = newQueue()
     const offers = newQueue()
-    /** Runs `rehearseCandidates`, by replica. */
-    const rehearsals = newQueue()
+    /** Runs `preflightCandidates`, by replica. */
+    const preflights = newQueue()
     const outages = new Map<string, Outage>()
     /** The `status.sinceMs` of each node at its last offer. A node that returns may have lost its leases with its disk. */
     const offeredAt = new Map<string, number | undefined>()
 
-    function startRehearsal(plan: FailoverPlan): void {
-      const isBusy = rehearsals.isRunning(plan.id) || rehearsals.isWaiting(plan.id)
+    function startPreflight(plan: FailoverPlan): void {
+      const isBusy = preflights.isRunning(plan.id) || preflights.isWaiting(plan.id)
       if (isBusy || manager.view.nodes.get(plan.nodeId)?.status.state !== 'ready') return
-      rehearsals.run(plan.id, async (signal) => {
-        await rehearseCandidates(manager, plan, signal)
-        rehearsals.addAfter(plan.id, rehearseEveryMs)
+      preflights.run(plan.id, async (signal) => {
+        await preflightCandidates(manager, plan, signal)
+        preflights.addAfter(plan.id, preflightEveryMs)
       })
     }
 
@@ -185,14 +185,14 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
       },
       async tick(work) {
         const { store, view } = manager
-        for (const workQueue of [queue, probes, offers, rehearsals]) workQueue.take()
+        for (const workQueue of [queue, probes, offers, preflights]) workQueue.take()
         if (view.backups.size === 0) return
         const plans = failoverPlans(view, queue.errors.tryKey)
         if (plans.length > 0) queue.addAfter(wholeCluster, recheckMs)
         const nodes = plans.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
         watchOutages(nodes.filter(({ status }) => status.state === 'down'))
         offerLeases(plans)
-        for (const plan of plans) startRehearsal(plan)
+        for (const plan of plans) startPreflight(plan)
         const former = view.backups
           .list()
           .filter(
@@ -220,7 +220,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
  * Looks for a node with the room, ports and host paths that a replica needs, and records those that lack them.
  * @throws {SwarmError} if a node cannot tell now.
  */
-async function rehearseCandidates(
+async function preflightCandidates(
   { env, store, view, getCallee }: ManagerContext,
   plan: FailoverPlan,
   signal: AbortSignal,
@@ -235,7 +235,7 @@ async function rehearseCandidates(
     from: { nodeId, hostname },
     replace: true,
   }
-  for (const node of failoverCandidates(view, plan).slice(0, maxRehearsals)) {
+  for (const node of failoverCandidates(view, plan).slice(0, maxPreflights)) {
     const to = { nodeId: node.id, hostname: getHostname(node) }
     try {
       await new MoveStep(

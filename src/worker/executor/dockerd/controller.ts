@@ -154,15 +154,15 @@ export class DockerController implements Controller {
       )
       this.#image = awaitsVolumes(task) ? Image : undefined
       if (awaitsVolumes(task)) return
-      const { isRehearsal = false } = this.#dependencies
-      if (!isRehearsal) await this.#createVolumes(signal)
+      const { isPreflight = false } = this.#dependencies
+      if (!isPreflight) await this.#createVolumes(signal)
       // All tasks that waited for one pull get here at once, and each expands its templates.
       await ownTurn(this.#host.env)
       await checkConfinedVolumes(this.#host.api, task, containerConfig(task, this.#dependencies), signal)
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files, Image, signal)
       const whole = containerConfig(task, this.#dependencies, mounts, network)
-      const wanted = (whole.HostConfig?.Mounts ?? []).filter((mount) => !(isRehearsal && mayBeNew(mount)))
+      const wanted = (whole.HostConfig?.Mounts ?? []).filter((mount) => !(isPreflight && mayBeNew(mount)))
       const config = withCreatedSources(
         { ...whole, HostConfig: { ...whole.HostConfig, Mounts: wanted } },
         this.#host.api.engine.apiVersion,

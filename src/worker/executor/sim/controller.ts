@@ -61,7 +61,7 @@ export class SimController implements Controller {
       await awaitCopy(env, () => images.find(image) !== undefined, signal)
     else await images.pull(image, pull, signal)
     signal.throwIfAborted()
-    if (this.#find() !== undefined || awaitsVolumes(task) || this.#dependencies.isRehearsal) return
+    if (this.#find() !== undefined || awaitsVolumes(task) || this.#dependencies.isPreflight) return
     const network = asTaskError(() => joinNetworks(this.#world, task))
     const create = () => containerConfig(task, this.#dependencies, [], network)
     // The simulated engine rebuilds the container's config at each inspection. With cluster volumes, build it only

@@ -450,7 +450,7 @@ function runDatabase({ store }: Awaited<ReturnType<typeof setUp>>) {
 test('a move fails before any stop if its target refuses the successor', async (t) => {
   const lab = await setUp(t)
   await runDatabase(lab)
-  lab.b.rehearse = () => Promise.reject(wrongState('No such image: db:1'))
+  lab.b.preflight = () => Promise.reject(wrongState('No such image: db:1'))
   const { error, totalBytes } = await lab.move()
   assert.match(error ?? '', /^db.1 cannot run on b: .*No such image: db:1$/)
   assert.deepEqual([totalBytes, lab.records(), lab.b.names()], [0, ['data a db.1'], []])
@@ -460,7 +460,7 @@ test('a move stops nothing during a pull, and prepares again if the service chan
   const lab = await setUp(t)
   await runDatabase(lab)
   const seen: unknown[] = []
-  lab.b.rehearse = async ({ spec: { ContainerSpec } }) => {
+  lab.b.preflight = async ({ spec: { ContainerSpec } }) => {
     seen.push([ContainerSpec?.Image, ContainerSpec?.Secrets, ...lab.records()])
     const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'db:2' } } }
     await lab.store.update((tx) => tx.update('services', 'db', { spec, specVersion: 99 }))
@@ -477,10 +477,10 @@ test('a move fails before any stop if its target is drained or gets files during
   await runDatabase(lab)
   const setAvailability = (Availability: 'active' | 'drain') =>
     lab.store.update((tx) => void tx.update('nodes', 'b', { spec: { Availability } }))
-  lab.b.rehearse = () => setAvailability('drain')
+  lab.b.preflight = () => setAvailability('drain')
   assert.match((await lab.move()).error ?? '', /availability is drain/)
   await setAvailability('active')
-  lab.b.rehearse = () => lab.b.write('data', 'other')
+  lab.b.preflight = () => lab.b.write('data', 'other')
   const { error, needsReplace, totalBytes } = await lab.move()
   assert.deepEqual(
     [/already exists and has files/.test(error ?? ''), needsReplace, totalBytes],

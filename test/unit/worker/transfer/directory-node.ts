@@ -5,7 +5,7 @@ import type { Env } from '../../../../src/env/env.js'
 import type { AssignedTask } from '../../../../src/model/tasks/assigned-task.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { handle, type Callee, type Handler } from '../../../../src/wire/rpc/index.js'
-import { rehearseCall } from '../../../../src/wire/calls/rehearse-call.js'
+import { preflightCall } from '../../../../src/wire/calls/preflight-call.js'
 import { volumeCalls } from '../../../../src/wire/calls/volume-calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/volumes/node-volumes.js'
 import { calleeServing } from '../../../lib/fakes/calls.js'
@@ -19,7 +19,7 @@ export class DirectoryNode {
   /** Called after a call has done its work, but before the manager gets the response. */
   afterCall: (name: string) => unknown = () => undefined
   /** Stands in for the agent when it prepares a successor. It may throw. */
-  rehearse: (task: AssignedTask) => unknown = () => undefined
+  preflight: (task: AssignedTask) => unknown = () => undefined
   /** Called before the engine changes a file. It may throw. */
   beforeChange: () => void = () => undefined
   /** Makes every request to the engine fail. */
@@ -45,15 +45,15 @@ export class DirectoryNode {
     const inspect = handle(volumeCalls.inspect, (names) =>
       names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
     )
-    const rehearse = handle(rehearseCall, async (task) => {
-      await this.rehearse(task)
+    const preflight = handle(preflightCall, async (task) => {
+      await this.preflight(task)
       return null
     })
     const observed = (handler: Handler): Handler => ({
       call: handler.call,
       run: (...args) => handler.run(...args).finally(() => this.afterCall(handler.call.name)),
     })
-    this.callee = calleeServing(basename(root), [...handlers, inspect, rehearse].map(observed))
+    this.callee = calleeServing(basename(root), [...handlers, inspect, preflight].map(observed))
   }
 
   path(volume: string): string {

@@ -6,8 +6,8 @@ import { defineNodeCall, kilobytes, megabytes } from '../rpc/index.js'
  * Has a node prepare a task that is not in the store, and remove its container again. The node keeps the image. The call
  * fails with FailedPrecondition if the node would refuse such a task. It is safe to retry.
  */
-export const rehearseCall = defineNodeCall({
-  name: 'rehearse-task',
+export const preflightCall = defineNodeCall({
+  name: 'preflight-task',
   request: TaskAssignmentSchema,
   reply: Type.Null(),
   // The node may have to pull a large image.
