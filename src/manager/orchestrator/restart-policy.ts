@@ -57,27 +57,27 @@ export function withExcusedAttempts(task: Task, lacksDependency: () => boolean):
 const stableMs = 60_000
 
 /** Whether the task may have exited in order to be restarted: with code 0, and without a port or a route. */
-export function mayHaveEndedRound(task: Task): boolean {
+export function mayHaveCompletedRun(task: Task): boolean {
   return hasCompleted(task) && !hasDialledPorts(task) && shouldRestart(task)
 }
 
 /**
- * Whether the task has ended a "round": it exited with 0, and its restart policy runs it again. With a health check, it
+ * Whether the task has completed a run: it exited with 0, and its restart policy runs it again. With a health check, it
  * must have passed that.
  * @param ranMs how long it was RUNNING; undefined if it never was, or if that is unknown.
  */
-export function hasEndedRound(task: Task, ranMs: number | undefined): boolean {
-  return mayHaveEndedRound(task) && (ranMs !== undefined || !hasHealthCheck(task))
+export function hasCompletedRun(task: Task, ranMs: number | undefined): boolean {
+  return mayHaveCompletedRun(task) && (ranMs !== undefined || !hasHealthCheck(task))
 }
 
 /**
- * Whether the task's predecessor ended a round of work (see `hasEndedRound`), rather than failing.
+ * Whether the task's predecessor completed a run (see `hasCompletedRun`), rather than failing.
  * @param tasks all tasks of its slot.
  */
-export function followsRound(tasks: readonly Task[], { restart, specVersion }: Task): boolean {
+export function followsCompletedRun(tasks: readonly Task[], { restart, specVersion }: Task): boolean {
   if (restart?.quickFailures !== 0) return false
   const last = newestTask(tasks.filter((other) => !isDesired(other)))
-  return last !== undefined && last.specVersion === specVersion && mayHaveEndedRound(last)
+  return last !== undefined && last.specVersion === specVersion && mayHaveCompletedRun(last)
 }
 
 /** A release has failed once a slot has had this many failures in a row. */
@@ -141,8 +141,8 @@ export function nextRestart(
   const wasStable =
     ran >= Math.max(stableMs, rules.delayMs) && (!isMonitored(task) || task.verdict === 'healthy')
   // A lost container says nothing about its program.
-  const quick = mayHaveEndedRound(task)
-    ? !hasEndedRound(task, ranMs)
+  const quick = mayHaveCompletedRun(task)
+    ? !hasCompletedRun(task, ranMs)
     : isDead(task) && task.status.failure !== 'lost' && !wasStable
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const backoffMs = sameSpec ? nextBackoffMs(task) : undefined

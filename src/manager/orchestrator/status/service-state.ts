@@ -42,7 +42,7 @@ export type ServiceStateName = (typeof serviceStateNames)[number]
 /** The summary of a service's state that `skep status`, `skep deploy` and the metrics all use. */
 export interface ServiceState {
   /**
-   * - `converged`: every replica runs with the current spec, or rests between two rounds.
+   * - `converged`: every replica runs with the current spec, or rests between two runs.
    * - `complete`: a job or a set-up service has done all its work.
    * - `scheduled`: a cron job runs or waits for its time, and its last run did not fail.
    * - `stopped`: the service is stopped, or scaled to zero.

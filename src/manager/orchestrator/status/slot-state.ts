@@ -20,7 +20,7 @@ import { TaskState, taskStateName } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/schema.js'
 import { hasDoneItsWork } from '../completion.js'
 import type { NodeOf } from '../node.js'
-import { followsRound, isUnstable, lifetimeMs, mayHaveEndedRound } from '../restart-policy.js'
+import { followsCompletedRun, isUnstable, lifetimeMs, mayHaveCompletedRun } from '../restart-policy.js'
 import { fillingTasks, type SlotContext } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
@@ -30,7 +30,7 @@ export interface SlotState {
   /**
    * `failing`: the replica's last task failed or ended early, and no replacement runs.
    * `recovering`: a replacement runs, but several tasks before it have ended early, and it has not outlasted them yet.
-   * `resting`: a worker has ended a round of work, and waits for its restart.
+   * `resting`: a worker has completed a run, and waits for its restart.
    * `done`: its task completed, as it was meant to.
    * `exited`: a task exited with code 0 before its work was done, or any task lost its node. It will not be restarted.
    */
@@ -99,12 +99,12 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   return { state, reason: failureReason(failed, task, facts), ended: failed, isOutdated }
 }
 
-/** Whether the slot is between two rounds of work (see `hasEndedRound`), and waits only for its restart delay. */
+/** Whether the slot is between two runs (see `hasCompletedRun`), and waits only for its restart delay. */
 function isResting(tasks: readonly Task[], task: Task): boolean {
   const { desiredState, status } = task
   const isLate = desiredState > TaskState.Ready && status.state < TaskState.Ready
-  const isBetweenRuns = status.state < TaskState.Running || mayHaveEndedRound(task)
-  return !isLate && isBetweenRuns && !status.err && followsRound(tasks, task)
+  const isIdle = status.state < TaskState.Running || mayHaveCompletedRun(task)
+  return !isLate && isIdle && !status.err && followsCompletedRun(tasks, task)
 }
 
 /** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */

@@ -18,7 +18,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import { awaitsVerdict, isMidUpdate, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import type { View } from '../../../store/schema.js'
 import { mustComplete } from '../../policy/completion.js'
-import { countFailures, followsRound, maxFailures } from '../restart-policy.js'
+import { countFailures, followsCompletedRun, maxFailures } from '../restart-policy.js'
 import { statusTimeMs } from '../spec.js'
 import { serviceState, listSlots } from './service-state.js'
 import { slotFacts, isSeenRunning, mustBeReplaced, slotState, type SlotFacts } from './slot-state.js'
@@ -58,7 +58,8 @@ function findSlotStage(view: View, tasks: readonly Task[], facts: SlotFacts): Re
   if (slot.state === 'done' || slot.state === 'resting') return 'watched'
   if (task === undefined) return slot.state === 'waiting' ? 'pending' : 'failed'
   if (task.requested?.retry || mustBeReplaced(task, facts)) return 'pending'
-  const isProven = isReachable(task, facts) && (isHealthy(service, task, nowMs) || followsRound(tasks, task))
+  const isProven =
+    isReachable(task, facts) && (isHealthy(service, task, nowMs) || followsCompletedRun(tasks, task))
   if (!isProven && countFailures(task) >= maxFailures) return 'failed'
   if (!hasStarted(task, facts)) return 'pending'
   if (slot.isOutdated || mustComplete(view, service) || !isReachable(task, facts)) return 'started'

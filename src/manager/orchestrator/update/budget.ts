@@ -33,7 +33,7 @@ export function mayStopAnother(view: View, service: Service, isSkipped: (key: st
 function isDown(service: Service, tasks: readonly Task[]): boolean {
   if (isAdded(service, tasks)) return false
   const live = tasks.filter(isLive)
-  if (live.some(isServing) || isUnplaceable(tasks) || isBetweenRounds(tasks)) return false
+  if (live.some(isServing) || isUnplaceable(tasks) || isBetweenRuns(tasks)) return false
   const isTolerated =
     !isPaused(service) &&
     live.some((task) => task.specVersion === service.specVersion && task.restart?.failedUpdate)
@@ -61,7 +61,7 @@ export function isUnplaceable(tasks: readonly Task[]): boolean {
 }
 
 /** Whether a slot's program has exited with code 0, and is being restarted. */
-export function isBetweenRounds(tasks: readonly Task[]): boolean {
+export function isBetweenRuns(tasks: readonly Task[]): boolean {
   const last = lastEnded(tasks)
   const restartsIt = (task: Task) => task === last || task.restart !== undefined
   return last !== undefined && hasCompleted(last) && tasks.filter(isLive).every(restartsIt)

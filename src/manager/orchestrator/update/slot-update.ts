@@ -16,7 +16,7 @@ import {
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { isRollback, isRollingBack } from '../../../model/services/update-state.js'
 import { isInvalidNode, meetsConstraints } from '../node.js'
-import { followsRound, movedRestart } from '../restart-policy.js'
+import { followsCompletedRun, movedRestart } from '../restart-policy.js'
 import {
   blocksSuccessor,
   fillingTasks,
@@ -32,7 +32,7 @@ import {
 import { statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, SlotId } from '../task.js'
 import { isSite } from '../../../model/services/sites.js'
-import { isBetweenRounds, isUnplaceable } from './budget.js'
+import { isBetweenRuns, isUnplaceable } from './budget.js'
 import { findCandidate, findCurrentTask } from '../../policy/current-task.js'
 
 /** A slot and all its tasks. */
@@ -139,8 +139,8 @@ export function getSlotProgress(
   if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
   if (filling.length === 0) return { kind: 'gone' }
   if (updated === undefined) return { kind: 'dirty' }
-  // A completed round of work counts as success, because it may be too short to be seen as RUNNING.
-  if (followsRound(tasks, updated)) return { kind: 'done' }
+  // A completed run counts as success, because it may be too short to be seen as RUNNING.
+  if (followsCompletedRun(tasks, updated)) return { kind: 'done' }
   if (!isLive(updated)) return { kind: updated.requested?.retry ? 'busy' : 'done' }
   const hasFailed = (updated.restart?.quickFailures ?? 0) > 0
   // A crash-looping task serves briefly. Monitor it for longer, or each restart would let the update stop a good task.
@@ -158,7 +158,7 @@ export function getSlotProgress(
   if (isUnplaceable(tasks) && !tasks.some((task) => blocksSuccessor(task, context.nodeOf)))
     return { kind: 'unplaceable' }
   if (filling.length > 1) return { kind: 'busy' }
-  if (isBetweenRounds(tasks)) return { kind: 'done' }
+  if (isBetweenRuns(tasks)) return { kind: 'done' }
   return { kind: hasFailed && !mustServe ? 'broken' : 'busy' }
 }
 

@@ -25,8 +25,8 @@ import { relatedServices } from '../dependencies/related.js'
 import { hasNamedRelease, isTaskDirty } from '../dirty.js'
 import {
   countFailures,
-  followsRound,
-  hasEndedRound,
+  followsCompletedRun,
+  hasCompletedRun,
   isFailure,
   maxFailures,
   shouldRestart,
@@ -92,7 +92,7 @@ function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | 
   const mayExit = task.origin?.fromCompose === true || !isUpdating(service)
   // A task that exits while its predecessor still serves can never replace it.
   if (isDone) return (mayExit || runsOnlyOnce(task)) && findPredecessor(view, task) === undefined
-  if (mayExit && !mustListen(task) && hasEndedRound(task, ranMs)) return true
+  if (mayExit && !mustListen(task) && hasCompletedRun(task, ranMs)) return true
   if (isMonitored(task)) return task.status.isHealthy === true
   return ranMs !== undefined && ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)
 }
@@ -135,10 +135,10 @@ function mayOpenPort(task: Task, nowMs: number): boolean {
   return isFirst && nowMs - statusTimeMs(task) < slowPortMs
 }
 
-/** Whether an undecided task is under way, and follows neither a crash nor a round of work. */
+/** Whether an undecided task is under way, and follows neither a crash nor a completed run. */
 function isOnFirstTry(view: View, task: Task): boolean {
   if (!isActiveTask(task) || task.verdict !== undefined || task.restart?.quickFailures) return false
-  if (followsRound(view.tasks.by('slot', slotKey(task)), task)) return false
+  if (followsCompletedRun(view.tasks.by('slot', slotKey(task)), task)) return false
   // These wait for a node, for their image or data, or for other slots to serve. That may never end.
   const { state, err, data } = task.status
   const isBlocked =

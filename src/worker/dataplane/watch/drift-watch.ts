@@ -69,8 +69,8 @@ export class DriftWatch implements PartObserver {
   readonly #iptablesCheck: Paced
   readonly #hostRead: Paced
   readonly #timers = new Map<string, () => void>()
-  #pollRound = 0
-  #compareRound = 0
+  #pollOffset = 0
+  #compareCount = 0
   #isClosed = false
 
   constructor(env: Env, runner: CommandRunner, target: DriftTarget) {
@@ -254,9 +254,9 @@ export class DriftWatch implements PartObserver {
     else if (ids.length > 0) this.invalidateHost()
     for (const id of this.#watched.keys()) void this.#judge(id, 'silent')
     const networks = polled.filter((id) => id !== hostPart)
-    const from = this.#pollRound < networks.length ? this.#pollRound : 0
-    this.#pollRound = from + partsAtOnce
-    const due = [...networks.slice(from, this.#pollRound), ...polled.filter((id) => id === hostPart)]
+    const from = this.#pollOffset < networks.length ? this.#pollOffset : 0
+    this.#pollOffset = from + partsAtOnce
+    const due = [...networks.slice(from, this.#pollOffset), ...polled.filter((id) => id === hostPart)]
     await Promise.all([parts.repair(due), this.#target.maintain()])
   }
 
@@ -265,8 +265,8 @@ export class DriftWatch implements PartObserver {
     const ids = this.#target.partIds()
     if (ids.length === 0) return
     const networks = ids.filter((id) => id !== hostPart)
-    const round = this.#compareRound++
-    const id = (round % 2 === 0 ? networks[(round / 2) % networks.length] : undefined) ?? hostPart
+    const count = this.#compareCount++
+    const id = (count % 2 === 0 ? networks[(count / 2) % networks.length] : undefined) ?? hostPart
     if (id === hostPart) this.invalidateHost()
     await this.#target.parts().repair([id])
   }

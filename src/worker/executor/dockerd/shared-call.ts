@@ -8,7 +8,7 @@ import { abortable } from '../../../env/abortable.js'
  */
 const waitTimeoutMs = 10_000
 
-interface Round<T> {
+interface Batch<T> {
   readonly result: Promise<T>
   readonly abort: AbortController
   callers: number
@@ -23,7 +23,7 @@ export class SharedCall<T> {
   readonly #call: (signal: AbortSignal) => Promise<T>
   /** Resolves when the most recently started call has ended. */
   #running: Promise<unknown> = Promise.resolve()
-  #next: Round<T> | undefined
+  #next: Batch<T> | undefined
   #callers = 0
 
   /** @param call the operation to share. Its signal aborts only when every caller waiting for it has aborted. */
@@ -39,19 +39,19 @@ export class SharedCall<T> {
   /** Returns the result of the next shared call. Rejects if that call fails, or if `signal` aborts. */
   async run(signal: AbortSignal): Promise<T> {
     signal.throwIfAborted()
-    if (this.#next === undefined || this.#next.abort.signal.aborted) this.#next = this.#newRound()
-    const round = this.#next
-    round.callers++
+    if (this.#next === undefined || this.#next.abort.signal.aborted) this.#next = this.#newBatch()
+    const batch = this.#next
+    batch.callers++
     this.#callers++
     try {
-      return await abortable(signal, round.result)
+      return await abortable(signal, batch.result)
     } finally {
       this.#callers--
-      if (--round.callers === 0 && signal.aborted) round.abort.abort(signal.reason)
+      if (--batch.callers === 0 && signal.aborted) batch.abort.abort(signal.reason)
     }
   }
 
-  #newRound(): Round<T> {
+  #newBatch(): Batch<T> {
     const abort = new AbortController()
     const result = inTime(this.#env, waitTimeoutMs, this.#running).then(() => {
       abort.signal.throwIfAborted()

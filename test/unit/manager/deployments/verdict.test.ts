@@ -47,8 +47,8 @@ test('a service that crashes every 3 s never converges, fails at its third crash
 
 for (const endsAfterMs of [200, 3000]) {
   test(`a worker that exits with 0 every ${endsAfterMs} ms is deployed, updated and healthy`, async (t) => {
-    const round = { ...succeeds, endsAfterMs }
-    const { h, deploy, problems } = await openStack(t, { 'work:1': round, 'work:2': round })
+    const run = { ...succeeds, endsAfterMs }
+    const { h, deploy, problems } = await openStack(t, { 'work:1': run, 'work:2': run })
     const always = { ...replicas(3), TaskTemplate: { RestartPolicy: { Condition: 'any', Delay: 1000 * ms } } }
     for (const image of ['work:1', 'work:2']) assert.equal(await deploy([service(image, always)]), 'done')
     for (let look = 0; look < 100; look++) {

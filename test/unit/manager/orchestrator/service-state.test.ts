@@ -130,9 +130,9 @@ for (const [what, endsAfterMs, delayMs, Labels, endState, expected] of [
   ],
 ] as const) {
   test(`${what} is ${expected}`, async () => {
-    const TaskTemplate = { RestartPolicy: { Delay: delayMs * ms }, ContainerSpec: { Image: 'app:rounds' } }
+    const TaskTemplate = { RestartPolicy: { Delay: delayMs * ms }, ContainerSpec: { Image: 'app:batch' } }
     const { h, now } = await withService(replicated('worker', 1, { TaskTemplate, Labels }))
-    h.behaviours.set('app:rounds', { endsAfterMs, endState })
+    h.behaviours.set('app:batch', { endsAfterMs, endState })
     await h.run(120_000)
     for (let look = 0; look < 20; look++) {
       await h.run(2000)
