@@ -189,7 +189,7 @@ async function prepare(
   signal: AbortSignal,
 ): Promise<Prepared> {
   const directory = new SwarmDirectory(systemFiles, config.dataRoot)
-  freeUpSpaceToStart(directory.reserve)
+  freeUpSpaceToStart(directory.ballast)
   base.add('the data root', lockDataRoot(config.dataRoot))
   await claimDataFormat(config.dataRoot, invocation.version)
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
@@ -276,7 +276,7 @@ async function createNode(
   })
   cleanup.add('the executor', () => executor.close())
 
-  const node = new Node(withSystemIo(env, new SwarmDirectory(systemFiles, config.dataRoot).reserve), {
+  const node = new Node(withSystemIo(env, new SwarmDirectory(systemFiles, config.dataRoot).ballast), {
     dataRoot: config.dataRoot,
     host: {
       hostname: config.hostname,

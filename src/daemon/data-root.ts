@@ -3,16 +3,16 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { hasErrno, tryOr } from '../env/expected-errors.js'
 import { lockFile } from '../env/file-lock.js'
-import { reserveFractions, spendReserve } from '../env/reserve.js'
+import { ballastFractions, releaseBallast } from '../env/ballast.js'
 import { OptionError } from './options.js'
 
-/** Enough pieces of the reserve for the directories, sockets and small files that a start creates. */
+/** Enough pieces of the ballast for the directories, sockets and small files that a start creates. */
 const piecesToStart = 8
 
-/** Gives up a part of the reserve if the disk is full. */
+/** Gives up a part of the ballast if the disk is full. */
 export function freeUpSpaceToStart(directory: string): void {
   for (let spent = 0; spent < piecesToStart; spent++)
-    spendReserve({ directory, fraction: reserveFractions.start })
+    releaseBallast({ directory, fraction: ballastFractions.start })
 }
 
 /**

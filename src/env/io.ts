@@ -15,14 +15,14 @@ export interface IoEnv extends Env {
   /**
    * Opens a SQLite file, or creates it with mode 0600. Its directory must exist.
    * @param schema statements that run at every open, so they must be idempotent.
-   * @param reserveFraction how much of the reserve it may use up on a full disk: one of `reserveFractions`. Default: none.
+   * @param ballastFraction how much of the ballast it may use up on a full disk: one of `ballastFractions`. Default: none.
    * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
-  openDatabase(path: string, schema: readonly string[], reserveFraction?: number): Promise<Database>
-  /** Restores the reserve (see `reserve.ts`) while `hasFreeSpace` allows it. Absent if this process keeps no reserve. */
-  readonly refillReserve?: (hasFreeSpace: () => boolean) => Promise<void>
-  /** Deletes one piece of the reserve if the disk is full, within one of `reserveFractions`. Absent like `refillReserve`. */
-  readonly spendReserve?: (fraction: number) => void
+  openDatabase(path: string, schema: readonly string[], ballastFraction?: number): Promise<Database>
+  /** Restores the ballast (see `ballast.ts`) while `hasFreeSpace` allows it. Absent if this process keeps no ballast. */
+  readonly refillBallast?: (hasFreeSpace: () => boolean) => Promise<void>
+  /** Deletes one piece of the ballast if the disk is full, within one of `ballastFractions`. Absent like `refillBallast`. */
+  readonly releaseBallast?: (fraction: number) => void
   /** Ends the process. Call it when continuing could damage data. */
   crash(error: Error): void
 }

@@ -5,7 +5,7 @@ import { connect } from 'node:tls'
 import { DatabaseThread } from './db/database-thread.js'
 import type { Env } from './env.js'
 import type { IoEnv, TlsNetwork } from './io.js'
-import { refillReserve, spendReserve } from './reserve.js'
+import { refillBallast, releaseBallast } from './ballast.js'
 import { systemFiles } from './system-files.js'
 import { systemWeb } from './web.js'
 
@@ -28,7 +28,7 @@ export const systemNetwork: TlsNetwork = {
 
 /**
  * Adds this machine's network and disk access to `env`, which must be a plain object because it is shallow-copied.
- * @param directory the directory of the reserve, if the process keeps one.
+ * @param directory the directory of the ballast, if the process keeps one.
  */
 export function withSystemIo(env: Env, directory?: string): IoEnv {
   return {
@@ -40,11 +40,11 @@ export function withSystemIo(env: Env, directory?: string): IoEnv {
       DatabaseThread.open(path, {
         schema,
         log: env.log,
-        reserve: directory === undefined ? undefined : { directory, fraction },
+        ballast: directory === undefined ? undefined : { directory, fraction },
       }),
     ...(directory !== undefined && {
-      refillReserve: (hasFreeSpace) => refillReserve(directory, hasFreeSpace),
-      spendReserve: (fraction) => spendReserve({ directory, fraction }),
+      refillBallast: (hasFreeSpace) => refillBallast(directory, hasFreeSpace),
+      releaseBallast: (fraction) => releaseBallast({ directory, fraction }),
     }),
     crash: (error) =>
       process.nextTick(() => {

@@ -95,7 +95,7 @@ export interface SwarmBackend {
   getCallee(nodeId: string): Callee
   /** Whether this manager has stopped voting, because its disk is full. */
   readonly isPaused?: boolean
-  /** Call it before a request that may free the disk. True if the manager now runs on the last part of the reserve. */
+  /** Call it before a request that may free the disk. True if the manager now runs on the last part of the ballast. */
   resumeForRemoval?(): Promise<boolean>
   /** On a full disk, waits for removed services' containers to go. @throws {SwarmError} Unavailable if some stay. */
   finishRemoval?(): Promise<void>

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads'
 import type { DatabaseReply, DatabaseRequest, SqlFailure, Write } from './messages.js'
 import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
 import type { Logger } from '../log.js'
-import type { ReserveClaim } from '../reserve.js'
+import type { BallastClaim } from '../ballast.js'
 import { stackTrace } from '../stack-trace.js'
 
 /**
@@ -23,7 +23,7 @@ export interface DatabaseOptions {
   readonly schema: readonly string[]
   readonly log?: Logger
   /** The room that the database may take if the disk is full. */
-  readonly reserve?: ReserveClaim | undefined
+  readonly ballast?: BallastClaim | undefined
 }
 
 /**
@@ -56,10 +56,10 @@ export class DatabaseThread implements Database {
     return db
   }
 
-  private constructor(path: string, { schema, reserve, log }: DatabaseOptions) {
+  private constructor(path: string, { schema, ballast, log }: DatabaseOptions) {
     this.path = path
     this.#worker = new Worker(new URL('./worker.js', import.meta.url), {
-      workerData: { path, schema, reserve },
+      workerData: { path, schema, ballast },
     })
     this.#worker.on('message', (reply: DatabaseReply) => {
       this.#awaited.shift()?.(reply)

@@ -1,18 +1,18 @@
 // The entry point of the database thread. `DatabaseThread` talks to it with the messages in `messages.ts`.
 import { parentPort, workerData } from 'node:worker_threads'
-import { spendReserve, type ReserveClaim } from '../reserve.js'
+import { releaseBallast, type BallastClaim } from '../ballast.js'
 import { DatabaseConnection, toFailure } from './connection.js'
 import type { DatabaseReply, DatabaseRequest } from './messages.js'
 
 interface WorkerStart {
   readonly path: string
   readonly schema: readonly string[]
-  readonly reserve: ReserveClaim | undefined
+  readonly ballast: BallastClaim | undefined
 }
 
 if (parentPort === null) throw new Error('the database thread runs only as a worker')
 const port = parentPort
-const { path, schema, reserve } = workerData as WorkerStart
+const { path, schema, ballast } = workerData as WorkerStart
 
 function reply(work: () => DatabaseReply): void {
   try {
@@ -32,7 +32,7 @@ function handle(connection: DatabaseConnection, request: DatabaseRequest): Datab
 }
 
 reply(() => {
-  const freeUpSpace = () => reserve !== undefined && spendReserve(reserve)
+  const freeUpSpace = () => ballast !== undefined && releaseBallast(ballast)
   const connection = DatabaseConnection.open(path, schema, freeUpSpace)
   port.on('message', (request: DatabaseRequest) => reply(() => handle(connection, request)))
   return {}

@@ -26,7 +26,7 @@ import { Tunnels } from './tunnels.js'
 
 export interface ManagerServerOptions extends Pick<
   ReplicaOptions,
-  'onUnsupported' | 'onFatal' | 'reserveFraction'
+  'onUnsupported' | 'onFatal' | 'ballastFraction'
 > {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity

@@ -66,8 +66,8 @@ export class SwarmDirectory {
   }
 
   /** The directory of the files that keep room for a full disk. */
-  get reserve(): string {
-    return join(this.path, 'reserve')
+  get ballast(): string {
+    return join(this.path, 'ballast')
   }
 
   /** The removals of volumes that the leader has not heard of yet. */
@@ -172,7 +172,7 @@ export class SwarmDirectory {
   /** Empties the directory after this node has left its swarm. */
   async wipe(): Promise<void> {
     // The marker needs room, and a node must be able to leave with a full disk.
-    if (this.#files.size(this.reserve) !== undefined) await this.#files.remove(this.reserve)
+    if (this.#files.size(this.ballast) !== undefined) await this.#files.remove(this.ballast)
     // Write the `incomplete` marker first, so that after a crash the next start finishes emptying the directory.
     await this.#mark()
     for (const entry of this.#files.list(this.path)) {

@@ -30,7 +30,7 @@ const schema = [...new Set([...raftLogSchema, ...objectSchema, ...eventSchema])]
  * Opens `manager.db`, and verifies all of it before anything is written, deleted or served.
  * @param mayCreate true only for a new Raft member. For an existing member, an empty database means lost votes and
  * entries.
- * @param reserveFraction see `IoEnv.openDatabase`.
+ * @param ballastFraction see `IoEnv.openDatabase`.
  * @throws {SwarmError} Internal if the file is missing or damaged; FailedPrecondition if a development build wrote it.
  * @throws {DatabaseError} if the disk fails.
  */
@@ -39,12 +39,12 @@ export async function openManagerDatabase(
   path: string,
   sealer: Sealer,
   mayCreate = false,
-  reserveFraction = 0,
+  ballastFraction = 0,
 ): Promise<ManagerDatabase> {
   let db: Database | undefined
   try {
     if (!mayCreate) checkSize(env, path)
-    db = await env.openDatabase(path, mayCreate ? schema : [], reserveFraction)
+    db = await env.openDatabase(path, mayCreate ? schema : [], ballastFraction)
     const isNew = await checkStructure(db, mayCreate)
     const stored = await loadObjects(db, sealer)
     const events = await EventLog.open(env, db, sealer)

@@ -2,7 +2,7 @@ import { dirname } from 'node:path'
 import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
 import { DatabaseError, type Database, type Sealer } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { reserveFractions } from '../../env/reserve.js'
+import { ballastFractions } from '../../env/ballast.js'
 import type { EventLog } from '../../manager/events/event-log.js'
 import { noLeaderError } from '../../manager/manager.js'
 import { isFull } from '../../model/nodes/disk.js'
@@ -41,7 +41,7 @@ export interface ReplicaOptions {
   /** Called when Raft has stopped, because it could not write or apply its log. It acknowledges nothing more. */
   readonly onFatal: (error: Error) => void
   /** See `IoEnv.openDatabase`. */
-  readonly reserveFraction?: number
+  readonly ballastFraction?: number
 }
 
 interface Parts {
@@ -91,7 +91,7 @@ export class Replica {
       path,
       sealer,
       options.isBootstrapping,
-      options.reserveFraction,
+      options.ballastFraction,
     )
     try {
       return new Replica(env, await openParts(env, database, sealer, options))
@@ -171,7 +171,7 @@ async function openParts(
     onRemoved,
     onUnsupported,
     onFatal,
-    reserveFraction,
+    ballastFraction,
   }: ReplicaOptions,
 ): Promise<Parts> {
   // The store and Raft refer to each other, so Raft is filled in after the store is created.
@@ -204,7 +204,7 @@ async function openParts(
     read: (sql, params) => db.read(sql, params),
     async write(ops) {
       // The log has the same objects, so a second copy must not take the room that is kept for removals.
-      if (reserveFraction === reserveFractions.removal && isFull(env.files.space(dirname(db.path))))
+      if (ballastFraction === ballastFractions.removal && isFull(env.files.space(dirname(db.path))))
         throw new DatabaseError(db.path, 'SQLITE_FULL', `the disk of ${db.path} is full`)
       await db.write(ops, raftLogChain)
     },

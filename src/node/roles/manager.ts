@@ -7,7 +7,7 @@ import { sleep } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import type { IoEnv } from '../../env/io.js'
 import type { Loader } from '../../env/loader.js'
-import { reserveFractions } from '../../env/reserve.js'
+import { ballastFractions } from '../../env/ballast.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Control } from '../../manager/control/interface.js'
 import type { LeaderWatch, ManagerPart } from '../../manager/part.js'
@@ -42,9 +42,9 @@ const logReadMs = 300
 /** The minimum interval at which a follower asks the leader which managers are reachable. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
-/** How many pieces of the reserve the engine gets for one removal. Skep's databases may take some of that room. */
+/** How many pieces of the ballast the engine gets for one removal. Skep's databases may take some of that room. */
 const piecesForEngine = 3
-/** How long a manager may run on the last part of the reserve. The nodes must reconnect and learn of the removal. */
+/** How long a manager may run on the last part of the ballast. The nodes must reconnect and learn of the removal. */
 const removalMs = 60_000
 const removalPollMs = 100
 
@@ -55,12 +55,12 @@ export class ManagerRole {
   readonly #options: ManagerRoleOptions
   readonly #changes = new SerialQueue()
   readonly #pause: FullDiskPause
-  /** Until this monotonic time, the manager may use the last part of the reserve. */
+  /** Until this monotonic time, the manager may use the last part of the ballast. */
   #removalEndsMs = -Infinity
-  /** The manager that was last started with access to the last part of the reserve. */
+  /** The manager that was last started with access to the last part of the ballast. */
   #removalServer: ManagerServer | undefined
   /** True if even that part was not enough for the last manager. */
-  #isReserveSpent = false
+  #isBallastSpent = false
   #cancelRemoval: () => void = () => undefined
   #server: ManagerServer | undefined
   /** The manager that runs, or ran before a pause. */
@@ -103,8 +103,8 @@ export class ManagerRole {
   get pauseReason(): string {
     const { cause } = this.#pause
     if (cause === '') return ''
-    const working = this.#isReserveSpent
-      ? 'Its reserve is used up, so only the commands for containers and images still work, such as "docker rm -f".'
+    const working = this.#isBallastSpent
+      ? 'It has no ballast files left to delete, so only the commands for containers and images still work, such as "docker rm -f".'
       : '"docker service rm", "skep prune" and the commands for containers and images still work.'
     return `This manager has stopped voting, because ${cause}. It returns by itself when there is room. ${working}`
   }
@@ -123,7 +123,7 @@ export class ManagerRole {
   }
 
   /**
-   * Lets the manager run for a short time on the last part of the reserve, so that a user can free the disk. That also
+   * Lets the manager run for a short time on the last part of the ballast, so that a user can free the disk. That also
    * holds if it pauses after the request, but before the service's tasks are gone.
    * @returns whether the manager runs on that part now.
    */
@@ -147,7 +147,7 @@ export class ManagerRole {
     // Podman rewrites its lists to remove a container. A task that still runs could take the room for that.
     let piecesLeft = piecesForEngine
     const freeUpSpace = () => {
-      for (; piecesLeft > 0; piecesLeft--) this.#env.spendReserve?.(reserveFractions.removal)
+      for (; piecesLeft > 0; piecesLeft--) this.#env.releaseBallast?.(ballastFractions.removal)
     }
     const discarded = Promise.all(own.map(({ id }) => this.#options.discardTask(id, freeUpSpace))).then(
       () => '',
@@ -233,7 +233,7 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Stops `server` until the disk has room, unless an unfinished removal entitles it to more of the reserve. */
+  /** Stops `server` until the disk has room, unless an unfinished removal entitles it to more of the ballast. */
   async #pauseServer(server: ManagerServer | undefined): Promise<void> {
     if (server === undefined || server !== this.#server) return
     // If the swarm has other managers, they report this one.
@@ -243,7 +243,7 @@ export class ManagerRole {
     leaderWatch?.onLeadership(view, false)
     const stopped = this.#stopServer(leaderWatch)
     this.#pause.begin()
-    this.#isReserveSpent = server === this.#removalServer
+    this.#isBallastSpent = server === this.#removalServer
     await stopped
     if (isRemoving && server !== this.#removalServer) await this.#startForRemoval()
   }
@@ -256,14 +256,14 @@ export class ManagerRole {
   async #startForRemoval(): Promise<void> {
     const isDue = this.#pause.cause !== '' && this.#env.monotonicMs() < this.#removalEndsMs
     if (!isDue || this.#membership.stopping.aborted) return
-    await this.#startOrPause(reserveFractions.removal)
+    await this.#startOrPause(ballastFractions.removal)
     this.#removalServer = this.#server
     if (this.#server !== undefined) this.#watchRemoval(this.#server)
   }
 
   /**
    * Restarts `server` if the disk is still full when the time for removals ends, because only a restart revokes its
-   * access to the reserve.
+   * access to the ballast.
    */
   #watchRemoval(server: ManagerServer): void {
     this.#cancelRemoval = this.#env.after(diskPollMs, () => {
@@ -278,7 +278,7 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Keeps the last part of the reserve for removals and their audit records. */
+  /** Keeps the last part of the ballast for removals and their audit records. */
   #mustAllowWrite(name: keyof Control): void {
     if (this.#server !== this.#removalServer || name.startsWith('remove') || name === 'noteRequest') return
     const { pressure } = this.#pause
@@ -287,14 +287,14 @@ export class ManagerRole {
     throw new SwarmError('Unavailable', text)
   }
 
-  async #startOrPause(reserveFraction?: number): Promise<void> {
+  async #startOrPause(ballastFraction?: number): Promise<void> {
     try {
-      await this.#startServer(undefined, reserveFraction)
+      await this.#startServer(undefined, ballastFraction)
     } catch (error) {
       if (!this.#pause.explains(error)) throw error
       await this.#stopServer(this.#leaderWatch)
       this.#pause.begin()
-      this.#isReserveSpent = reserveFraction === reserveFractions.removal
+      this.#isBallastSpent = ballastFraction === ballastFractions.removal
     }
   }
 
@@ -338,7 +338,7 @@ export class ManagerRole {
 
   async #startServer(
     bootstrap?: Bootstrap,
-    reserveFraction: number = reserveFractions.manager,
+    ballastFraction: number = ballastFractions.manager,
   ): Promise<void> {
     const { ManagerServer, Replica } = await import('../manager/manager-code.js')
     const parts = await this.#options.loadParts()
@@ -368,7 +368,7 @@ export class ManagerRole {
         if (this.#pause.explains(error)) this.#changeSoon(() => this.#pauseServer(started))
         else env.crash(error)
       },
-      reserveFraction,
+      ballastFraction,
       bootstrap,
       recovery: this.#recovery(),
     })

@@ -1,6 +1,6 @@
 import { numberColumn, OnDemandDatabase, textColumn, type SqlOp } from '../../env/db/index.js'
 import type { IoEnv } from '../../env/io.js'
-import { reserveFractions } from '../../env/reserve.js'
+import { ballastFractions } from '../../env/ballast.js'
 import type { AssignedTask } from '../executor/interface.js'
 import type {
   DataPathEndpoint,
@@ -94,9 +94,9 @@ export class TaskDatabase implements TaskStorage {
 
   /** @throws {DatabaseError} when the file cannot be opened. */
   static async open(env: IoEnv, path: string): Promise<TaskDatabase> {
-    let fraction: number = reserveFractions.start
+    let fraction: number = ballastFractions.start
     const db = await OnDemandDatabase.open(env, () => env.openDatabase(path, schema, fraction))
-    fraction = reserveFractions.node
+    fraction = ballastFractions.node
     return new TaskDatabase(db)
   }
 

@@ -216,9 +216,9 @@ export function describeSmallDisk(
         await node.docker.ok(`service create ${flags} --name ${resource} busybox sleep 9999`)
         const id = await containerOf(resource, 'busybox:latest')
         await node.skepd.kill('SIGTERM')
-        // The manager has used up its part of the reserve.
-        const reserve = host.path(join(disk, 'skep/swarm/reserve'))
-        for (const piece of readdirSync(reserve).slice(32)) rmSync(join(reserve, piece))
+        // The manager has used up its part of the ballast.
+        const ballast = host.path(join(disk, 'skep/swarm/ballast'))
+        for (const piece of readdirSync(ballast).slice(32)) rmSync(join(ballast, piece))
         const freeUpSpace = fillDisk(host.path(disk), resource)
         await node.skepd.restart()
         fillDisk(host.path(disk), resource)

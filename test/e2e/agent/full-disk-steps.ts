@@ -9,8 +9,8 @@ import { fillDisk, SmallDisk } from '../../lib/hosts/small-disk.js'
 
 export const pausedText = /This manager has stopped voting, because the disk of \S+ (is|was) full/
 
-export const hasReserve = (dataRoot: string) =>
-  eventually(`the reserve in ${dataRoot}`, () => readdirSync(join(dataRoot, 'swarm/reserve')).length === 128)
+export const hasBallast = (dataRoot: string) =>
+  eventually(`the ballast in ${dataRoot}`, () => readdirSync(join(dataRoot, 'swarm/ballast')).length === 128)
 
 export const hasPaused = async ({ docker }: ClusterNode) =>
   pausedText.test(await docker.ok('info --format {{.Swarm.Error}}'))
@@ -68,7 +68,7 @@ export async function startFullSwarm(t: TestContext, ...services: readonly strin
     'the tasks',
     async () => !/^0/m.test(await manager.docker.ok('service ls --format {{.Replicas}}')),
   )
-  await hasReserve(disk.path)
+  await hasBallast(disk.path)
   fillDisk(disk.path)
   await writeUntilPaused(manager, manager, 'config')
   return { manager, worker }

@@ -12,7 +12,7 @@ import { WitnessProcess } from '../../lib/cluster/witness-process.js'
 import {
   assertEngineAnswers,
   assertRecovers,
-  hasReserve,
+  hasBallast,
   on,
   startFullSwarm,
   statusSays,
@@ -53,14 +53,14 @@ test(
       (await skepd.request('GET', '/containers/json?all=1')).text.includes(`${name}.1`)
     await docker.ok(`service create -d --name old ${on('worker')} nginx`)
     await eventually('its container', () => hasContainer('old'))
-    await hasReserve(disk.path)
+    await hasBallast(disk.path)
     const files = () => readdirSync(disk.path, { recursive: true, encoding: 'utf8' })
     await eventually(
       'the idle database to close',
       () => !files().some((path) => path.endsWith('tasks.db-wal')),
     )
     const freeUpSpace = fillDisk(disk.path)
-    rmSync(join(disk.path, 'swarm/reserve'), { recursive: true })
+    rmSync(join(disk.path, 'swarm/ballast'), { recursive: true })
     fillDisk(disk.path)
     await docker.ok('service rm old')
     await eventually('its container to go', async () => !(await hasContainer('old')))
@@ -113,7 +113,7 @@ test(
       ['any', 'inodes'],
     ] as const) {
       const fill = (node: ClusterNode) => fillDisk(dataRootOf(node), resource)
-      for (const node of cluster.nodes) await hasReserve(dataRootOf(node))
+      for (const node of cluster.nodes) await hasBallast(dataRootOf(node))
       if (role === 'follower' && (await cluster.list(2)).includes('node-1 ready active leader')) {
         await full.skepd.kill()
         await other.docker.ok('config create election -', 'content')

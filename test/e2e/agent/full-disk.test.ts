@@ -14,7 +14,7 @@ import {
   assertEngineAnswers,
   assertRecovers,
   hasPaused,
-  hasReserve,
+  hasBallast,
   on,
   pausedText,
   startFullSwarm,
@@ -35,7 +35,7 @@ async function startManager(t: TestContext): Promise<ClusterNode> {
     disk.remove()
   })
   await cluster.init()
-  await hasReserve(disk.path)
+  await hasBallast(disk.path)
   return cluster.node(1)
 }
 
@@ -63,7 +63,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
   await eventually('its tasks', async () => (await docker.ok('ps -q')).trim().split('\n').length === 4)
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
   const freeUpSpace = fillDisk(skepd.dataRoot)
-  // A finished removal must not let the writes below use up the reserve, which the next removal needs.
+  // A finished removal must not let the writes below use up the ballast, which the next removal needs.
   await removeService(node, 'one')
   await statusSays(
     node,
@@ -73,7 +73,7 @@ test('a single manager with a full disk says so, can remove a service, and retur
 
   const acknowledged = await writeUntilPaused(node, node, 'config')
   assert.ok(acknowledged.length > 0)
-  assert.ok(readdirSync(join(skepd.dataRoot, 'swarm/reserve')).length >= 32)
+  assert.ok(readdirSync(join(skepd.dataRoot, 'swarm/ballast')).length >= 32)
   // Whatever has filled the disk also takes the room that the manager has left behind.
   fillDisk(skepd.dataRoot)
   await assertEngineAnswers(node)
@@ -95,10 +95,10 @@ test('a single manager with a full disk says so, can remove a service, and retur
   await assertRecovers(node, acknowledged)
   assert.equal(await docker.ok('service ls --format {{.Name}}'), 'four\n')
   assert.deepEqual(await diskMetrics(node), ['0', '0'])
-  await hasReserve(skepd.dataRoot)
+  await hasBallast(skepd.dataRoot)
 })
 
-test('a container goes although the reserve runs out during its stop', { skip }, async (t) => {
+test('a container goes although the ballast runs out during its stop', { skip }, async (t) => {
   const { manager } = await startFullSwarm(
     t,
     `--name first ${on('manager')}`,
@@ -109,16 +109,16 @@ test('a container goes although the reserve runs out during its stop', { skip },
   await docker.ok('service rm first')
   const removal = docker.ok('service rm second')
   await eventually('the commit', async () => !(await docker.ok('service ls')).includes('second'))
-  // The restarts of the third service would take a while to use up the reserve.
-  const reserve = join(skepd.dataRoot, 'swarm/reserve')
-  for (const piece of readdirSync(reserve)) rmSync(join(reserve, piece), { force: true })
+  // The restarts of the third service would take a while to use up the ballast.
+  const ballast = join(skepd.dataRoot, 'swarm/ballast')
+  for (const piece of readdirSync(ballast)) rmSync(join(ballast, piece), { force: true })
   await eventually('the manager to pause', () => {
     fillDisk(skepd.dataRoot)
     return hasPaused(manager)
   })
   await removal
   assert.doesNotMatch(await docker.ok('ps -a'), /second/)
-  assert.match(await docker.ok('info --format {{.Swarm.Error}}'), /Its reserve is used up/)
+  assert.match(await docker.ok('info --format {{.Swarm.Error}}'), /no ballast files left/)
 })
 
 test('a single manager without free inodes keeps working, also after a restart', { skip }, async (t) => {

@@ -144,9 +144,9 @@ async function containersOf(host: Host) {
   return listed.map(({ Names, Labels }) => ({ Name: Names[0].slice(1), Labels }))
 }
 
-/** Copies the files that outlive a boot, except the reserve. Each database becomes one compact file. */
+/** Copies the files that outlive a boot, except the ballast. Each database becomes one compact file. */
 function copyDataRoot({ skepd }: ClusterNode, directory: string): void {
-  const select = "find . -xdev -type f -not -path '*/reserve/*' -not -name '*.pid' -not -name '*.lock'"
+  const select = "find . -xdev -type f -not -path '*/ballast/*' -not -name '*.pid' -not -name '*.lock'"
   const script = `mkdir "$1"; ${select} -exec cp --parents -t "$1" {} +; find "$1" -name '*.db'`
   const found = execFileSync('sh', ['-ec', script, 'sh', directory], {
     cwd: skepd.dataRoot,

@@ -27,7 +27,7 @@ type Names = Map<string, Inode>
 export class SimulatedDisk {
   /** Additional time for each operation. */
   delayMs = 0
-  /** While true, nothing that takes room can be written. There is no reserve. */
+  /** While true, nothing that takes room can be written. There is no ballast. */
   isFull = false
   readonly #world: World
   #names: Names = new Map()

@@ -109,7 +109,7 @@ export class BlobStore {
     return buffer(this.#env.files.stream(this.#getPath(digest), Math.max(0, size - count)))
   }
 
-  /** @throws {SwarmError} if writing so many bytes would use the disk's reserve. */
+  /** @throws {SwarmError} if writing so many bytes would leave too little free space. */
   requireFreeSpace(bytes: number): void {
     requireFreeSpace(this.#env.files.space(this.#blobs), bytes, this.#blobs)
   }

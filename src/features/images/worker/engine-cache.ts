@@ -78,7 +78,7 @@ export class EngineCache {
     return this.#tagging.run(() => this.#images.tag(localImageTag(digest), localImageTag(cacheKey, 'pinned')))
   }
 
-  /** Has the engine pull an image. @throws {SwarmError} if a layer that it lacks would use the disk's reserve. */
+  /** Has the engine pull an image. @throws {SwarmError} if a layer that it lacks would leave too little free space. */
   async load(source: LoadSource, signal: AbortSignal): Promise<void> {
     const { config, layers } = source.manifest
     const suspects = (this.#suspects ??= new Set(this.#env.files.list(this.#markers)))

@@ -23,7 +23,7 @@ const cleanAgainMs = 60_000
 const cleanedFraction = 7 / 8
 
 /** This node's access to the disk with Skep's own data. */
-export interface OwnDisk extends Pick<IoEnv, 'files' | 'refillReserve'> {
+export interface OwnDisk extends Pick<IoEnv, 'files' | 'refillBallast'> {
   readonly dataRoot: string
 }
 
@@ -34,7 +34,7 @@ export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks' | 
   readonly onPressure: () => void
 }
 
-/** Watches the disks of this node: reports pressure, keeps the reserve, and has old images removed. */
+/** Watches the disks of this node: reports pressure, keeps the ballast, and has old images removed. */
 export class DiskKeeper {
   /** The swarm's setting. Undefined if it is off, or no manager has sent it yet. */
   cleanAbovePercent: number | undefined
@@ -86,7 +86,7 @@ export class DiskKeeper {
   start(): void {
     this.#cancelCheck = this.#env.after(checkEveryMs, () => this.start())
     this.check()
-    this.#refillReserve()
+    this.#refillBallast()
   }
 
   /** Stops the checks and the cleaning. Does not wait for a removal that the engine has already begun. */
@@ -165,16 +165,16 @@ export class DiskKeeper {
     this.#host.onPressure()
   }
 
-  #refillReserve(): void {
-    const { refillReserve, dataRoot } = this.#host.own
-    // Refill only well above the threshold for a full disk, or the reserve itself would fill the disk.
+  #refillBallast(): void {
+    const { refillBallast, dataRoot } = this.#host.own
+    // Refill only well above the threshold for a full disk, or the ballast itself would fill the disk.
     const hasFreeSpace = () =>
       !this.#stopped.signal.aborted &&
       this.#measure(dataRoot).some(
         (disk) => !isFull({ ...disk, freeBytes: disk.freeBytes / 3, freeInodes: disk.freeInodes / 3 }),
       )
-    this.#refill ??= refillReserve?.(hasFreeSpace)
-      .catch((error: unknown) => this.#env.log.warn({ err: error }, 'could not refill the reserve'))
+    this.#refill ??= refillBallast?.(hasFreeSpace)
+      .catch((error: unknown) => this.#env.log.warn({ err: error }, 'could not refill the ballast'))
       .finally(() => (this.#refill = undefined))
   }
 

@@ -182,8 +182,8 @@ class SmallDataRoot {
   /** @returns a function that frees the space. */
   fill(): () => void {
     const root = this.#host.path(this.#root)
-    // Without its reserve, a manager stops voting at the next write that needs room.
-    rmSync(join(root, 'swarm/reserve'), { recursive: true, force: true })
+    // Without its ballast, a manager stops voting at the next write that needs room.
+    rmSync(join(root, 'swarm/ballast'), { recursive: true, force: true })
     return fillDisk(root)
   }
 

@@ -4,28 +4,28 @@ import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /**
- * The reserve is a directory of files that only take up room. skepd deletes them one by one when a write finds the disk
+ * The ballast is a directory of files that only take up room. skepd deletes them one by one when a write finds the disk
  * full. One large file would free no inodes, and the program that filled the disk would take all of its room.
  */
 const pieces = 128
 const maxPieceBytes = 128 * 1024
-/** On a tiny disk, the reserve takes only this fraction of it. */
+/** On a tiny disk, the ballast takes only this fraction of it. */
 const maxDiskFraction = 1 / 32
 
 /**
- * The fraction of the reserve that each kind of write may use up. So the agent cannot take the manager's room, and the
+ * The fraction of the ballast that each kind of write may use up. So the agent cannot take the manager's room, and the
  * control loops cannot take the room that a restart of skepd or the removal of a service needs.
  */
-export const reserveFractions = { node: 0.5, manager: 0.75, start: 0.875, removal: 1 } as const
+export const ballastFractions = { node: 0.5, manager: 0.75, start: 0.875, removal: 1 } as const
 
-/** The right to use a part of the reserve. */
-export interface ReserveClaim {
+/** The right to use a part of the ballast. */
+export interface BallastClaim {
   readonly directory: string
   readonly fraction: number
 }
 
 /** Creates the missing pieces while `hasFreeSpace` allows it. @throws if the disk fails. */
-export async function refillReserve(directory: string, hasFreeSpace: () => boolean): Promise<void> {
+export async function refillBallast(directory: string, hasFreeSpace: () => boolean): Promise<void> {
   const present = new Set(existsSync(directory) ? readdirSync(directory) : [])
   if (present.size >= pieces || !hasFreeSpace()) return
   await mkdir(directory, { recursive: true, mode: 0o700 })
@@ -44,8 +44,8 @@ export async function refillReserve(directory: string, hasFreeSpace: () => boole
   }
 }
 
-/** Deletes one file of the reserve. Returns false if the claim is used up, or if the disk is not full. */
-export function spendReserve({ directory, fraction }: ReserveClaim): boolean {
+/** Deletes one file of the ballast. Returns false if the claim is used up, or if the disk is not full. */
+export function releaseBallast({ directory, fraction }: BallastClaim): boolean {
   if (!existsSync(directory)) return false
   const { bavail, bsize, ffree, files } = statfsSync(directory)
   if (bavail * bsize > pieces * maxPieceBytes && (files === 0 || ffree > pieces)) return false
