@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import type { Spec } from '../../model/spec/index.js'
 import { Time, WholeNumber } from '../../wire/bounds.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
-import { Bytes, DataName, maxCopyMs, moveCopy } from '../../wire/calls/volume-calls.js'
+import { Bytes, DataName, maxTransferMs, moveCopy } from '../../wire/calls/volume-calls.js'
 
 const Text = Type.String()
 const Nothing = Type.Null()
@@ -47,7 +47,7 @@ export type Lease = Spec<typeof LeasesSchema>[number]
 const long = {
   requestBytes: 512 * kilobytes,
   replyBytes: kilobytes,
-  timeoutMs: maxCopyMs,
+  timeoutMs: maxTransferMs,
   perPeer: 64,
 }
 /** The limits of quick calls. They still allow time to pull restic's image. */

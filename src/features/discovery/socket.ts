@@ -5,11 +5,11 @@ import type { ServeTasks } from '../../daemon/feature.js'
 import { memoize } from '../../env/memoize.js'
 import { SwarmError } from '../../model/errors.js'
 import type { ManagerClient } from '../../node/membership/manager-client.js'
-import { DiscoveryCopy } from './worker/copy.js'
+import { DiscoveryCache } from './worker/cache.js'
 
 export const serveDiscovery: ServeTasks = async (env, node, path, serve) => {
   // Start a new cache each time the node joins a swarm, so that it never serves data from its previous swarm.
-  const copyOf = memoize((managers: ManagerClient) => new DiscoveryCopy(env, managers))
+  const getCache = memoize((managers: ManagerClient) => new DiscoveryCache(env, managers))
   const read = () => {
     const managers = node.membership?.managers
     if (managers === undefined)
@@ -17,7 +17,7 @@ export const serveDiscovery: ServeTasks = async (env, node, path, serve) => {
         'Unavailable',
         `this node cannot ask a manager, because its state is ${node.status().state}`,
       )
-    return copyOf(managers).read()
+    return getCache(managers).read()
   }
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => socket.destroy())

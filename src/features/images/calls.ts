@@ -3,8 +3,8 @@ import { DigestSchema as Digest } from '../../model/images/local-images.js'
 import type { Spec } from '../../model/spec/index.js'
 import { defineCall, defineNodeCall, kilobytes, megabytes } from '../../wire/rpc/index.js'
 
-/** A node answers `copy-image` after this time at the latest, and goes on copying. */
-export const copyPollMs = 2000
+/** A node answers `transfer-image` after this time at the latest, and goes on copying. */
+export const transferPollMs = 2000
 /** With the default size of chunks, receiving a blob takes a quarter more CPU time. */
 export const blobChunkBytes = megabytes
 
@@ -12,7 +12,7 @@ const NodeId = Type.String({ maxLength: 64 })
 const Bytes = Type.Integer({ minimum: 0, maximum: 2 ** 40 })
 const Digests = Type.Array(Digest)
 
-const CopyRequestSchema = Type.Object({
+const TransferRequestSchema = Type.Object({
   image: Digest,
   manifest: Type.Optional(Digest),
   /** `store` makes the node a storage node. With `both`, it stores the blobs as they pass to its engine. */
@@ -20,17 +20,17 @@ const CopyRequestSchema = Type.Object({
   /** The source of the blobs. Without it, the node uses only what it has, or replies `missing`. */
   source: Type.Optional(NodeId),
 })
-export type CopyRequest = Static<typeof CopyRequestSchema>
+export type TransferRequest = Static<typeof TransferRequestSchema>
 
-const CopyStateSchema = Type.Object({
+const TransferStateSchema = Type.Object({
   state: Type.Enum(['running', 'done', 'missing']),
   doneBytes: Bytes,
   totalBytes: Bytes,
 })
-export type CopyState = Static<typeof CopyStateSchema>
+export type TransferState = Static<typeof TransferStateSchema>
 
 const RequestStateSchema = Type.Object({
-  ...CopyStateSchema.properties,
+  ...TransferStateSchema.properties,
   /** The digest of the image's config, once a storage node has the image. */
   image: Type.Optional(Digest),
 })
@@ -51,11 +51,11 @@ const small = { requestBytes: kilobytes, replyBytes: kilobytes }
 
 /** Calls from managers to nodes about local images (see `NodeImages`). All are safe to retry. */
 export const imageCalls = {
-  /** Starts a copy, or waits for the one that runs. */
-  copy: defineNodeCall({
-    name: 'copy-image',
-    request: CopyRequestSchema,
-    reply: CopyStateSchema,
+  /** Starts a transfer, or waits for the one that runs. */
+  transfer: defineNodeCall({
+    name: 'transfer-image',
+    request: TransferRequestSchema,
+    reply: TransferStateSchema,
     limits: { ...small, timeoutMs: 20_000, perPeer: 32 },
   }),
   sendBlob: defineNodeCall({
@@ -101,7 +101,7 @@ export const fetchBlobCall = defineCall({
   servedBy: 'manager',
   request: Type.Object({ image: Digest, blob: Digest, source: NodeId }),
   reply: Type.Null(),
-  // `perPeer` is more than one stack's copies can use, so that other stacks are not blocked.
+  // `perPeer` is more than one stack's transfers can use, so that other stacks are not blocked.
   limits: { ...small, timeoutMs: 30_000, perPeer: 32 },
   streams: { output: true, stallMs: 90_000, chunkBytes: blobChunkBytes },
 })

@@ -28,7 +28,7 @@ export function recordStorageNode(
 ): LocalImage {
   const image =
     tx.localImages.get(id) ??
-    tx.create('localImages', { id, platform, storedOn: [], cachedOn: [], copies: {}, failures: {} })
+    tx.create('localImages', { id, platform, storedOn: [], cachedOn: [], transfers: {}, failures: {} })
   if (manifest === undefined) return image
   // Engines compress differently, so one image can have several manifests. The swarm keeps one that it can reach.
   if (manifest === image.manifest) setPresence(tx, id, 'storedOn', nodeId, true)
@@ -75,7 +75,7 @@ export interface AwaitedImage {
 
 /**
  * Returns the nodes that get a service's new image (`skep.image=local`) ahead of a stop-first update, so that the slots
- * do not wait for their copies one after the other. The scheduler prefers these nodes for the new tasks.
+ * do not wait for their transfers one after the other. The scheduler prefers these nodes for the new tasks.
  */
 export function awaitedImage(view: View, service: Service): AwaitedImage | undefined {
   const { id, spec } = service
@@ -112,20 +112,20 @@ export function imageWaitText(view: View, service: Service): string | undefined 
   const preparing = view.tasks
     .by('service', service.id)
     .flatMap((task) => (awaitedDigest(task) === image.id ? (task.nodeId ?? []) : []))
-    .filter((id) => id in image.copies || id in image.failures)
+    .filter((id) => id in image.transfers || id in image.failures)
   const ids = new Set([...(awaitedImage(view, service)?.nodes.keys() ?? []), ...preparing])
   const names = [...ids]
     .flatMap((id) => view.nodes.get(id) ?? [])
-    .map((node) => `${getHostname(node)}${copyText(image, node.id)}`)
+    .map((node) => `${getHostname(node)}${describeTransfer(image, node.id)}`)
     .sort()
   if (names.length === 0) return undefined
   const more = names.length > namedNodes ? ` and ${names.length - namedNodes} more` : ''
   return `waits for its image to reach ${names.slice(0, namedNodes).join(', ')}${more}`
 }
 
-/** Formats the progress or the last failure of a copy, in parentheses after a space. Empty if there is neither. */
-export function copyText({ copies, failures }: LocalImage, nodeId: string): string {
-  const { doneBytes = 0, totalBytes = 0 } = copies[nodeId] ?? {}
+/** Formats the progress or the last failure of a transfer, in parentheses after a space. Empty if there is neither. */
+export function describeTransfer({ transfers, failures }: LocalImage, nodeId: string): string {
+  const { doneBytes = 0, totalBytes = 0 } = transfers[nodeId] ?? {}
   const text = totalBytes > 0 ? progressText(doneBytes, totalBytes) : failures[nodeId]
   return text === undefined ? '' : ` (${text})`
 }

@@ -1,4 +1,4 @@
-import type { CopyProgress } from './local-image.js'
+import type { TransferProgress } from './local-image.js'
 import type { Meta } from './meta.js'
 
 /** Where the swarm stores its backups, and the secrets to access them. */
@@ -71,6 +71,6 @@ export interface SavedSnapshot {
 /** The steps of a running job, in their order. Only `mode=stop` has the third, and `mode=live` lacks the fourth. */
 export const backupSteps = ['preparing', 'copying', 'stopping', 'copying changes', 'finishing'] as const
 
-export interface BackupRun extends CopyProgress {
+export interface BackupRun extends TransferProgress {
   readonly step: (typeof backupSteps)[number]
 }

@@ -14,20 +14,20 @@ export interface LocalImage extends Meta {
   readonly storedOn: readonly string[]
   /** The IDs of the nodes whose engines had it at the last check. A prune can remove it there at any time. */
   readonly cachedOn: readonly string[]
-  /** The running copies, by the ID of the receiving node. Only these nodes may fetch its blobs. */
-  readonly copies: Readonly<Record<string, CopyProgress>>
+  /** The running transfers, by the ID of the receiving node. Only these nodes may fetch its blobs. */
+  readonly transfers: Readonly<Record<string, TransferProgress>>
   /** The error of the last failed attempt to copy the image to each node, by node ID. */
   readonly failures: Readonly<Record<string, string>>
   /** Set if `skep prune` has deleted a copy. The image then gets new storage nodes only while a recent spec has it. */
   readonly wasPruned?: true
   /** Set for a registry's image that the leader copied from a node: the verified values of `PinnedImage.cacheKey`. */
   readonly cacheKeys?: readonly string[]
-  /** The IDs of the nodes that have asked for a copy, until it ends. */
+  /** The IDs of the nodes that have asked for a transfer, until it ends. */
   readonly requestedBy?: readonly string[]
 }
 
 /** The progress of a transfer. For an image, the total grows while the engine requests further layers. */
-export interface CopyProgress {
+export interface TransferProgress {
   readonly doneBytes: number
   readonly totalBytes: number
 }

@@ -38,8 +38,8 @@ const DataFactsSchema = Type.Object({
   writer: Type.Optional(ContainerName),
 })
 
-/** The time limit of a move, a backup, a check or a restore. The first copy of a large volume can take more than a day. */
-export const maxCopyMs = 48 * 3600_000
+/** The time limit of a move, a backup, a check or a restore. The first transfer of a large volume can take more than a day. */
+export const maxTransferMs = 48 * 3600_000
 
 /** A step of a move may read or flush a whole volume before it replies. */
 const moveLimits = {

@@ -88,7 +88,7 @@ export interface Dependencies {
    * @param key the cache key of a registry's image, which then has the tag `localImageTag(key, 'pinned')`, or the
    * digest of a built image.
    * @param onProgress gets the number of bytes so far, as text.
-   * @throws {SwarmError} with the reason why the copy has failed.
+   * @throws {SwarmError} with the reason why the transfer has failed.
    */
   readonly requestImage?: (
     key: string,

@@ -15,7 +15,7 @@ export interface SimulatedSnapshot {
   readonly tags: readonly string[]
   readonly summary: { readonly total_bytes_processed: number }
   readonly machine: string
-  /** Whether a container had the volume during the copy. */
+  /** Whether a container had the volume during the transfer. */
   readonly isTorn: boolean
   readonly archive: string | undefined
 }

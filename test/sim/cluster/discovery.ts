@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { memoize } from '../../../src/env/memoize.js'
 import { usesDiscovery } from '../../../src/model/services/discovery.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { DiscoveryCopy } from '../../../src/features/discovery/worker/copy.js'
+import { DiscoveryCache } from '../../../src/features/discovery/worker/cache.js'
 import type { View } from '../../../src/store/schema.js'
 import type { Cluster } from './cluster.js'
 import type { Machine } from './machine.js'
@@ -24,7 +24,7 @@ export class DiscoverySockets {
         this.#cluster.world.fail(new Error('a manager has sent an environment for discovery'))
       return response
     })
-    return new DiscoveryCopy(process.env, managers)
+    return new DiscoveryCache(process.env, managers)
   })
 
   constructor(cluster: Cluster) {

@@ -19,7 +19,7 @@ async function filled() {
       platform: {},
       storedOn: ['n'],
       cachedOn: [],
-      copies: {},
+      transfers: {},
       failures: {},
     })
     for (let at = 0; at < 500; at++)

@@ -595,7 +595,7 @@ test('a table cannot be written before the cluster version has its feature', asy
         platform: {},
         storedOn: [],
         cachedOn: [],
-        copies: {},
+        transfers: {},
         failures: {},
       }),
     ),

@@ -1,4 +1,4 @@
-import { mayStartCopy } from '../../../manager/transfer/fair-queue.js'
+import { mayStartTransfer } from '../../../manager/transfer/fair-queue.js'
 import { overlaps, parseServiceName } from '../../../model/volumes/local-volumes.js'
 import type { BackupPlan } from './plans.js'
 
@@ -32,9 +32,12 @@ export function mayStartJob(
   // A due check needs the repository to itself, so start no further backup there, unless a running one is slow.
   if (checkWaits && siblings.length > 0 && siblings.every(({ ageMs }) => ageMs < slowMs)) return false
   const neighbours = running.filter((other) => getQueueName(other.plan) === getQueueName(plan))
-  const copyLimits = { maxConcurrent: 1, waitPerCopyMs: Math.min(slowMs, periodMs / waitsPerPeriod) }
-  const copies = neighbours.map(({ plan: { id }, ageMs }) => ({ owner: id, ageMs }))
-  return neighbours.filter(sharesRepository).length < maxPerStack && mayStartCopy(copyLimits, copies, plan.id)
+  const transferLimits = { maxConcurrent: 1, waitPerTransferMs: Math.min(slowMs, periodMs / waitsPerPeriod) }
+  const transfers = neighbours.map(({ plan: { id }, ageMs }) => ({ owner: id, ageMs }))
+  return (
+    neighbours.filter(sharesRepository).length < maxPerStack &&
+    mayStartTransfer(transferLimits, transfers, plan.id)
+  )
 }
 
 /** Names the queue whose concurrency limit applies to a job: that of its data's node, or one on the leader. */

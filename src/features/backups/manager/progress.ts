@@ -1,6 +1,6 @@
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
-import type { CopyProgress } from '../../../model/objects.js'
+import type { TransferProgress } from '../../../model/objects.js'
 import { backupCalls } from '../calls.js'
 import type { Callee } from '../../../wire/rpc/index.js'
 
@@ -12,7 +12,7 @@ const maxMissedReports = 10
 export async function withProgress<T>(
   { env, callee, job, signal }: { env: Env; callee: Callee; job: string; signal: AbortSignal },
   call: Promise<T>,
-  report: (progress: CopyProgress) => Promise<void>,
+  report: (progress: TransferProgress) => Promise<void>,
 ): Promise<T> {
   const ended = Promise.allSettled([call])
   for (let missed = 0; (await inTime(env, progressEveryMs, ended)) === undefined;) {

@@ -5,7 +5,7 @@ import type { IoEnv } from '../../../env/io.js'
 import { chooseSnapshot, getRepositoryUrl, swarmTag } from '../../../model/backups/backups.js'
 import { SwarmError, wrongState } from '../../../model/errors.js'
 import { parseVolumeName, type VolumeName } from '../../../model/volumes/local-volumes.js'
-import { maxCopyMs } from '../../../wire/calls/volume-calls.js'
+import { maxTransferMs } from '../../../wire/calls/volume-calls.js'
 import { handle, type Handler } from '../../../wire/rpc/index.js'
 import type { PartHost } from '../../../worker/agent/part.js'
 import { EngineApi } from '../../../worker/engine/api.js'
@@ -100,7 +100,7 @@ export class NodeBackups {
       for (const name of ['state', 'images']) await restic.restore(snapshot.id, `/swarm/${name}`, '/restored')
     }
     try {
-      await withDeadline(this.#env, maxCopyMs, (late) =>
+      await withDeadline(this.#env, maxTransferMs, (late) =>
         this.#with({ repository }, { ownMounts }, late, restore),
       )
       yield* this.#env.files.stream(archive)

@@ -2,7 +2,7 @@ import { posix } from 'node:path'
 import Type, { type Static } from 'typebox'
 import { getRepositoryUrl } from '../../../model/backups/backups.js'
 import { errorText, SwarmError, wrongState } from '../../../model/errors.js'
-import type { CopyProgress } from '../../../model/objects.js'
+import type { TransferProgress } from '../../../model/objects.js'
 import { Shape } from '../../../model/validation/shape.js'
 import { lastTimeMs, parseTime } from '../../../model/text/time.js'
 import { maxSnapshots, type Repository } from '../calls.js'
@@ -104,7 +104,7 @@ interface ResticOptions {
 /** Restic's commands for one repository. Methods throw `SwarmError`: FailedPrecondition if restic fails. */
 export class Restic {
   /** The progress of the running `save` or `restore`. */
-  progress: CopyProgress = { doneBytes: 0, totalBytes: 0 }
+  progress: TransferProgress = { doneBytes: 0, totalBytes: 0 }
   readonly #repository: Repository
   readonly #run: RunCommand
   readonly #signal: AbortSignal

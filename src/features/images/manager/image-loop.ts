@@ -5,43 +5,43 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import { acceptsImageCalls, awaitedDigest, setPresence } from '../../../manager/policy/local-images.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { Change, Tx } from '../../../store/store.js'
-import { mayStartCopy, FairQueue, type CopyLimits } from '../../../manager/transfer/fair-queue.js'
-import { endCopy, endRequest, ImageCopy, type ImageContext } from './copy.js'
+import { mayStartTransfer, FairQueue, type TransferLimits } from '../../../manager/transfer/fair-queue.js'
+import { endTransfer, endRequest, ImageTransfer, type ImageContext } from './transfer.js'
 import {
-  copiesForBackups,
+  planBackupTransfers,
   hasImages,
   imageUse,
-  desiredCopies,
-  type DesiredCopy,
+  planTransfers,
+  type DesiredTransfer,
   type ImageUse,
 } from './plan.js'
 import { Sweeper } from './sweeper.js'
 
-/** The concurrency limit per node. Two copies at a time let a small image pass a large one. */
-const copyLimits: CopyLimits = { maxConcurrent: 2, waitPerCopyMs: 2000 }
+/** The concurrency limit per node. Two transfers at a time let a small image pass a large one. */
+const transferLimits: TransferLimits = { maxConcurrent: 2, waitPerTransferMs: 2000 }
 /**
- * Spreads the load of many copies on the storage nodes. A copy counts only during its first `startMs`, so that slow or
+ * Spreads the load of many transfers on the storage nodes. A transfer counts only during its first `startMs`, so that slow or
  * silent nodes cannot use up the limit.
  */
 const maxStarting = 16
 const startMs = 5000
 /** A node that takes this long to store an image becomes the last choice as a storage node. */
 const slowMs = 60_000
-/** The most nodes that store one image at once. Without a limit, retries of a slow copy would spread it to every node. */
+/** The most nodes that store one image at once. Without a limit, retries of a slow transfer would spread it to every node. */
 const maxNewStorageNodes = 2
 /**
- * A new service's tasks appear just after its image. So a copy into the store that is younger than this is restarted as
- * a copy into both store and engine.
+ * A new service's tasks appear just after its image. So a transfer into the store that is younger than this is restarted as
+ * a transfer into both store and engine.
  */
 const replaceWithinMs = 1000
-const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
+const transferBackoff = { firstMs: 2000, maxMs: 60_000 }
 /**
  * Tasks that wait for an image are rejected after this many failed attempts to copy it. The retries give nodes time to
  * reconnect after an election.
  */
 const failuresUntilRejection = 3
 /**
- * How long to trust a successful image copy. If a task on the target node is still preparing after this time, the
+ * How long to trust a successful image transfer. If a task on the target node is still preparing after this time, the
  * leader checks again whether the node has the image.
  */
 const confirmedForMs = 5000
@@ -52,74 +52,78 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
   return ({ env, store, newQueue }) => {
     const context: ImageContext = { env, store, getCallee }
     const sweeper = new Sweeper(context, newQueue())
-    /** The copies, by `getQueueKey`. A copy waits for a timer after a failure, and also after a success. */
-    const queue = newQueue(copyBackoff)
-    const runningCopies = new Set<ImageCopy>()
+    /** The transfers, by `getQueueKey`. A transfer waits for a timer after a failure, and also after a success. */
+    const queue = newQueue(transferBackoff)
+    const runningTransfers = new Set<ImageTransfer>()
     const fairQueue = new FairQueue()
     let knownUse: ImageUse | undefined
 
-    function startCopies(use: ImageUse): void {
+    function startTransfers(use: ImageUse): void {
       const nowMs = env.monotonicMs()
-      const countFailures = (copy: DesiredCopy) => queue.failures(getQueueKey(copy))
+      const countFailures = (transfer: DesiredTransfer) => queue.failures(getQueueKey(transfer))
       let budget = maxStarting - queue.startedWithin(startMs)
-      const toStores = [...runningCopies].filter(({ desired }) => desired.into !== 'engine')
+      const toStores = [...runningTransfers].filter(({ desired }) => desired.into !== 'engine')
       const slow = new Set(
         toStores.flatMap(({ desired, startedAtMs }) => (nowMs - startedAtMs > slowMs ? desired.nodeId : [])),
       )
-      const copies = [
-        ...desiredCopies(store.view, use, countFailures, slow, queue.errors.tryKey),
-        ...copiesForBackups(store.view, ownNodeId),
+      const transfers = [
+        ...planTransfers(store.view, use, countFailures, slow, queue.errors.tryKey),
+        ...planBackupTransfers(store.view, ownNodeId),
       ]
-      const getOwner = ({ image }: DesiredCopy) => use.owners.get(image) ?? ''
-      fairQueue.serve(copies, getOwner, (desired) => {
+      const getOwner = ({ image }: DesiredTransfer) => use.owners.get(image) ?? ''
+      fairQueue.serve(transfers, getOwner, (desired) => {
         if (budget <= 0) return false
-        const ofSameImage = toStores.filter((copy) => copy.desired.image === desired.image)
+        const ofSameImage = toStores.filter((transfer) => transfer.desired.image === desired.image)
         if (desired.into !== 'engine' && ofSameImage.length >= maxNewStorageNodes) return false
         const key = getQueueKey(desired)
         if (queue.isWaiting(key) || queue.isRunning(key)) return false
-        const begun = ofSameImage.find((copy) => copy.desired.nodeId === desired.nodeId)
+        const begun = ofSameImage.find((transfer) => transfer.desired.nodeId === desired.nodeId)
         if (desired.into === 'both' && begun !== undefined && nowMs - begun.startedAtMs < replaceWithinMs)
           queue.forget(getQueueKey(begun.desired))
-        const running = copiesTo(desired.nodeId).map((copy) => {
-          return { ...copy.desired, owner: getOwner(copy.desired), ageMs: nowMs - copy.startedAtMs }
+        const running = listTransfersTo(desired.nodeId).map((transfer) => {
+          return {
+            ...transfer.desired,
+            owner: getOwner(transfer.desired),
+            ageMs: nowMs - transfer.startedAtMs,
+          }
         })
-        // Do not let copies into the store use up the limit, because a task may need an image.
+        // Do not let transfers into the store use up the limit, because a task may need an image.
         const maxConcurrent =
           desired.into === 'store' && running.some(({ into }) => into === 'store')
             ? 1
-            : copyLimits.maxConcurrent
+            : transferLimits.maxConcurrent
         if (
           running.some(({ image }) => image === desired.image) ||
-          !mayStartCopy({ ...copyLimits, maxConcurrent }, running, getOwner(desired))
+          !mayStartTransfer({ ...transferLimits, maxConcurrent }, running, getOwner(desired))
         )
           return false
         budget--
-        queue.run(key, (signal) => runCopy(desired, signal))
+        queue.run(key, (signal) => runTransfer(desired, signal))
         return true
       })
     }
 
-    function copiesTo(nodeId: string): readonly ImageCopy[] {
-      return [...runningCopies].filter(({ desired }) => desired.nodeId === nodeId)
+    function listTransfersTo(nodeId: string): readonly ImageTransfer[] {
+      return [...runningTransfers].filter(({ desired }) => desired.nodeId === nodeId)
     }
 
-    async function runCopy(desired: DesiredCopy, signal: AbortSignal): Promise<void> {
+    async function runTransfer(desired: DesiredTransfer, signal: AbortSignal): Promise<void> {
       const { image, nodeId, into } = desired
       const key = getQueueKey(desired)
-      const copy = new ImageCopy(context, desired, signal)
-      runningCopies.add(copy)
+      const transfer = new ImageTransfer(context, desired, signal)
+      runningTransfers.add(transfer)
       try {
-        await copy.run()
+        await transfer.run()
         queue.addAfter(key, confirmedForMs)
       } catch (error) {
         if (signal.aborted) return
         const failures = queue.failures(key) + 1
         const reason = errorText(error)
         env.log.warn({ image, node: nodeId, err: reason }, 'cannot copy an image; retrying later')
-        // A failed write is ignored, because it means lost leadership and the next leader retries the copy.
+        // A failed write is ignored, because it means lost leadership and the next leader retries the transfer.
         await Promise.allSettled([
           store.update((tx) => {
-            endCopy(tx, image, nodeId, reason)
+            endTransfer(tx, image, nodeId, reason)
             if (into === 'engine') endRequest(tx, image, nodeId)
             if (into === 'engine' && failures >= failuresUntilRejection)
               rejectTasks(tx, image, nodeId, reason)
@@ -127,30 +131,31 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
         ])
         throw new SwarmError('Unavailable', reason, { cause: error })
       } finally {
-        runningCopies.delete(copy)
+        runningTransfers.delete(transfer)
         queue.add(wholeCluster)
       }
     }
 
     /**
-     * Cleans up an image's record: deletes references to nodes that have left the swarm and to copies that no
+     * Cleans up an image's record: deletes references to nodes that have left the swarm and to transfers that no
      * longer run, and deletes the record once its image is unused and no node has it.
      */
     async function tidyRecord(image: LocalImage, { digests }: ImageUse): Promise<void> {
       const { view } = store
-      const { id, version, storedOn, cachedOn, copies, failures, requestedBy = [] } = image
+      const { id, version, storedOn, cachedOn, transfers, failures, requestedBy = [] } = image
       const nodeIds = [...storedOn, ...cachedOn]
       const gone = [...nodeIds, ...Object.keys(failures), ...requestedBy].filter(
         (nodeId) => view.nodes.get(nodeId) === undefined,
       )
-      const hasEnded = (nodeId: string) => !copiesTo(nodeId).some(({ desired }) => desired.image === id)
-      const ended = Object.keys(copies).filter(hasEnded)
+      const hasEnded = (nodeId: string) =>
+        !listTransfersTo(nodeId).some(({ desired }) => desired.image === id)
+      const ended = Object.keys(transfers).filter(hasEnded)
       const isUnused = nodeIds.length === 0 && !digests.has(id)
       if (gone.length + ended.length === 0 && !isUnused) return
       await store.update((tx) => {
         if (isUnused && tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
           tx.remove('localImages', id)
-        for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endCopy(tx, id, nodeId, undefined)
+        for (const nodeId of [...gone, ...ended.filter(hasEnded)]) endTransfer(tx, id, nodeId, undefined)
         for (const nodeId of gone) {
           endRequest(tx, id, nodeId)
           for (const field of ['storedOn', 'cachedOn'] as const) setPresence(tx, id, field, nodeId, false)
@@ -172,17 +177,17 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
       async tick(work) {
         const { view } = store
         queue.take()
-        for (const copy of runningCopies) {
+        for (const transfer of runningTransfers) {
           // Aborts transfers to or from an unavailable node, without waiting for their timeouts.
-          const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
+          const nodes = transfer.nodeIds.map((id) => view.nodes.get(id))
           if (nodes.some((node) => node === undefined || !acceptsImageCalls(node)))
-            queue.forget(getQueueKey(copy.desired))
+            queue.forget(getQueueKey(transfer.desired))
         }
         const use = (knownUse ??= imageUse(view))
         sweeper.startDue(use)
         if (!hasImages(view)) return
         queue.addAfter(wholeCluster, tickEveryMs)
-        startCopies(use)
+        startTransfers(use)
         for (const image of view.localImages.unsorted())
           await work.tryKey(queue, image.id, () => tidyRecord(image, use))
       },
@@ -204,7 +209,7 @@ function mayChangeUse(change: Change, hasCacheKeys: boolean): boolean {
   )
 }
 
-function getQueueKey({ image, nodeId, into }: DesiredCopy): string {
+function getQueueKey({ image, nodeId, into }: DesiredTransfer): string {
   return `${image} ${nodeId} ${into}`
 }
 

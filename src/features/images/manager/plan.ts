@@ -21,7 +21,7 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { mayRun } from '../../../model/tasks/task-predicates.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { View } from '../../../store/store.js'
-import type { CopyRequest } from '../calls.js'
+import type { TransferRequest } from '../calls.js'
 import { noBoundary } from '../../../env/error-boundary.js'
 
 /** After a failed pull, the leader asks at most this many nodes for the image. */
@@ -43,11 +43,11 @@ export interface ImageUse {
   /** Whether any record has cache keys. */
   readonly hasCacheKeys: boolean
   readonly serviceIds: ReadonlySet<string>
-  /** The owner of each image's copies, by digest. */
+  /** The owner of each image's transfers, by digest. */
   readonly owners: ReadonlyMap<string, string>
 }
 
-export interface DesiredCopy extends Pick<CopyRequest, 'image' | 'into'> {
+export interface DesiredTransfer extends Pick<TransferRequest, 'image' | 'into'> {
   readonly nodeId: string
 }
 
@@ -142,23 +142,23 @@ export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node):
 /**
  * Returns which images to copy to which nodes, in the order in which each node should get them. A node whose task is
  * waiting for an image is included even if the store says that its engine has it, because a prune may have removed it.
- * @param failuresOf returns how many attempts of a copy failed in a row. A new storage node is another node if
+ * @param failuresOf returns how many attempts of a transfer failed in a row. A new storage node is another node if
  * possible.
  * @param slow the IDs of nodes that are taking long to store an image.
  */
-export function desiredCopies(
+export function planTransfers(
   view: View,
   use: ImageUse,
-  failuresOf: (copy: DesiredCopy) => number,
+  failuresOf: (transfer: DesiredTransfer) => number,
   slow: ReadonlySet<string>,
   tryKey = noBoundary,
-): readonly DesiredCopy[] {
+): readonly DesiredTransfer[] {
   const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
   const services = [...use.serviceIds].flatMap((id) => view.services.get(id) ?? [])
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
-    .flatMap((task): DesiredCopy[] => {
+    .flatMap((task): DesiredTransfer[] => {
       const image = tryKey(task.id, () => awaitedDigest(task))
       const { nodeId } = task
       return image === undefined || nodeId === undefined ? [] : [{ image, nodeId, into: 'engine' }]
@@ -166,15 +166,15 @@ export function desiredCopies(
   const forUpdates = services
     .flatMap((service) => tryKey(service.id, () => awaitedImage(view, service)) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
-      Array.from(lacking.keys(), (nodeId): DesiredCopy => ({ image: image.id, nodeId, into: 'engine' })),
+      Array.from(lacking.keys(), (nodeId): DesiredTransfer => ({ image: image.id, nodeId, into: 'engine' })),
     )
   const requested = view.localImages
     .unsorted()
     .flatMap(({ id, requestedBy = [] }) =>
-      requestedBy.map((nodeId): DesiredCopy => ({ image: id, nodeId, into: 'engine' })),
+      requestedBy.map((nodeId): DesiredTransfer => ({ image: id, nodeId, into: 'engine' })),
     )
   const urgent = [...forTasks, ...forUpdates, ...requested].filter(({ nodeId }) => reachable.has(nodeId))
-  const listRedundantCopies = (digest: string): DesiredCopy[] => {
+  const planSpareTransfers = (digest: string): DesiredTransfer[] => {
     if (use.standIns.has(digest)) return []
     const image = view.localImages.get(digest)
     // A node that is reconnecting still counts as a storage node.
@@ -189,21 +189,23 @@ export function desiredCopies(
         (storageNodes.length < minStorageNodes || !isDrained(node)) &&
         imagesToHold(view, use, node).has(digest),
     )
-    const copyTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
-    const chosen = chooseStorageNode(view, image, candidates, slow, (nodeId) => failuresOf(copyTo(nodeId)))
-    return chosen === undefined ? [] : [copyTo(chosen.id)]
+    const transferTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
+    const chosen = chooseStorageNode(view, image, candidates, slow, (nodeId) =>
+      failuresOf(transferTo(nodeId)),
+    )
+    return chosen === undefined ? [] : [transferTo(chosen.id)]
   }
-  const spare = [...use.digests].flatMap((digest) => tryKey(digest, () => listRedundantCopies(digest)) ?? [])
-  // A new storage node that also runs the image fills its store and its engine in one transfer. Separate copies are the
+  const spare = [...use.digests].flatMap((digest) => tryKey(digest, () => planSpareTransfers(digest)) ?? [])
+  // A new storage node that also runs the image fills its store and its engine in one transfer. Separate transfers are the
   // fallback.
-  const isNeeded = (copy: DesiredCopy) =>
-    urgent.some(({ image, nodeId }) => image === copy.image && nodeId === copy.nodeId)
-  const both = spare.filter(isNeeded).map((copy): DesiredCopy => ({ ...copy, into: 'both' }))
+  const isNeeded = (transfer: DesiredTransfer) =>
+    urgent.some(({ image, nodeId }) => image === transfer.image && nodeId === transfer.nodeId)
+  const both = spare.filter(isNeeded).map((transfer): DesiredTransfer => ({ ...transfer, into: 'both' }))
   return [...both, ...urgent, ...spare]
 }
 
-/** Returns the copies that the leader needs, because it saves the built images with the swarm's state. */
-export function copiesForBackups(view: View, nodeId: string): readonly DesiredCopy[] {
+/** Returns the transfers that the leader needs, because it saves the built images with the swarm's state. */
+export function planBackupTransfers(view: View, nodeId: string): readonly DesiredTransfer[] {
   if (view.nodes.get(nodeId)?.status.state !== 'ready') return []
   return imagesToSave(view)
     .filter(
@@ -214,7 +216,7 @@ export function copiesForBackups(view: View, nodeId: string): readonly DesiredCo
 
 /**
  * Chooses a further storage node. Prefers, in this order: nodes without disk pressure, nodes that are not slow, nodes
- * with fewer failed copies, nodes that are not drained, nodes that hold more images and so probably have most layers,
+ * with fewer failed transfers, nodes that are not drained, nodes that hold more images and so probably have most layers,
  * and managers.
  */
 function chooseStorageNode(

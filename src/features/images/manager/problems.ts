@@ -4,7 +4,12 @@ import { argv, commandLine } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { specsInUse } from '../../../manager/policy/good-release.js'
-import { copyText, isDrained, storesImages, listStorageNodes } from '../../../manager/policy/local-images.js'
+import {
+  describeTransfer,
+  isDrained,
+  storesImages,
+  listStorageNodes,
+} from '../../../manager/policy/local-images.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import type { View } from '../../../store/schema.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
@@ -88,7 +93,7 @@ function describeRisk(view: View, image: LocalImage): string | undefined {
   // A swarm of one node has one copy of everything.
   if (others.length === 0) return undefined
   const [attempt = ''] = others.flatMap((node) => {
-    const text = copyText(image, node.id)
+    const text = describeTransfer(image, node.id)
     return text === '' ? [] : `; next: ${getHostname(node)}${text}`
   })
   if (isLeaving) return `is only on drained nodes: ${live.map(getHostname).sort().join(', ')}${attempt}`

@@ -17,9 +17,15 @@ import {
 import { hasPlatform } from '../../../model/placement/platform.js'
 import { awaitState, type View } from '../../../store/store.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
-import { copyPollMs, imageCalls, type ImageOffer, type RequestState, type fetchBlobCall } from '../calls.js'
+import {
+  transferPollMs,
+  imageCalls,
+  type ImageOffer,
+  type RequestState,
+  type fetchBlobCall,
+} from '../calls.js'
 import type { ImageSource } from '../image-source.js'
-import { endCopy, type ImageContext } from './copy.js'
+import { endTransfer, type ImageContext } from './transfer.js'
 import { possibleSources, listRequestableSpecs } from './plan.js'
 
 /** The time limit for getting an image from one node. */
@@ -53,7 +59,7 @@ export class ImageSupply {
   /**
    * Starts to bring an image to a node's engine, or waits a little for the work that runs.
    * @param key the cache key of a registry's image, or the digest of a built one.
-   * @throws {SwarmError} PermissionDenied unless the node needs the image; FailedPrecondition if the copy has failed.
+   * @throws {SwarmError} PermissionDenied unless the node needs the image; FailedPrecondition if the transfer has failed.
    */
   async request(nodeId: string, key: string): Promise<RequestState> {
     const { env, store } = this.#context
@@ -65,10 +71,10 @@ export class ImageSupply {
       throw new SwarmError('PermissionDenied', 'this node has no task with that image')
     const pinned = getPinnedImage(spec)
     const image = pinned === undefined ? store.view.localImages.get(key) : this.#held(pinned, node)
-    if (image !== undefined) return this.#copy(image.id, nodeId)
+    if (image !== undefined) return this.#transfer(image.id, nodeId)
     if (pinned === undefined) return missing
     const { isFound, progress } = this.#importOnce(pinned, node)
-    if ((await inTime(env, copyPollMs, isFound)) === false) return missing
+    if ((await inTime(env, transferPollMs, isFound)) === false) return missing
     return { state: 'running', ...progress, totalBytes: 0 }
   }
 
@@ -85,20 +91,20 @@ export class ImageSupply {
       .filter(({ cacheKeys }) => cacheKeys?.includes(cacheKey))
   }
 
-  async #copy(digest: string, nodeId: string): Promise<RequestState> {
+  async #transfer(digest: string, nodeId: string): Promise<RequestState> {
     const { env, store } = this.#context
     const record = () => store.view.localImages.get(digest)
     const isRequested = () => record()?.requestedBy?.includes(nodeId) === true
     if (!isRequested())
       await store.update((tx) => {
-        endCopy(tx, digest, nodeId, undefined)
+        endTransfer(tx, digest, nodeId, undefined)
         const others = tx.localImages.get(digest)?.requestedBy ?? []
         tx.update('localImages', digest, { requestedBy: [...others, nodeId] })
       })
-    await awaitState(env, store, copyPollMs, () => !isRequested())
+    await awaitState(env, store, transferPollMs, () => !isRequested())
     const failure = record()?.failures[nodeId]
     if (failure !== undefined && !isRequested()) throw wrongState(failure)
-    const { doneBytes = 0, totalBytes = 0 } = record()?.copies[nodeId] ?? {}
+    const { doneBytes = 0, totalBytes = 0 } = record()?.transfers[nodeId] ?? {}
     return { state: isRequested() ? 'running' : 'done', doneBytes, totalBytes, image: digest }
   }
 
@@ -112,7 +118,7 @@ export class ImageSupply {
     return { isFound, progress }
   }
 
-  /** Asks all possible sources at once, and tries them in the order of their replies. So a silent node delays no copy. */
+  /** Asks all possible sources at once, and tries them in the order of their replies. So a silent node delays no transfer. */
   async #import(pinned: PinnedImage, target: Node, progress: Import['progress']): Promise<boolean> {
     const { env, store, getCallee } = this.#context
     const query = { nameHash: hashImageName(pinned.name), cacheKey: pinned.cacheKey }
@@ -193,8 +199,8 @@ export async function serveBlob(
   { image, blob, source }: Static<typeof fetchBlobCall.request.schema>,
   signal: AbortSignal,
 ): Promise<AsyncIterable<Buffer>> {
-  const { copies = {}, storedOn = [] } = view.localImages.get(image) ?? {}
-  if (!Object.hasOwn(copies, nodeIds.caller))
+  const { transfers = {}, storedOn = [] } = view.localImages.get(image) ?? {}
+  if (!Object.hasOwn(transfers, nodeIds.caller))
     throw new SwarmError('PermissionDenied', `this node does not need the image ${image}`)
   if (!storedOn.includes(source)) throw new SwarmError('NotFound', `node ${source} no longer holds the image`)
   if (source === nodeIds.own) return images.readBlob(image, blob)

@@ -2,7 +2,7 @@ import type { WorkQueue } from '../../../env/work-queue.js'
 import type { LocalImage, Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence } from '../../../manager/policy/local-images.js'
 import { imageCalls } from '../calls.js'
-import type { ImageContext } from './copy.js'
+import type { ImageContext } from './transfer.js'
 import { hasImages, imagesToHold, type ImageUse } from './plan.js'
 
 export const sweepEveryMs = 60_000

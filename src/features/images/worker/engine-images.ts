@@ -40,7 +40,7 @@ export function nodePlatform(architecture: string, OS: string): Platform {
   return { Architecture: architecture === 'arm' ? 'armv7l' : architecture, OS }
 }
 
-/** The engine's images, as copies between nodes need them. Methods throw as those of `EngineApi` do. */
+/** The engine's images, as transfers between nodes need them. Methods throw as those of `EngineApi` do. */
 export class EngineImages {
   readonly #env: Env
   readonly #api: EngineApi

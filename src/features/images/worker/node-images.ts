@@ -2,10 +2,16 @@ import { observed } from '../../../env/chunks.js'
 import { isTransient, SwarmError } from '../../../model/errors.js'
 import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedEngine, type HostEngine } from '../../../worker/engine/index.js'
-import { blobChunkBytes, imageCalls, type CopyRequest, type CopyState, type RequestState } from '../calls.js'
+import {
+  blobChunkBytes,
+  imageCalls,
+  type TransferRequest,
+  type TransferState,
+  type RequestState,
+} from '../calls.js'
 import { ImageSource, type EngineImage, type FindOptions, type PinnedOptions } from '../image-source.js'
 import { BlobStore, type ImageEnv } from './blob-store.js'
-import { CopyJob, type CopyContext, type FetchBlob } from './copy-job.js'
+import { TransferJob, type TransferContext, type FetchBlob } from './transfer-job.js'
 import { EngineCache } from './engine-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
@@ -31,7 +37,7 @@ const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
 /** Manages this node's built images: stores them for the API, and handles the leader's calls to copy and remove them. */
 export class NodeImages extends ImageSource {
   readonly handlers: readonly Handler[] = [
-    handle(imageCalls.copy, (request) => this.#copy(request)),
+    handle(imageCalls.transfer, (request) => this.#transfer(request)),
     handleStream(imageCalls.sendBlob, ({ image, blob }) =>
       Promise.resolve({ reply: null, output: this.readBlob(image, blob) }),
     ),
@@ -46,10 +52,10 @@ export class NodeImages extends ImageSource {
   readonly #env: ImageEnv
   readonly #images: EngineImages
   readonly #link: EngineLink
-  readonly #context: CopyContext
+  readonly #context: TransferContext
   readonly #stopped = new AbortController()
-  /** The copies whose end the leader has not yet learned, by image. */
-  readonly #jobs = new Map<string, CopyJob>()
+  /** The transfers whose end the leader has not yet learned, by image. */
+  readonly #jobs = new Map<string, TransferJob>()
   /** Caches config digests by image ID, because the containerd store reveals them only in a push. */
   readonly #configDigests = new Map<string, string>()
   /** The monotonic time until which each image stays without a service, by digest. */
@@ -225,12 +231,12 @@ export class NodeImages extends ImageSource {
     return manifest
   }
 
-  async #copy(request: CopyRequest): Promise<CopyState> {
+  async #transfer(request: TransferRequest): Promise<TransferState> {
     this.#stopped.signal.throwIfAborted()
     const { image } = request
     this.#keep(image, 'deploy')
     const running = this.#jobs.get(image)
-    // A new leader takes over a running copy. Its first request names no source.
+    // A new leader takes over a running transfer. Its first request names no source.
     const isSame =
       running?.request.into === request.into &&
       running.request.manifest === request.manifest &&
@@ -240,9 +246,9 @@ export class NodeImages extends ImageSource {
       job.stop()
       if (this.#jobs.get(image) === job) this.#jobs.delete(image)
     }
-    const job: CopyJob = isSame ? running : new CopyJob(this.#context, request, end)
+    const job: TransferJob = isSame ? running : new TransferJob(this.#context, request, end)
     this.#jobs.set(image, job)
-    let result: CopyState | undefined
+    let result: TransferState | undefined
     try {
       return (result = await job.poll())
     } finally {

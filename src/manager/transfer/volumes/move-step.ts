@@ -12,7 +12,7 @@ import {
   replicaName,
   volumeKey,
 } from '../../../model/volumes/local-volumes.js'
-import type { CopyProgress, NodeRef, VolumeMove, VolumeRestore } from '../../../model/objects.js'
+import type { TransferProgress, NodeRef, VolumeMove, VolumeRestore } from '../../../model/objects.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Spec } from '../../../model/spec/index.js'
@@ -32,12 +32,12 @@ import {
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'
 import { prepareSuccessors, type SuccessorContext } from '../successors.js'
-import { mayStartCopy, ownerOfService, withinLimit, type CopyLimits } from '../fair-queue.js'
+import { mayStartTransfer, ownerOfService, withinLimit, type TransferLimits } from '../fair-queue.js'
 
 const progressEveryMs = 1000
 const stopPollMs = 100
 /** The concurrency limit for the moves and restores that share a node. */
-const copyLimits: CopyLimits = { maxConcurrent: 4, waitPerCopyMs: 0 }
+const transferLimits: TransferLimits = { maxConcurrent: 4, waitPerTransferMs: 0 }
 
 export interface MoverContext extends SuccessorContext {
   readonly store: TimedView & { update(change: (tx: Tx) => void): Promise<void> }
@@ -57,7 +57,7 @@ export type FetchFiles = (
     readonly options: CallOptions & { readonly signal: AbortSignal }
   },
   source: VolumeRestore['sources'][number] & Pick<VolumeRestore, 'snapshot'> & { readonly moveId: string },
-  report: (progress: CopyProgress) => Promise<void>,
+  report: (progress: TransferProgress) => Promise<void>,
 ) => Promise<number>
 
 /** One attempt at the current step of a volume move. Every step is safe to repeat, even on a new leader. */
@@ -74,7 +74,7 @@ export class MoveStep {
 
   /**
    * Runs the current step of the volume move, and stores the next state. The move fails if a node refuses the step.
-   * @param ageMs the time since the move began. Only an installation may outlast `maxCopyMs`.
+   * @param ageMs the time since the move began. Only an installation may outlast `maxTransferMs`.
    * @throws {Error} if the step must be retried. Until then, the move's `error` field shows the reason.
    */
   async run(ageMs: number): Promise<void> {
@@ -99,7 +99,7 @@ export class MoveStep {
     return restore ? this.#checkRestore(restore) : this.#lockVolumes()
   }
 
-  /** Enforces `copyLimits`. This comes before the move stops any task. */
+  /** Enforces `transferLimits`. This comes before the move stops any task. */
   #mustHaveCapacity(): void {
     const { view } = this.#context.store
     const { id, createdAtMs, from, to } = this.#move
@@ -112,7 +112,7 @@ export class MoveStep {
         [other.from, other.to].some(({ nodeId }) => nodeId === from.nodeId || nodeId === to.nodeId),
       )
       .map((other) => ({ owner: ownerOfMove(view, other), ageMs: 0 }))
-    if (!mayStartCopy(copyLimits, earlier, ownerOfMove(view, this.#move)))
+    if (!mayStartTransfer(transferLimits, earlier, ownerOfMove(view, this.#move)))
       throw new SwarmError('Unavailable', 'it waits for earlier moves or restores of its stack')
   }
 
@@ -170,7 +170,7 @@ export class MoveStep {
     const { id: moveId, to, replace } = this.#move
     if (fetchFiles === undefined) throw wrongState('this build of skepd cannot read backups')
     let bytes = 0
-    const report = ({ doneBytes, totalBytes }: CopyProgress) => {
+    const report = ({ doneBytes, totalBytes }: TransferProgress) => {
       const progress = {
         copiedBytes: bytes + doneBytes,
         totalBytes: Math.max(snapshot.bytes, bytes + totalBytes),
@@ -182,7 +182,7 @@ export class MoveStep {
       const size = await fetchFiles(node, { ...source, snapshot, moveId }, report)
       bytes += size
     }
-    // The checks before the copy may be hours old.
+    // The checks before the transfer may be hours old.
     for (const { name, labels } of sources) {
       const size = { bytes: 0, inodes: 0 }
       await this.#checkTarget({ moveId, name, labels, replace, size })

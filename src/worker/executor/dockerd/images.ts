@@ -7,7 +7,7 @@ import { pinnedImageOfTask } from '../../../model/images/pinned-images.js'
 import { abortable } from '../../../env/abortable.js'
 import { reportingEvery } from '../../../env/reporting.js'
 import { PullProgress } from '../../../model/images/pull-progress.js'
-import { awaitCopy } from '../await-copy.js'
+import { awaitImageTransfer } from '../await-transfer.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../interface.js'
 import { registryAuthHeader, type RegistryCredentials } from '../registry/credentials.js'
 import { noSuchImage } from '../task-errors.js'
@@ -98,7 +98,7 @@ export class Images {
     onProgress?: (message: string) => void,
   ): Promise<void> {
     if (usesLocalImage(task.serviceAnnotations.labels))
-      return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
+      return awaitImageTransfer(this.#env, () => this.#api.hasImage(image, signal), signal)
     // A task migrated from Docker's swarm keeps its local image, because a pull could upgrade the application.
     if (task.migrated !== undefined && (await this.#api.hasImage(image, signal))) return
     const { registryAuth } = task

@@ -11,7 +11,7 @@ import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import { defaultSimBehaviour, parseSimLabels } from '../../engine/sim-labels.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { abortable } from '../../../env/abortable.js'
-import { awaitCopy } from '../await-copy.js'
+import { awaitImageTransfer } from '../await-transfer.js'
 import { containerConfig, requireContainerSpec, getEngineImage, taskIdLabel } from '../container-config.js'
 import type { AssignedTask, Controller, Dependencies } from '../interface.js'
 import { planFiles } from '../secret-files.js'
@@ -58,7 +58,7 @@ export class SimController implements Controller {
     if (pull === 'fail') throw noSuchImage(image)
     const { env, images } = this.#world
     if (usesLocalImage(task.serviceAnnotations.labels))
-      await awaitCopy(env, () => images.find(image) !== undefined, signal)
+      await awaitImageTransfer(env, () => images.find(image) !== undefined, signal)
     else await images.pull(image, pull, signal)
     signal.throwIfAborted()
     if (this.#find() !== undefined || awaitsVolumes(task) || this.#dependencies.isPreflight) return

@@ -12,7 +12,7 @@ import { checkPlan, type DataPlan } from '../../../../src/features/backups/manag
 import { mayStartJob } from '../../../../src/features/backups/manager/concurrency.js'
 import { parseBackupRules } from '../../../../src/model/backups/backups.js'
 import { parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
-import { mayStartCopy, FairQueue } from '../../../../src/manager/transfer/fair-queue.js'
+import { mayStartTransfer, FairQueue } from '../../../../src/manager/transfer/fair-queue.js'
 import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
 import { stackLabel } from '../../../../src/model/stacks/stack.js'
 import type { Callee } from '../../../../src/wire/rpc/index.js'
@@ -22,12 +22,12 @@ import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 test('an owner without a copy gets a place after its turn, and no other owner does', () => {
-  const copyLimits = { maxConcurrent: 2, waitPerCopyMs: 1000 }
+  const transferLimits = { maxConcurrent: 2, waitPerTransferMs: 1000 }
   const running = (ageMs: number, ...owners: string[]) => owners.map((owner) => ({ owner, ageMs }))
-  assert.equal(mayStartCopy(copyLimits, running(0, 'a'), 'a'), true)
-  assert.equal(mayStartCopy(copyLimits, running(1999, 'a', 'a'), 'b'), false)
-  assert.equal(mayStartCopy(copyLimits, running(2000, 'a', 'a'), 'b'), true)
-  assert.equal(mayStartCopy(copyLimits, running(Infinity, 'a', 'a', 'b'), 'b'), false)
+  assert.equal(mayStartTransfer(transferLimits, running(0, 'a'), 'a'), true)
+  assert.equal(mayStartTransfer(transferLimits, running(1999, 'a', 'a'), 'b'), false)
+  assert.equal(mayStartTransfer(transferLimits, running(2000, 'a', 'a'), 'b'), true)
+  assert.equal(mayStartTransfer(transferLimits, running(Infinity, 'a', 'a', 'b'), 'b'), false)
 })
 
 test('owners take turns, also if each round has room for one copy', () => {

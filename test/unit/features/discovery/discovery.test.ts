@@ -8,7 +8,7 @@ import { SwarmError } from '../../../../src/model/errors.js'
 import type { Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import { discoverCall, pageLength, type DiscoveryRequest } from '../../../../src/features/discovery/calls.js'
-import { DiscoveryCopy } from '../../../../src/features/discovery/worker/copy.js'
+import { DiscoveryCache } from '../../../../src/features/discovery/worker/cache.js'
 import type { Callers } from '../../../../src/routes/access/access-check.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { documented } from '../../../lib/api/documented-responses.js'
@@ -125,7 +125,7 @@ async function setUp() {
       return JSON.parse(text)
     },
   }
-  const copy = new DiscoveryCopy(
+  const copy = new DiscoveryCache(
     env,
     managersReplying((name, args) => link.call(name, args)),
   )

@@ -22,7 +22,7 @@ test("the running release's built image follows a move, is backed up, and is mis
       { nodeId: target, hostname: 'b' },
     ]
     tx.create('volumeMoves', { id: 'move', volumes: ['files'], from, to, replace: false, ...newMove })
-    const record = { platform: {}, cachedOn: [], copies: {}, failures: {} }
+    const record = { platform: {}, cachedOn: [], transfers: {}, failures: {} }
     tx.create('localImages', { id: digest(1), storedOn: [], ...record })
     tx.create('localImages', { id: digest(2), storedOn: [target], ...record })
     const backupTarget = { url: 's3:bucket', credentials: '', key: 'key', image: 'restic' }

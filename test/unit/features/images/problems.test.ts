@@ -19,7 +19,7 @@ test('an image is missing if no live node has it, even without replicas', async 
         platform: {},
         storedOn,
         cachedOn: ['id-a'],
-        copies: {},
+        transfers: {},
         failures: {},
       })
       tx.update('nodes', 'id-a', { role })
@@ -39,7 +39,7 @@ test('an image with one copy is a warning, and so is a rollback without an image
   const warningsOf = async (fields: Partial<LocalImage>, write: (tx: Tx) => unknown = () => undefined) => {
     const { open, warnings } = await statusAfter((tx) => {
       addDatabase(tx, 0, { Labels })
-      const nowhere = { storedOn: [], cachedOn: [], copies: {}, failures: {} }
+      const nowhere = { storedOn: [], cachedOn: [], transfers: {}, failures: {} }
       tx.create('localImages', { id: 'sha256:1', platform: {}, ...nowhere, ...fields })
       write(tx)
     })

@@ -66,7 +66,7 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
     new SimWorld(env, { hostname: 'leader', cpus: 1, memoryBytes: 1e9 }),
   )
   const images = new NodeImages(env.withFiles(files), engine, 'images', () => assert.fail('fetched'))
-  const target = { copies: [] as string[], fault: '' }
+  const target = { transfers: [] as string[], fault: '' }
   const getCallee = (nodeId: string) => {
     const offer = offers[nodeId]
     const manifests = offer?.proof.map((file) => file.toString('base64'))
@@ -81,9 +81,9 @@ async function setUp(t: TestContext, offers: Readonly<Record<string, Offer | und
       handleStream(imageCalls.export, () =>
         Promise.resolve({ reply: null, output: archiveOf(offer ?? assert.fail()) }),
       ),
-      handle(imageCalls.copy, ({ image, source }) => {
+      handle(imageCalls.transfer, ({ image, source }) => {
         if (target.fault !== '') throw wrongState(target.fault)
-        target.copies.push(`${image} from ${source} to ${nodeId}`)
+        target.transfers.push(`${image} from ${source} to ${nodeId}`)
         return { state: 'done' as const, doneBytes: 0, totalBytes: 0 }
       }),
     ]
@@ -142,7 +142,7 @@ test("a worker's image reaches the target through the leader, although others li
   assert.equal(await request(), 'done')
   assert.ok(env.monotonicMs() - startMs < imageCalls.offer.limits.timeoutMs)
   await env.advanceAsync(5000)
-  assert.deepEqual(target.copies, [`${computeDigest(genuine.config)} from leader to target`])
+  assert.deepEqual(target.transfers, [`${computeDigest(genuine.config)} from leader to target`])
 })
 
 for (const [what, offer, reason] of [
@@ -174,7 +174,7 @@ test('if no node has the image, the answer needs no time', async (t) => {
   assert.equal((await supply.request('target', getCacheKey({}))).state, 'missing')
 })
 
-test('a failed copy is reported, and a later request tries again', async (t) => {
+test('a failed transfer is reported, and a later request tries again', async (t) => {
   const { target, request } = await setUp(t, { honest })
   target.fault = 'the disk is full'
   assert.match(await request(), /the disk is full/)

@@ -278,7 +278,7 @@ test('a built image must be one that the stack has uploaded, or that its service
       Labels: { ...Labels, 'skep.image': 'local' },
       container: { Image: `web@${digest(digit)}` },
     })
-  const image = { platform: {}, storedOn: [], cachedOn: ['a'], copies: {}, failures: {} }
+  const image = { platform: {}, storedOn: [], cachedOn: ['a'], transfers: {}, failures: {} }
   await shop.addNode('a')
   await shop.write((tx) => {
     for (const digit of '12345') tx.create('localImages', { id: digest(digit), ...image })

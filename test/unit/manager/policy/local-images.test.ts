@@ -79,7 +79,7 @@ test('an update waits for the nodes that keep running the service and lack its i
     tx.create('nodes', newObject(aNode({ id: '0', description: { Hostname: 'z', Platform: platform } })))
     tx.update('localImages', digest, {
       failures: { b: 'disk full' },
-      copies: { a: { doneBytes: 1024, totalBytes: 2048 }, c: { doneBytes: 5, totalBytes: 5 } },
+      transfers: { a: { doneBytes: 1024, totalBytes: 2048 }, c: { doneBytes: 5, totalBytes: 5 } },
     })
     tx.create('tasks', newObject(aTask({ id: 'z', nodeId: '0', serviceId: 'web', status: running })))
   })

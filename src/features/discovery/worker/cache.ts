@@ -15,17 +15,17 @@ import {
 
 /** The minimum interval between refreshes, so that a task cannot flood the managers by sending many requests. */
 const freshMs = 1000
-/** How long a read waits for a refresh before it returns the previous copy. */
+/** How long a read waits for a refresh before it returns the cached objects. */
 const refreshTimeoutMs = 1000
-/** How long a read waits while there is no copy yet. It is long enough for all managers to restart. */
-const firstCopyMs = 20_000
+/** How long a read waits while the cache is empty. It is long enough for all managers to restart. */
+const firstLoadMs = 20_000
 const pollMs = 100
 
 /** A node's cache of the redacted objects that the discovery socket serves. It is refreshed only when it is read. */
-export class DiscoveryCopy {
+export class DiscoveryCache {
   readonly #env: Env
   readonly #managers: Pick<Callee, 'call'>
-  #copy: (Discovered & { readonly view: TableSet }) | undefined
+  #cache: (Discovered & { readonly view: TableSet }) | undefined
   /** The store version that the cache reflects. -1 makes the next refresh fetch everything. */
   #version = -1
   /** Why the last refresh failed. */
@@ -46,11 +46,11 @@ export class DiscoveryCopy {
    */
   async read(): Promise<Discovered> {
     const env = this.#env
-    const endMs = env.monotonicMs() + firstCopyMs
+    const endMs = env.monotonicMs() + firstLoadMs
     for (;;) {
       if (env.monotonicMs() >= this.#dueMs) this.#refreshed = inTime(env, refreshTimeoutMs, this.#refresh())
       await this.#refreshed
-      if (this.#copy !== undefined) return this.#copy
+      if (this.#cache !== undefined) return this.#cache
       // While a slow refresh is still running, the refusal is an earlier one. The node may have got its task since.
       const isRefreshing = this.#dueMs === Infinity
       if (!isRefreshing && hasCode(this.#failure, 'PermissionDenied')) throw this.#failure
@@ -67,9 +67,9 @@ export class DiscoveryCopy {
     try {
       const { version, changes, managers } = await this.#managers.call(discoverCall, { since: this.#version })
       // A full listing can include changes after `version`. The next refresh applies them again, which is harmless.
-      const view = changes === undefined || this.#copy === undefined ? await this.#list() : this.#copy.view
+      const view = changes === undefined || this.#cache === undefined ? await this.#list() : this.#cache.view
       for (const change of changes ?? []) apply(view, change)
-      this.#copy = { view, managers }
+      this.#cache = { view, managers }
       this.#version = version
       this.#failure = undefined
     } catch (error) {

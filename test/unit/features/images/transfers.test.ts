@@ -19,7 +19,7 @@ import { memoryFiles } from '../../../../src/cli/sim/memory-files.js'
 import { serveBlob } from '../../../../src/features/images/manager/supply.js'
 import { imageCalls } from '../../../../src/features/images/calls.js'
 import { handle, type Callee } from '../../../../src/wire/rpc/index.js'
-import type { FetchBlob } from '../../../../src/features/images/worker/copy-job.js'
+import type { FetchBlob } from '../../../../src/features/images/worker/transfer-job.js'
 import { aNode, aTask, newObject } from '../../../lib/fakes/builders.js'
 import { eventually } from '../../../lib/eventually.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
@@ -47,10 +47,10 @@ async function setUp(t: TestContext) {
     return { files, images, callee: calleeServing(id, images.handlers), stored: engine.world.images }
   }
   const nodes = { a: newNode('a'), b: newNode('b'), c: newNode('c') }
-  /** Reports one more byte each time, or a megabyte for a task's copy, and never ends. */
+  /** Reports one more byte each time, or a megabyte for a task's transfer, and never ends. */
   let doneBytes = 0
   const trickling = calleeServing('trickling', [
-    handle(imageCalls.copy, ({ into }) =>
+    handle(imageCalls.transfer, ({ into }) =>
       Promise.resolve({
         state: 'running' as const,
         doneBytes: (doneBytes += into === 'engine' ? 2 ** 20 : 1),
@@ -61,7 +61,7 @@ async function setUp(t: TestContext) {
   /** Other nodes never answer. */
   const silent = calleeServing(
     'silent',
-    [handle(imageCalls.copy, () => new Promise<never>(() => undefined))],
+    [handle(imageCalls.transfer, () => new Promise<never>(() => undefined))],
     env,
   )
   const getCallee = (nodeId: string): Callee =>
@@ -285,7 +285,7 @@ test('a new storage node gets an image once for its store and its engine, even i
   await deploy()
   await eventually('the copy for the storage node', async () => {
     await env.advanceAsync(0)
-    return store.view.localImages.get(digest())?.copies['b']
+    return store.view.localImages.get(digest())?.transfers['b']
   })
   await addTask('waiting', 'b', TaskState.Preparing)
   await cachedOn(digest(), 'ab')
@@ -293,7 +293,7 @@ test('a new storage node gets an image once for its store and its engine, even i
   assert.deepEqual([sent.filter((blob) => blob === digest()).length, localReads.mock.callCount()], [1, 0])
 })
 
-test('a node gets blobs only during its own copy, and only those of that image', async (t) => {
+test('a node gets blobs only during its own transfer, and only those of that image', async (t) => {
   const { store, build, deploy, digest, heldBy, fetchAs } = await setUp(t)
   await build('secret')
   await deploy()
@@ -304,8 +304,8 @@ test('a node gets blobs only during its own copy, and only those of that image',
   const fetch = (image: string) =>
     fetchAs('c', { image, blob: secret, source: 'a' }, new AbortController().signal)
   await assert.rejects(fetch(secret), { code: 'PermissionDenied' })
-  const copies = { c: { doneBytes: 0, totalBytes: 0 } }
-  await store.update((tx) => tx.update('localImages', digest(), { copies }))
+  const transfers = { c: { doneBytes: 0, totalBytes: 0 } }
+  await store.update((tx) => tx.update('localImages', digest(), { transfers }))
   await Promise.all([
     assert.rejects(fetch(secret), { code: 'PermissionDenied' }),
     assert.rejects(fetch(digest()), { code: 'NotFound' }),
@@ -329,7 +329,7 @@ test('a node without room is passed over as a storage node', async (t) => {
   )
 })
 
-test('nodes that never answer do not hold up the copy to another node', async (t) => {
+test('nodes that never answer do not hold up the transfer to another node', async (t) => {
   const { store, build, deploy, digest, cachedOn, addTask } = await setUp(t)
   await build('first')
   await deploy()
@@ -342,14 +342,15 @@ test('nodes that never answer do not hold up the copy to another node', async (t
   assert.deepEqual(store.view.localImages.get(digest())?.failures, {}, 'it took until their calls timed out')
 })
 
-test("a stack's endless copies do not keep another stack's image from the same node, and end in time", async (t) => {
+test("a stack's endless transfers do not keep another stack's image from the same node, and end in time", async (t) => {
   const { env, store, control, build, addTask, pass, until } = await setUp(t)
   const images = (name: string) =>
     store.view.services
       .list()
       .filter(({ spec }) => spec.Name.startsWith(name))
       .flatMap(({ spec }) => store.view.localImages.get(getLocalDigest(spec)) ?? [])
-  const copying = (stack: string) => images(stack).filter(({ copies }) => 'trickling' in copies).length
+  const countTransfers = (stack: string) =>
+    images(stack).filter(({ transfers }) => 'trickling' in transfers).length
   const create = async (stack: string, Name: string) => {
     await build(Name)
     const spec = specOf('app:latest', { ...local, 'com.docker.stack.namespace': stack })
@@ -363,8 +364,8 @@ test("a stack's endless copies do not keep another stack's image from the same n
     await addTask(name, 'trickling', TaskState.Preparing, name)
     await pass(6000)
   }
-  const running = () => [copying('hog'), copying('shop')].join()
-  await until('the copies', () => running() === '2,1')
+  const running = () => [countTransfers('hog'), countTransfers('shop')].join()
+  await until('the transfers', () => running() === '2,1')
   await pass(20_000)
   assert.equal(running(), '2,1')
   const failure = await until('the time limit', () => {
@@ -477,13 +478,13 @@ test('a request keeps its first image while it stores a slow second one', async 
   assert.ok(nodes.a.files.size(blobPath(first)))
 })
 
-test("a leader's copy does not shorten the hour of a staged image", async (t) => {
+test("a leader's transfer does not shorten the hour of a staged image", async (t) => {
   const { nodes, build, deploy, pass } = await setUp(t)
   await build('deployed')
   await deploy()
   await build('staged')
   const image = (await nodes.a.images.find('app', { use: 'stage' }))?.digest ?? ''
-  await nodes.a.callee.call(imageCalls.copy, { image, into: 'engine' })
+  await nodes.a.callee.call(imageCalls.transfer, { image, into: 'engine' })
   await pass(150_000)
   assert.ok(nodes.a.files.size(blobPath(image)))
 })
@@ -511,7 +512,7 @@ test("an update takes an image without storage nodes back from the manager's eng
   await heldBy(digest(), 'ab')
 })
 
-test('another node overtakes a new storage node that trickles, and that copy fails later', async (t) => {
+test('another node overtakes a new storage node that trickles, and that transfer fails later', async (t) => {
   const { store, build, deploy, digest, pass } = await setUp(t)
   await store.update((tx) => {
     for (const id of ['b', 'c']) tx.update('nodes', id, { role: 'worker' })
@@ -525,7 +526,7 @@ test('another node overtakes a new storage node that trickles, and that copy fai
   await pass(50_000)
   assert.deepEqual(image()?.storedOn, ['a', 'b'])
   await pass(10 * 60_000)
-  assert.deepEqual(image()?.failures, { trickling: 'the copy makes no progress' })
+  assert.deepEqual(image()?.failures, { trickling: 'the transfer makes no progress' })
 })
 
 test('a storage node that is short of room gives up the images of older revisions', async (t) => {

@@ -4,10 +4,10 @@ import { sleep, type Env } from '../../env/env.js'
 const pollMs = (waitedMs: number) => Math.min(250, 20 + waitedMs / 10)
 
 /**
- * Waits until the leader has copied a local image to this node. There is no timeout: if the copy fails, the leader
+ * Waits until the leader has copied a local image to this node. There is no timeout: if the transfer fails, the leader
  * rejects the task with the reason.
  */
-export async function awaitCopy(
+export async function awaitImageTransfer(
   env: Env,
   hasImage: () => boolean | Promise<boolean>,
   signal: AbortSignal,

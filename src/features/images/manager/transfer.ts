@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { getHostname, type CopyProgress, type LocalImage, type Node } from '../../../model/objects.js'
+import { getHostname, type TransferProgress, type LocalImage, type Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence, listStorageNodes } from '../../../manager/policy/local-images.js'
 import type { Store, Tx } from '../../../store/store.js'
-import { copyPollMs, imageCalls } from '../calls.js'
+import { transferPollMs, imageCalls } from '../calls.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
-import type { DesiredCopy } from './plan.js'
+import type { DesiredTransfer } from './plan.js'
 
 export interface ImageContext {
   readonly env: Env
@@ -14,22 +14,22 @@ export interface ImageContext {
   readonly getCallee: CalleeOf
 }
 
-/** A copy fails if `minProgressBytes` take this long. That leaves an engine time to unpack a large layer. */
+/** A transfer fails if `minProgressBytes` take this long. That leaves an engine time to unpack a large layer. */
 const stallTimeoutMs = 10 * 60_000
 const minProgressBytes = 2 ** 20
 /** The time limit of an attempt with one source. */
-const maxCopyHours = 6
+const maxTransferHours = 6
 
 /** One attempt to copy an image to a node. It tries what the node may have, and then each storage node once. */
-export class ImageCopy {
-  readonly desired: DesiredCopy
+export class ImageTransfer {
+  readonly desired: DesiredTransfer
   /** Monotonic time. */
   readonly startedAtMs: number
   readonly #context: ImageContext
   readonly #signal: AbortSignal
   #source: Node | undefined
 
-  constructor(context: ImageContext, desired: DesiredCopy, signal: AbortSignal) {
+  constructor(context: ImageContext, desired: DesiredTransfer, signal: AbortSignal) {
     this.#context = context
     this.#signal = signal
     this.desired = desired
@@ -48,8 +48,8 @@ export class ImageCopy {
     if (image === undefined) throw new Error(lostText)
     const { nodeId } = this.desired
     const storageNodes = listStorageNodes(store.view, image).filter(({ id }) => id !== nodeId)
-    const mayHave = [...image.storedOn, ...image.cachedOn, ...Object.keys(image.copies)].includes(nodeId)
-    if ((mayHave || !storageNodes.some(acceptsImageCalls)) && (await this.#copy(image))) return
+    const mayHave = [...image.storedOn, ...image.cachedOn, ...Object.keys(image.transfers)].includes(nodeId)
+    if ((mayHave || !storageNodes.some(acceptsImageCalls)) && (await this.#transfer(image))) return
     const reasons = storageNodes
       .filter((node) => !acceptsImageCalls(node))
       .map((node) => `${getHostname(node)} has the image, but is ${node.status.state}`)
@@ -63,7 +63,7 @@ export class ImageCopy {
       try {
         // This entry allows the node to fetch the blobs.
         await this.#setProgress({ doneBytes: 0, totalBytes: 0 })
-        if (await this.#copy(image)) return
+        if (await this.#transfer(image)) return
       } catch (error) {
         this.#signal.throwIfAborted()
         reasons.unshift(errorText(error))
@@ -73,17 +73,17 @@ export class ImageCopy {
   }
 
   /** @returns false if the node needs a source. */
-  async #copy({ manifest }: LocalImage): Promise<boolean> {
+  async #transfer({ manifest }: LocalImage): Promise<boolean> {
     const { env, store, getCallee } = this.#context
     const { image, nodeId, into } = this.desired
     const signal = this.#signal
     const source = this.#source?.id
     const request = { image, into, ...(manifest && { manifest }), ...(source && { source }) }
     let progress = { doneBytes: 0, atMs: env.monotonicMs() }
-    const untilMs = progress.atMs + maxCopyHours * 3600_000
+    const untilMs = progress.atMs + maxTransferHours * 3600_000
     for (;;) {
       const askedAtMs = env.monotonicMs()
-      const { state, ...bytes } = await getCallee(nodeId).call(imageCalls.copy, request, { signal })
+      const { state, ...bytes } = await getCallee(nodeId).call(imageCalls.transfer, request, { signal })
       if (state !== 'running') {
         signal.throwIfAborted()
         await store.update((tx) => {
@@ -92,7 +92,7 @@ export class ImageCopy {
           if (into === 'engine' || (into === 'both' && state === 'done'))
             setPresence(tx, image, 'cachedOn', nodeId, state === 'done')
           if (into !== 'engine') setPresence(tx, image, 'storedOn', nodeId, state === 'done')
-          if (state === 'done') endCopy(tx, image, nodeId, undefined)
+          if (state === 'done') endTransfer(tx, image, nodeId, undefined)
           if (state === 'done' && into !== 'store') endRequest(tx, image, nodeId)
         })
         if (bytes.doneBytes > 0) {
@@ -106,21 +106,22 @@ export class ImageCopy {
       }
       if (bytes.doneBytes >= progress.doneBytes + minProgressBytes)
         progress = { doneBytes: bytes.doneBytes, atMs: askedAtMs }
-      if (askedAtMs - progress.atMs > stallTimeoutMs) throw new Error('the copy makes no progress')
-      if (askedAtMs > untilMs) throw new Error(`the copy has not finished within ${maxCopyHours} hours`)
+      if (askedAtMs - progress.atMs > stallTimeoutMs) throw new Error('the transfer makes no progress')
+      if (askedAtMs > untilMs)
+        throw new Error(`the transfer has not finished within ${maxTransferHours} hours`)
       await this.#setProgress(bytes)
       // A node that answers at once must not cause a flood of writes.
-      await sleep(env, Math.max(0, askedAtMs + copyPollMs - env.monotonicMs()), signal)
+      await sleep(env, Math.max(0, askedAtMs + transferPollMs - env.monotonicMs()), signal)
     }
   }
 
-  async #setProgress(progress: CopyProgress): Promise<void> {
+  async #setProgress(progress: TransferProgress): Promise<void> {
     const { image, nodeId } = this.desired
     this.#signal.throwIfAborted()
     await this.#context.store.update((tx) => {
-      const copies = tx.localImages.get(image)?.copies
-      if (copies !== undefined && !isDeepStrictEqual(copies[nodeId], progress))
-        tx.update('localImages', image, { copies: { ...copies, [nodeId]: progress } })
+      const transfers = tx.localImages.get(image)?.transfers
+      if (transfers !== undefined && !isDeepStrictEqual(transfers[nodeId], progress))
+        tx.update('localImages', image, { transfers: { ...transfers, [nodeId]: progress } })
     })
   }
 }
@@ -134,15 +135,15 @@ export function endRequest(tx: Tx, digest: string, nodeId: string): void {
     tx.update('localImages', digest, { requestedBy: requestedBy.filter((id) => id !== nodeId) })
 }
 
-/** Records that a copy to a node no longer runs, and why it failed, if it did. */
-export function endCopy(tx: Tx, digest: string, nodeId: string, failure: string | undefined): void {
+/** Records that a transfer to a node no longer runs, and why it failed, if it did. */
+export function endTransfer(tx: Tx, digest: string, nodeId: string, failure: string | undefined): void {
   const image = tx.localImages.get(digest)
   if (image === undefined) return
-  const { [nodeId]: progress, ...copies } = image.copies
+  const { [nodeId]: progress, ...transfers } = image.transfers
   const { [nodeId]: before, ...failures } = image.failures
   if (progress === undefined && before === failure) return
   tx.update('localImages', digest, {
-    copies,
+    transfers,
     failures: failure === undefined ? failures : { ...failures, [nodeId]: failure },
   })
 }

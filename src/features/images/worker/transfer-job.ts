@@ -4,7 +4,7 @@ import { observed } from '../../../env/chunks.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
-import { copyPollMs, type CopyRequest, type CopyState } from '../calls.js'
+import { transferPollMs, type TransferRequest, type TransferState } from '../calls.js'
 import type { BlobStore, Chunks } from './blob-store.js'
 import type { EngineCache } from './engine-cache.js'
 import { listBlobs, maxManifestBytes, parseManifest, type BlobId, type ManifestFile } from './manifest.js'
@@ -15,20 +15,20 @@ export type FetchBlob = (
   signal: AbortSignal,
 ) => Promise<AsyncIterable<Buffer>>
 
-export interface CopyContext {
+export interface TransferContext {
   readonly env: Env
   readonly blobs: BlobStore
   readonly cache: EngineCache
   readonly fetch: FetchBlob
 }
 
-/** A copy ends if no leader has asked about it for this long. That is enough for an election. */
+/** A transfer ends if no leader has asked about it for this long. That is enough for an election. */
 const abandonedMs = 30_000
 
 /** Copies one image into this node's engine, its blob store, or both. It fetches only the blobs that are missing there. */
-export class CopyJob {
-  readonly request: CopyRequest
-  readonly #context: CopyContext
+export class TransferJob {
+  readonly request: TransferRequest
+  readonly #context: TransferContext
   readonly #abort = new AbortController()
   readonly #result: Promise<'done' | 'missing'>
   readonly #onAbandoned: () => void
@@ -38,25 +38,25 @@ export class CopyJob {
   #doneBytes = 0
   #totalBytes = 0
 
-  constructor(context: CopyContext, request: CopyRequest, onAbandoned: () => void) {
+  constructor(context: TransferContext, request: TransferRequest, onAbandoned: () => void) {
     this.#context = context
     this.request = request
     this.#onAbandoned = onAbandoned
     this.#result = this.#run()
   }
 
-  /** Waits a little for the end of the copy. Call it right after the constructor. @throws the copy's error. */
-  async poll(): Promise<CopyState> {
+  /** Waits a little for the end of the transfer. Call it right after the constructor. @throws the transfer's error. */
+  async poll(): Promise<TransferState> {
     const { env } = this.#context
     this.#cancelTimer()
     this.#cancelTimer = env.after(abandonedMs, this.#onAbandoned)
-    const state = (await inTime(env, copyPollMs, this.#result)) ?? 'running'
+    const state = (await inTime(env, transferPollMs, this.#result)) ?? 'running'
     return { state, doneBytes: this.#doneBytes, totalBytes: this.#totalBytes }
   }
 
   stop(): void {
     this.#cancelTimer()
-    this.#abort.abort(new Error('the copy was stopped'))
+    this.#abort.abort(new Error('the transfer was stopped'))
   }
 
   async #run(): Promise<'done' | 'missing'> {
