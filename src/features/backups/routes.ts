@@ -32,7 +32,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { Spec } from '../../model/spec/index.js'
 import { mayRun } from '../../model/tasks/task-predicates.js'
 import { formatTime, parseTime } from '../../model/text/time.js'
-import { createTimetable } from '../../model/services/timetable.js'
+import { parseSchedule } from '../../model/services/schedule.js'
 import type { ManagerReader } from '../../routes/backend.js'
 import type { RouteContext } from '../../routes/context.js'
 import { sendJson, sendNothing } from '../../routes/http/response.js'
@@ -263,7 +263,7 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
   const moves = view.volumeMoves.list().toSorted((a, b) => a.createdAtMs - b.createdAtMs)
   const lastRestores = new Map(moves.map(({ id, restore }) => [restore?.replica, id]))
   const nextRun = memoize((schedule: string) =>
-    formatTime(createTimetable({ schedule, timezone: 'UTC' }).after(unixMs)),
+    formatTime(parseSchedule({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
   const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
   // The status stays quiet until a backup fails, but this list must not invite anybody to delete the data.

@@ -4,13 +4,13 @@ import { listDataMounts } from '../volumes/mount-kinds.js'
 import { isGlobal } from '../services/service-mode.js'
 import { badLabel, readLabel } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'
-import { checkTimetable } from '../services/timetable.js'
+import { checkSchedule } from '../services/schedule.js'
 
 /** @throws {SwarmError} InvalidArgument if a service cannot have the backups or the failover that its labels ask for. */
 export function checkBackupLabels(spec: ServiceSpec): void {
   const rules = parseBackupRules(spec.Labels)
   if (rules === undefined) return
-  checkTimetable({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
+  checkSchedule({ schedule: rules.schedule, timezone: 'UTC' }, backupLabel)
   if (isGlobal(spec) || (spec.Labels?.['skep.scratch'] === 'all' && listDataMounts(spec).length === 0))
     throw badLabel(
       backupLabel,

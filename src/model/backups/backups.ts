@@ -42,7 +42,7 @@ export interface BackupRules {
 const defaultMaxStopMs = { live: 0, pause: 10_000, stop: 600_000 } as const
 
 /**
- * Parses the backup labels of a service. `checkTimetable` checks the schedule.
+ * Parses the backup labels of a service. `checkSchedule` checks the schedule.
  * @returns undefined if the service has no schedule.
  * @throws {SwarmError} InvalidArgument for a malformed label, a missing mode, or a setting without a schedule.
  */

@@ -67,7 +67,7 @@ export interface EndedRun extends RunOutcome, Pick<CronRun, 'iteration' | 'start
 }
 
 /**
- * Parses the cron labels of a service. `checkTimetable` checks the schedule and the time zone.
+ * Parses the cron labels of a service. `checkSchedule` checks the schedule and the time zone.
  * @returns undefined if the service has no schedule.
  * @throws {SwarmError} InvalidArgument for a malformed label, or a setting without a schedule.
  */

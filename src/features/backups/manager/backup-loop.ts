@@ -10,7 +10,7 @@ import { getCluster, existingCluster } from '../../../model/cluster/cluster-of.j
 import { errorText, hasReason } from '../../../model/errors.js'
 import type { BackupJob, BackupTarget, Service } from '../../../model/objects.js'
 import { getAuthSecret, listAccessRules } from '../../../model/services/sites.js'
-import { createTimetable } from '../../../model/services/timetable.js'
+import { parseSchedule } from '../../../model/services/schedule.js'
 import { hasEnded } from '../../../model/volumes/volume-move.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx, View } from '../../../store/store.js'
@@ -260,7 +260,7 @@ function isDue(
 ): boolean {
   if (isRequested === true || run !== undefined || (failure && awaitsStart(tx, plan))) return false
   return (
-    createTimetable({ schedule: plan.schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
+    parseSchedule({ schedule: plan.schedule, timezone: 'UTC' }).after(scheduledAfterMs) <= tx.nowMs ||
     scheduledAfterMs > tx.nowMs + maxClockStepMs ||
     (failure?.retryAtMs ?? Infinity) <= tx.clusterMs
   )

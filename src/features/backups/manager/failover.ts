@@ -6,7 +6,7 @@ import { formatDuration, nanosPerMs } from '../../../model/text/duration.js'
 import { overlaps, parseSlot } from '../../../model/volumes/local-volumes.js'
 import { restartGraceMs } from '../../../model/nodes/node-absence.js'
 import type { LocalVolume, Node } from '../../../model/objects.js'
-import { createTimetable } from '../../../model/services/timetable.js'
+import { parseSchedule } from '../../../model/services/schedule.js'
 import type { View } from '../../../store/store.js'
 import { backupPlans, isRebuilding, getBackupSubject, type BackupPlan, type DataPlan } from './plans.js'
 import { listRestoreAttempts, fittingNodes } from './writes.js'
@@ -67,9 +67,9 @@ export function hasMissedBackups(view: View, plan: FailoverPlan, lostAtMs: numbe
   const { id, schedule } = plan
   const snapshot = view.backups.get(id)?.last?.snapshot
   if (snapshot?.subject !== getBackupSubject(plan)) return false
-  const timetable = createTimetable({ schedule, timezone: 'UTC' })
+  const cronSchedule = parseSchedule({ schedule, timezone: 'UTC' })
   let staleAtMs = snapshot.atMs
-  for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = timetable.after(staleAtMs)
+  for (let runs = 0; runs < maxMissedRuns; runs++) staleAtMs = cronSchedule.after(staleAtMs)
   // A node may have been away for this long before it is marked as down.
   return lostAtMs - restartGraceMs - snapshot.clusterMs > staleAtMs - snapshot.atMs
 }

@@ -37,7 +37,7 @@ import type { BackupJob, BackupTarget, LocalVolume, Service, Task } from '../../
 import type { Mount } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isActiveTask, mayRun } from '../../../model/tasks/task-predicates.js'
-import { createTimetable } from '../../../model/services/timetable.js'
+import { parseSchedule } from '../../../model/services/schedule.js'
 import type { View } from '../../../store/schema.js'
 import type { Tx } from '../../../store/transaction.js'
 import { errorWithRemedies, option } from '../../../model/problems/remedies.js'
@@ -223,9 +223,9 @@ export function awaitsBackupKey(view: View): boolean {
 
 /** Returns the milliseconds between a job's next two runs. */
 export function computePeriod({ schedule }: BackupPlan, afterMs: number): number {
-  const timetable = createTimetable({ schedule, timezone: 'UTC' })
-  const nextMs = timetable.after(afterMs)
-  return timetable.after(nextMs) - nextMs
+  const cronSchedule = parseSchedule({ schedule, timezone: 'UTC' })
+  const nextMs = cronSchedule.after(afterMs)
+  return cronSchedule.after(nextMs) - nextMs
 }
 
 /** Whether the target has had a backup in this repository. Skep must then not create it again, which would hide a loss. */

@@ -2,7 +2,7 @@ import { cronLabel, parseCronRules } from '../../../model/services/cron.js'
 import type { Service } from '../../../model/objects.js'
 import { argv } from '../../../model/text/shell.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
-import { createTimetable } from '../../../model/services/timetable.js'
+import { parseSchedule } from '../../../model/services/schedule.js'
 import type { Tx } from '../../../store/transaction.js'
 import { startRun } from '../../policy/cron-runs.js'
 import type { WriteArgs } from '../interface.js'
@@ -26,7 +26,7 @@ export function scheduleJob(
   const isSame = rules.schedule === former?.schedule && rules.timezone === former.timezone
   const kept = isSame && !before?.isStopped ? before?.cron?.handled : undefined
   return {
-    cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: createTimetable(rules).after(nowMs) }] },
+    cron: { ...before?.cron, handled: kept ?? [{ fromMs: 0, untilMs: parseSchedule(rules).after(nowMs) }] },
     // Report the update as completed, because the Docker CLI would otherwise block until the job's tasks have run.
     updateStatus: {
       state: 'completed',

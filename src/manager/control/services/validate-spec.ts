@@ -8,7 +8,7 @@ import { badLabel, checkLabels, readValidLabel } from '../../../model/labels/ind
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
 import { publishAddrLabel } from '../../../model/networks/network-labels.js'
 import type { ServiceSpec, UpdateConfig, WithName } from '../../../model/spec/index.js'
-import { checkTimetable } from '../../../model/services/timetable.js'
+import { checkSchedule } from '../../../model/services/schedule.js'
 import { validateTaskSpec } from './validate-task.js'
 
 const lastPort = 65535
@@ -77,7 +77,7 @@ export function checkDeclaredData(spec: ServiceSpec, before?: ServiceSpec): void
 function validateCron(spec: ServiceSpec): void {
   const rules = parseCronRules(spec.Labels)
   if (rules === undefined) return
-  checkTimetable(rules)
+  checkSchedule(rules)
   if (!isJob(spec))
     throw badLabel(cronLabel, `label ${cronLabel} needs a job: set the mode replicated-job or global-job`)
 }

@@ -5,7 +5,7 @@ import type { Node, Service } from '../../../model/objects.js'
 import { getServiceMode } from '../../../model/services/service-mode.js'
 import { endedByItself, hasCompleted, newestTask } from '../../../model/tasks/task-predicates.js'
 import { formatTime } from '../../../model/text/time.js'
-import { createTimetable, type Timetable } from '../../../model/services/timetable.js'
+import { parseSchedule, type CronSchedule } from '../../../model/services/schedule.js'
 import { startRun, withEndedRun } from '../../policy/cron-runs.js'
 import type { Tx } from '../../../store/transaction.js'
 import { groupByNode, groupBySlot } from '../slot.js'
@@ -59,7 +59,7 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
     return clusterMs
   }
 
-  const due = dueRun(createTimetable(rules), cron.handled, nowMs, rules.catchUpMs)
+  const due = dueRun(parseSchedule(rules), cron.handled, nowMs, rules.catchUpMs)
   if (due === undefined)
     return Math.min(timeoutAtMs, clusterMs + Math.min(nextRunMs(cron.handled, nowMs) - nowMs, maxSleepMs))
 
@@ -115,15 +115,15 @@ function getRunOutcome(view: JobView, iteration: number): RunOutcome {
  * runs in those months. Setting the clock back never repeats a run.
  */
 function dueRun(
-  timetable: Timetable,
+  cronSchedule: CronSchedule,
   handled: readonly TimeSpan[],
   nowMs: number,
   catchUpMs: number,
 ): DueRun | undefined {
   if (nextRunMs(handled, nowMs) > nowMs) return undefined
-  const scheduledMs = timetable.latest(nowMs)
+  const scheduledMs = cronSchedule.latest(nowMs)
   const isMissed = nowMs - scheduledMs > catchUpMs
-  const span = { fromMs: isMissed ? nowMs : scheduledMs, untilMs: timetable.after(nowMs) }
+  const span = { fromMs: isMissed ? nowMs : scheduledMs, untilMs: cronSchedule.after(nowMs) }
   return { scheduledMs, isMissed, handled: trimmed(merged([...handled, span]), nowMs) }
 }
 

@@ -5,7 +5,7 @@ import { lastTimeMs } from '../text/time.js'
 import { badLabel } from '../labels/index.js'
 
 /** Looks up the times at which a cron schedule fires. All times are Unix timestamps in milliseconds. */
-export interface Timetable {
+export interface CronSchedule {
   /** Returns the first scheduled time after `ms`. */
   after(ms: number): number
   /** Returns the latest scheduled time at or before `ms`. */
@@ -21,8 +21,8 @@ const options = { mode: '5-part', fixedTimeRule: 'no-wildcard' } as const
 // oxlint-disable-next-line no-restricted-globals -- converts a given time, reads no clock
 const toDate = (ms: number) => new Date(ms)
 
-const timetablesIn = memoize((timezone: string) =>
-  memoize((schedule: string): Timetable => {
+const getScheduleParser = memoize((timezone: string) =>
+  memoize((schedule: string): CronSchedule => {
     // This only parses the schedule: croner does not start a timer unless it is given a callback.
     const cron = new Cron(schedule, { ...options, timezone })
     // Croner's look-ups are slow, and control loops mostly ask about the same interval again.
@@ -38,13 +38,16 @@ const timetablesIn = memoize((timezone: string) =>
   }),
 )
 
-/** Returns the times of a schedule that `checkTimetable` has accepted. */
-export function createTimetable({ schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>): Timetable {
-  return timetablesIn(timezone)(schedule)
+/** Returns the times of a schedule that `checkSchedule` has accepted. */
+export function parseSchedule({
+  schedule,
+  timezone,
+}: Pick<CronRules, 'schedule' | 'timezone'>): CronSchedule {
+  return getScheduleParser(timezone)(schedule)
 }
 
 /** @throws {SwarmError} InvalidArgument for an unknown time zone, or a schedule that is malformed or never due. */
-export function checkTimetable(
+export function checkSchedule(
   { schedule, timezone }: Pick<CronRules, 'schedule' | 'timezone'>,
   label = cronLabel,
 ): void {
@@ -55,6 +58,6 @@ export function checkTimetable(
     throw invalid(timezoneLabel, timezone, 'want an IANA time zone, such as Europe/Berlin')
   if (schedule.includes(':') || !Cron.validate(schedule, options).valid)
     throw invalid(label, schedule, 'want minute, hour, day, month and weekday, such as "0 3 * * *"')
-  if (createTimetable({ schedule, timezone }).after(0) === lastTimeMs)
+  if (parseSchedule({ schedule, timezone }).after(0) === lastTimeMs)
     throw invalid(label, schedule, 'this day does not exist; want a schedule such as "0 3 * * *"')
 }
