@@ -145,11 +145,11 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
   if (isRemoved || prunes(change, spec) || change.after.some(({ Name }) => Name === spec.Name)) return
   if (spec.Mode?.Replicated?.Replicas === 0) return
   for (const stored of data) {
-    const twin = change.created.find((other) =>
+    const duplicate = change.created.find((other) =>
       hasSameData(spec, stored, other, mountAt(other, stored.target)),
     )
-    if (twin === undefined) continue
-    const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${twin.Name}`
+    if (duplicate === undefined) continue
+    const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${duplicate.Name}`
     throw isOffLimits(change, spec)
       ? wrongState(`${fact}. Only an administrator can replace it: keep its name, or ask one to deploy this`)
       : errorWithRemedies(

@@ -1,7 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
-import { copiesNeededBy, isNewTo, findTwins, wantsOneCopy } from './locations.js'
+import { copiesNeededBy, isNewTo, findDuplicateServices, wantsOneCopy } from './locations.js'
 import { askNodes, summarizeSearch, type NodeResponse } from './search.js'
 import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
@@ -107,14 +107,16 @@ function judgeKnown(
     if (facts === undefined || marker === undefined || lock !== undefined || isInUse) return []
     return mismatchText(volume, getHostname(node), facts, { marker }) ?? []
   })
-  const twins = uses
+  const duplicates = uses
     .filter(({ isFirstStart }) => isFirstStart)
     .flatMap((use) =>
-      findTwins(view, use.spec, volume)
+      findDuplicateServices(view, use.spec, volume)
         .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
-        .map((twin) => orScratch(waitText(view, { kind: 'twin', volume, serviceName: twin.spec.Name }), use)),
+        .map((duplicate) =>
+          orScratch(waitText(view, { kind: 'duplicate', volume, serviceName: duplicate.spec.Name }), use),
+        ),
     )
-  return { refusals: [...writers(uses, responses), ...mismatches, ...twins], notes: [] }
+  return { refusals: [...writers(uses, responses), ...mismatches, ...duplicates], notes: [] }
 }
 
 /** Judges a volume that no task has used yet, but that may exist, for example from `docker compose up`. */

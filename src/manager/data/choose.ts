@@ -50,7 +50,7 @@ import {
   listMissingVolumes,
   orphanedCopies,
   requiredCopies,
-  findTwins,
+  findDuplicateServices,
   getVolumeGroup,
   type DataLocation,
 } from './locations.js'
@@ -133,7 +133,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   return (
     awaitRecords(view, task, others) ??
     awaitSearch(view, task, locations) ??
-    awaitTwins(task, locations, context) ??
+    awaitDuplicates(task, locations, context) ??
     chooseCopy(task, locations, context) ??
     (mate?.nodeId === undefined ? undefined : { kind: 'node', nodeId: mate.nodeId, isTaken: true }) ??
     nearScratch(task, chooseNodeForNewData(task, locations, context), context)
@@ -208,8 +208,8 @@ function awaitSearch(view: View, task: Task, locations: readonly DataLocation[])
     : wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
 }
 
-/** Holds a first start while a twin of the service (see `findTwins`) writes to the data that the task would get. */
-function awaitTwins(
+/** Holds a first start while a duplicate of the service (see `findDuplicateServices`) writes to the data that the task would get. */
+function awaitDuplicates(
   task: Task,
   locations: readonly DataLocation[],
   { view, placed }: ChoiceContext,
@@ -220,7 +220,7 @@ function awaitTwins(
   )) {
     const { volume, key } = location
     const nodes = requiredCopies(location).map(({ nodeId }) => nodeId)
-    // A task without a copy conflicts with a twin only if its constraints allow the twin's node.
+    // A task without a copy conflicts with a duplicate only if its constraints allow the duplicate's node.
     const constraints = parseStoredConstraints(task.spec.Placement)
     const isInReach = ({ nodeId }: Task) => {
       const node = view.nodes.get(nodeId)
@@ -228,19 +228,19 @@ function awaitTwins(
         ? nodes.some((id) => id === nodeId)
         : node !== undefined && nodeMatches(constraints, node)
     }
-    // Between two of its tasks, as after a reboot, the twin still owns the data.
+    // Between two of its tasks, as after a reboot, the duplicate still owns the data.
     const returns = (other: Task) =>
       isDesired(other) &&
       requiredCopies(location).some(
         (copy) => copy.users.includes(replicaName(other)) && !isNewTo(other.serviceId, [copy]),
       )
-    const twin = findTwins(view, spec, volume).find(
+    const duplicate = findDuplicateServices(view, spec, volume).find(
       ({ id }) =>
         view.tasks.by('service', id).some(returns) ||
         placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
     )
-    if (twin !== undefined)
-      return wait({ kind: 'twin', volume: volumeName(volume), serviceName: twin.spec.Name })
+    if (duplicate !== undefined)
+      return wait({ kind: 'duplicate', volume: volumeName(volume), serviceName: duplicate.spec.Name })
   }
   return undefined
 }

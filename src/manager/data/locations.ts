@@ -98,11 +98,11 @@ export function isNewTo(serviceId: string | undefined, copies: readonly LocalVol
 }
 
 /**
- * Returns a service's "twins": other services that run the same image and command on the same volume. That is most
+ * Returns a service's duplicates: other services that run the same image and command on the same volume. That is most
  * likely one database under an old and a new name. Within a stack, the environment must be equal too, and
  * `skep.volume-copies=one` declares that the sharing is intended.
  */
-export function findTwins(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
+export function findDuplicateServices(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
   const summarizeCommand = (serviceSpec: ServiceSpec, hasEnv: boolean) => {
     const { Image = '', Command = [], Args = [], Env = [] } = serviceSpec.TaskTemplate?.ContainerSpec ?? {}
     return [parseImageReference(Image)?.path ?? Image, Command, Args, hasEnv && Env]

@@ -65,11 +65,11 @@ export function describeWait(
           needsNode: true,
         },
       ]
-    case 'twin': {
+    case 'duplicate': {
       const { serviceName, volume } = wait
       const cause = `runs the same program on ${volumeKey(volume)}`
-      const twin = serviceOfReplica(view, serviceName)
-      if (twin === undefined || !visibility.includes(getStackName(twin)))
+      const duplicate = serviceOfReplica(view, serviceName)
+      if (duplicate === undefined || !visibility.includes(getStackName(duplicate)))
         return [
           `${foreignService} ${cause}`,
           { goal: "stop that service, which 'skep status' shows to administrators" },

@@ -327,7 +327,7 @@ const placementWaits: readonly DataWait['kind'][] = [
   'unfit',
   'apart',
   'ambiguous',
-  'twin',
+  'duplicate',
 ]
 
 /**

@@ -23,7 +23,11 @@ export type DataWait =
       readonly hostnames: readonly string[]
     }
   /** Another service runs the same program on the volume. */
-  | { readonly kind: 'twin'; readonly volume: Pick<Copy, 'type' | 'source'>; readonly serviceName: string }
+  | {
+      readonly kind: 'duplicate'
+      readonly volume: Pick<Copy, 'type' | 'source'>
+      readonly serviceName: string
+    }
   /** A restored swarm has not found the copy's files, or has found newer ones on another node. */
   | {
       readonly kind: 'unconfirmed'

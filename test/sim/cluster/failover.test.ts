@@ -262,16 +262,16 @@ for (const [reason, play] of Object.entries(refusals)) {
 }
 
 history(
-  'a twin that waits for the data still waits after a failover, until the database is removed',
+  'a duplicate that waits for the data still waits after a failover, until the database is removed',
   async (shop) => {
     const old = shop.dataNode
-    await shop.add('twin', image, ['data'])
+    await shop.add('duplicate', image, ['data'])
     old.losePower()
     await shop.untilLeft(old)
     await shop.wait(10_000)
-    assert.match(shop.problems('service'), /^service twin is pending/)
+    assert.match(shop.problems('service'), /^service duplicate is pending/)
     await shop.manager.control.removeService({ id: 'db' })
-    await shop.until('the twin', () => shop.starts.length === 3)
+    await shop.until('the duplicate', () => shop.starts.length === 3)
   },
 )
 

@@ -460,12 +460,12 @@ test('a new replica does not avoid a node because another service uses the same 
   assert.equal(world.where(await world.deploy('db', path)), dataNode)
 })
 
-test('a twin never keeps a restart waiting', async () => {
+test('a duplicate never keeps a restart waiting', async () => {
   const { world, db, dataNode } = await database()
   await world.scale(db, 0)
-  const twin = await world.deploy('pg', { role: 'db' })
+  const duplicate = await world.deploy('pg', { role: 'db' })
   await world.scale(db, 1)
-  assert.deepEqual([world.where(db), world.where(twin)], [dataNode, dataNode])
+  assert.deepEqual([world.where(db), world.where(duplicate)], [dataNode, dataNode])
 })
 
 const mounting = (...Mounts: readonly Mount[]) =>

@@ -85,7 +85,7 @@ function writeTroubles(tx: Tx, name: string): void {
     unrecorded: [{ kind: 'unrecorded', taskName }],
     unsearched: [{ kind: 'unsearched', volume, hostnames }],
     ambiguous: [{ kind: 'ambiguous', volume, hostnames }],
-    twin: [{ kind: 'twin', volume, serviceName: `${name}idle` }],
+    duplicate: [{ kind: 'duplicate', volume, serviceName: `${name}idle` }],
     unconfirmed: [
       { kind: 'unconfirmed', copy },
       { kind: 'unconfirmed', copy, newerOn: down },

@@ -137,7 +137,7 @@ test('only administrators read who else uses the data for which a task waits', a
     obstacle: 'in use by container zebra_web.1.x',
   } as const
   for (const wait of [
-    { kind: 'twin', volume, serviceName: 'zebra_web' },
+    { kind: 'duplicate', volume, serviceName: 'zebra_web' },
     { kind: 'locked', volume, lock },
   ] as const) {
     assert.match(waitText(view, wait), /zebra_web/)
