@@ -1,6 +1,6 @@
 import type { AccessControl } from '../manager/access/index.js'
 import type { ManagerPart } from '../manager/part.js'
-import type { DiskKeeper } from '../worker/agent/index.js'
+import type { DiskMonitor } from '../worker/agent/index.js'
 import type { PartHost, WorkerPart } from '../worker/agent/part.js'
 import type { TaskManager } from '../worker/agent/task-manager.js'
 import type { VolumeRemovals } from '../worker/data/removals.js'
@@ -105,7 +105,7 @@ export interface SwarmBackend {
   /** This node's tasks, including those that have ended. */
   readonly tasks?: Iterable<Pick<TaskManager, 'task' | 'status'>>
   /** Watches and cleans this node's disks. Undefined outside a cluster. */
-  readonly disk?: Pick<DiskKeeper, 'pressure' | 'prune' | 'images'> | undefined
+  readonly disk?: Pick<DiskMonitor, 'pressure' | 'prune' | 'images'> | undefined
   /** Tells the swarm of the volumes that a user removes. Undefined outside a cluster. */
   readonly removals?: Pick<VolumeRemovals, 'note'> | undefined
   /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */

@@ -25,10 +25,10 @@ import { overlapCall } from '../../wire/calls/overlap-call.js'
 import { preflightCall } from '../../wire/calls/preflight-call.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import type { Inspector } from '../data/checker.js'
-import { DiskKeeper, type OwnDisk } from './disk/keeper.js'
+import { DiskMonitor, type OwnDisk } from './disk/monitor.js'
 import { watchEngine, type EngineWatchListener } from './engine-watch.js'
 import { LogPublisher } from './log-publisher.js'
-import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
+import { boundedDescription, NetworkTablesCache, type NetworkConsumer } from './network-tables.js'
 import { overlapFacts } from './overlap-facts.js'
 import type { WorkerPart } from './part.js'
 import { Reporter } from './reporter.js'
@@ -68,7 +68,7 @@ interface Running {
   readonly db: TaskStorage
   readonly worker: Worker
   readonly session: SessionClient
-  readonly tables: NetworkTablesKeeper | undefined
+  readonly tables: NetworkTablesCache | undefined
 }
 
 /**
@@ -105,7 +105,7 @@ const formerTasksMs = 30_000
  * Behaviour: moby/swarmkit agent/agent.go. DESIGN.md lists the differences.
  */
 export class Agent {
-  readonly disk: DiskKeeper | undefined
+  readonly disk: DiskMonitor | undefined
   readonly sink: FailureSink
   readonly #env: Env
   readonly #options: AgentOptions
@@ -148,7 +148,7 @@ export class Agent {
     }
     this.disk =
       options.ownDisk &&
-      new DiskKeeper(env, {
+      new DiskMonitor(env, {
         own: options.ownDisk,
         stored: this.#helpers.images,
         engine: options.executor.disk,
@@ -323,7 +323,7 @@ export class Agent {
     const { proxies } = this.#helpers
     const tables =
       network &&
-      new NetworkTablesKeeper(this.#env, {
+      new NetworkTablesCache(this.#env, {
         nodeId,
         consumer: network,
         storage: db,

@@ -57,7 +57,7 @@ export interface NetworkTablesOptions {
  * are saved to disk, so they stay in effect across restarts and manager outages. If updates pile up, only the newest
  * state is applied to the kernel. Applying never waits for a disk write.
  */
-export class NetworkTablesKeeper {
+export class NetworkTablesCache {
   readonly #env: Env
   readonly #options: NetworkTablesOptions
   readonly #closing = new AbortController()

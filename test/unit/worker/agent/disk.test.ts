@@ -4,7 +4,7 @@ import { systemFiles } from '../../../../src/env/system-files.js'
 import { imageKey } from '../../../../src/model/images/image-reference.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { LocalTask } from '../../../../src/worker/agent/disk/cleaner.js'
-import { DiskKeeper } from '../../../../src/worker/agent/disk/keeper.js'
+import { DiskMonitor } from '../../../../src/worker/agent/disk/monitor.js'
 import type { EngineDisk, PulledImage } from '../../../../src/worker/executor/engine-disk.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
@@ -20,7 +20,7 @@ class FakeNode implements EngineDisk {
   readonly env = new SimulatedEnv()
   readonly directories = { root: '/engine', images: '/engine' }
   readonly removed: string[] = []
-  readonly keeper: DiskKeeper
+  readonly monitor: DiskMonitor
   isPulling = false
   pulls = 0
   usedGiB: number
@@ -47,7 +47,7 @@ class FakeNode implements EngineDisk {
       freeInodes: 0,
       totalInodes: 0,
     })
-    this.keeper = new DiskKeeper(this.env, {
+    this.monitor = new DiskMonitor(this.env, {
       own: { files: { ...systemFiles, space }, dataRoot: '/skep' },
       stored: this,
       engine: this,
@@ -56,16 +56,16 @@ class FakeNode implements EngineDisk {
       session: () => ({
         send: (message) => {
           if (message.type === 'images-query' && this.needed !== undefined)
-            this.keeper.onNeeded(message.query, [...this.needed, ...this.needed.map(imageKey)])
+            this.monitor.onNeeded(message.query, [...this.needed, ...this.needed.map(imageKey)])
           if (message.type === 'images-pruned') this.reportedPruned.push(...message.digests)
         },
       }),
     })
-    this.keeper.cleanAbovePercent = 80
+    this.monitor.cleanAbovePercent = 80
   }
 
   async run(ms = 5000): Promise<readonly string[]> {
-    this.keeper.check()
+    this.monitor.check()
     await this.env.advanceAsync(ms)
     return this.removed
   }
@@ -123,9 +123,9 @@ test('nothing goes without a leader, during a pull, or if cleaning is off', asyn
   node.isPulling = true
   assert.deepEqual(await node.run(), [])
   node.isPulling = false
-  node.keeper.cleanAbovePercent = undefined
+  node.monitor.cleanAbovePercent = undefined
   assert.deepEqual(await node.run(), [])
-  node.keeper.cleanAbovePercent = 80
+  node.monitor.cleanAbovePercent = 80
   assert.deepEqual(await node.run(), ['a'])
 })
 
@@ -144,7 +144,7 @@ test('the containers of ended tasks go only under pressure, and the last one sta
   assert.deepEqual(await node.run(), [])
   node.usedGiB = 99
   assert.deepEqual(await node.run(), ['c1', 'a', 'c2', 'b'])
-  assert.equal(node.keeper.pressure, undefined)
+  assert.equal(node.monitor.pressure, undefined)
   assert.equal(node.reports, 2)
 })
 
@@ -155,9 +155,9 @@ test('a dry run removes nothing, and a prune reports what the engine refuses', a
   node.needed = ['current']
   const stored = { builds: ['old'], storedBytes: 2 * GiB }
   const report = { usedPercent: 50, images: ['a', 'stuck'].map(imageKey), containers: 0, kept, ...stored }
-  assert.deepEqual(await node.keeper.prune(true), { ...report, freedBytes: 9 * GiB, warnings: [] })
+  assert.deepEqual(await node.monitor.prune(true), { ...report, freedBytes: 9 * GiB, warnings: [] })
   assert.deepEqual([node.removed, node.reportedPruned], [[], []])
-  assert.deepEqual(await node.keeper.prune(false), {
+  assert.deepEqual(await node.monitor.prune(false), {
     ...report,
     images: [imageKey('a')],
     freedBytes: 5 * GiB,

@@ -27,7 +27,7 @@ export interface OwnDisk extends Pick<IoEnv, 'files' | 'refillBallast'> {
   readonly dataRoot: string
 }
 
-export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks' | 'stored'> {
+export interface DiskMonitorHost extends Pick<CleanerHost, 'session' | 'tasks' | 'stored'> {
   readonly own: OwnDisk
   readonly engine: EngineDisk | undefined
   /** Called when `pressure` has changed. */
@@ -35,11 +35,11 @@ export interface DiskKeeperHost extends Pick<CleanerHost, 'session' | 'tasks' | 
 }
 
 /** Watches the disks of this node: reports pressure, keeps the ballast, and has old images removed. */
-export class DiskKeeper {
+export class DiskMonitor {
   /** The swarm's setting. Undefined if it is off, or no manager has sent it yet. */
   cleanAbovePercent: number | undefined
   readonly #env: Env
-  readonly #host: DiskKeeperHost
+  readonly #host: DiskMonitorHost
   readonly #cleaner: Cleaner | undefined
   readonly #cleanings = new SerialQueue()
   readonly #stopped = new AbortController()
@@ -50,7 +50,7 @@ export class DiskKeeper {
   /** When the last complete cleaning ran, and its inputs. */
   #cleaned: { readonly atMs: number; readonly facts: unknown } | undefined
 
-  constructor(env: Env, host: DiskKeeperHost) {
+  constructor(env: Env, host: DiskMonitorHost) {
     this.#env = env
     this.#host = host
     this.#cleaner =
