@@ -24,7 +24,7 @@ import {
 import { locate, locateDeviceVolumes, writtenAt, type NodeBind, type WrittenPath } from './on-node.js'
 import type { BindFacts } from './facts.js'
 import { placeHostPaths } from './host-paths.js'
-import { mustNotBeNamesake, projectPathsLabels, recordedPaths } from './project-paths.js'
+import { checkSameProject, projectPathsLabels, recordedPaths } from './project-paths.js'
 
 export interface PlacedBinds {
   readonly services: readonly ServiceSpec[]
@@ -100,7 +100,7 @@ export async function placeBinds(
     }
     const { binds: located, ...location } = await locate(onNode, written, facts)
     for (const bind of located) {
-      if (written(bind.nodePath).length > 0) mustNotBeNamesake(project, bind, services, facts)
+      if (written(bind.nodePath).length > 0) checkSameProject(project, bind, services, facts)
       if (!isScratchBind(bind))
         decisions.push({ bind, ...location, mount: buildMount(bind), follows: !isWritable(bind) })
       else if (writers.length > 0) decisions.push({ ...asScratch(bind), mount: buildMount(bind) })

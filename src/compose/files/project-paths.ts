@@ -37,7 +37,7 @@ export function recordedPaths(
  * @throws {ComposeError} if the data belongs to another project directory, and only their names link them. On
  *   another machine, that directory is usually a second checkout, so it counts only if it has no service in common.
  */
-export function mustNotBeNamesake(
+export function checkSameProject(
   { directory, isNamedAfterDirectory, model }: Project,
   { name, source, nodePath, refusal }: NodeBind,
   services: readonly ServiceSpec[],

@@ -66,8 +66,8 @@ export function findRerunJob(view: View, job: Service): Service | undefined {
 }
 
 export function removeRerunJob(tx: Tx, job: Service): void {
-  const standIn = findRerunJob(tx, job)
-  if (standIn !== undefined) deleteService(tx, standIn.id)
+  const rerunJob = findRerunJob(tx, job)
+  if (rerunJob !== undefined) deleteService(tx, rerunJob.id)
 }
 
 /**
@@ -90,14 +90,14 @@ export function rerun(tx: Tx, job: Service, newId: string, parts: readonly Contr
           spec: { ...job.spec, Labels: success.serviceAnnotations.labels, TaskTemplate: success.spec },
         }
       : (job.good ?? job)
-    const standIn = {
+    const rerunJob = {
       id: newId,
       registryAuth,
       spec: oneOffSpec({ id, spec }, { suffix, slot: 1, changes: {} }),
     }
     // The checks come before the write, because the caller commits the transaction after a refusal too.
-    for (const part of parts) part.admitService?.(tx, { ...job, ...standIn }, undefined)
-    addService(tx, standIn)
+    for (const part of parts) part.admitService?.(tx, { ...job, ...rerunJob }, undefined)
+    addService(tx, rerunJob)
   } else if (jobStatus === undefined)
     for (const task of tasks) tx.update('tasks', task.id, { requested: { retry: true } })
   else

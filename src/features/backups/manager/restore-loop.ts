@@ -44,7 +44,7 @@ export function restoreLoop(
     if (recovery.step === 'ended') return
     const next = recover(env, parts, tx, restore, recovery, isDump)
     if (!isDeepStrictEqual(next, recovery)) tx.update('volumeMoves', id, { recovery: next })
-    if (next.step !== recovery.step) removeStandIns(tx, restore)
+    if (next.step !== recovery.step) removeRerunJobs(tx, restore)
     if (next.step !== 'deferred') moves.addAfter(id, recheckMs)
   }
 
@@ -96,7 +96,7 @@ function presentUser(tx: Tx, { replica = '' }: VolumeRestore): string {
 }
 
 /** Removes the one-off jobs that `rerun` has created, unless another restore in the same stack still needs them. */
-function removeStandIns(tx: Tx, { replica = '' }: VolumeRestore): void {
+function removeRerunJobs(tx: Tx, { replica = '' }: VolumeRestore): void {
   const needed = tx.volumeMoves
     .list()
     .flatMap(({ restore, recovery }) =>

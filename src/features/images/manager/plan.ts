@@ -39,7 +39,7 @@ export interface ImageUse {
    * The images that are kept only in case their registry is down. One storage node is enough, because other nodes have
    * pulled them.
    */
-  readonly standIns: ReadonlySet<string>
+  readonly mirrored: ReadonlySet<string>
   /** Whether any record has cache keys. */
   readonly hasCacheKeys: boolean
   readonly serviceIds: ReadonlySet<string>
@@ -77,7 +77,7 @@ export function imageUse(view: View): ImageUse {
     idle: new Set(idle.flatMap(liveReleases).flatMap(({ spec }) => getLocalDigest(spec) ?? [])),
     digests: new Set([...built, ...pinnedIds]),
     recent: new Set([...recent.flatMap((spec) => getLocalDigest(spec) ?? []), ...pinnedIds]),
-    standIns: new Set(pinnedIds.filter((id) => !built.has(id))),
+    mirrored: new Set(pinnedIds.filter((id) => !built.has(id))),
     hasCacheKeys: withCacheKeys.length > 0,
     serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
     owners: new Map([
@@ -175,7 +175,7 @@ export function planTransfers(
     )
   const urgent = [...forTasks, ...forUpdates, ...requested].filter(({ nodeId }) => reachable.has(nodeId))
   const planSpareTransfers = (digest: string): DesiredTransfer[] => {
-    if (use.standIns.has(digest)) return []
+    if (use.mirrored.has(digest)) return []
     const image = view.localImages.get(digest)
     // A node that is reconnecting still counts as a storage node.
     const storageNodes = listStorageNodes(view, image).filter(({ status }) => status.state !== 'down')
