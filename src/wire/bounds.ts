@@ -131,4 +131,4 @@ function plainObject(
 }
 
 /** The fields of a `DataMarker` that both a directory and a task's status have, apart from its ID. */
-export const markerFields = { atMs: Time, nodeId: Type.Optional(Id), retiredAtMs: Type.Optional(Time) }
+export const markerFields = { atMs: Time, nodeId: Type.Optional(Id), oldSinceMs: Type.Optional(Time) }

@@ -31,7 +31,7 @@ import {
   hostnameOfCopy,
   inUse,
   replaceTasks,
-  retireCopy,
+  markCopyOld,
   serviceOfReplica,
   takesTasks,
   tasksUsing,
@@ -84,7 +84,7 @@ export function useCopy(
   const { oldSinceMs } = known ?? {}
   // The node may be marking the copy as old at this moment.
   switchTo(tx, others, target, {
-    ...(oldSinceMs !== undefined && { retiredAtMs: Math.floor(oldSinceMs) }),
+    ...(oldSinceMs !== undefined && { oldSinceMs: Math.floor(oldSinceMs) }),
     ...marker,
   })
   return { former: sources.map(toNodeRef), ...(oldSinceMs !== undefined && { oldSinceMs }) }
@@ -143,7 +143,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
         'FailedPrecondition',
       )`${volumeKey(volume)} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with ${option('node')}`
     }
-    retireCopy(tx, copy)
+    markCopyOld(tx, copy)
     startEmpty(tx, copy, `${volumeKey(volume)} was forgotten`)
   }
   return copies.map(toNodeRef)
@@ -186,7 +186,7 @@ export function releaseCopy(tx: Tx, copy: LocalVolume): void {
 function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task: Task) => boolean): void {
   replaceTasks(tx, copy, reason, concerns)
   for (const other of copy.users.length > 0 ? listCopies(tx, copy) : [])
-    if (other.isFound && other.marker?.hasFiles !== false) retireCopy(tx, other)
+    if (other.isFound && other.marker?.hasFiles !== false) markCopyOld(tx, other)
 }
 
 /**

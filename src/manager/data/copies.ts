@@ -90,7 +90,7 @@ export function wasRemoved(view: View, volume: VolumeName, replica: string): boo
 }
 
 /** Takes a copy away from its replicas. The record stays, so that no task starts on these old files by accident. */
-export function retireCopy(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): void {
+export function markCopyOld(tx: Tx, { id, oldSinceMs = tx.nowMs }: LocalVolume): void {
   tx.update('localVolumes', id, {
     users: [],
     oldSinceMs,
@@ -117,7 +117,7 @@ export function handOver(
     // copy.
     if (source.id !== target.id && isOnHost(tx, source, tx.nodes.get(target.nodeId)))
       tx.remove('localVolumes', source.id)
-    else retireCopy(tx, source)
+    else markCopyOld(tx, source)
   }
   return tx.update('localVolumes', target.id, {
     users: [...new Set(all.flatMap(({ users }) => users))],

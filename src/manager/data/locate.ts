@@ -55,7 +55,7 @@ export function locate(
   const recorded = copy.marker?.atMs ? copy.marker : { atMs: 0, hasFiles: true, ...copy.marker }
   const own = responses.find(({ node }) => node.id === copy.nodeId)?.facts
   const isIntact = own !== undefined && describeDifference(own, recorded) === undefined
-  const isRetired = !isIntact && own?.marker?.retiredAtMs !== undefined
+  const isOld = !isIntact && own?.marker?.oldSinceMs !== undefined
   const isRemoved = view.nodes.get(copy.nodeId) === undefined
   const sinceMs = Math.max(recorded.atMs, isIntact ? (own.marker?.atMs ?? 0) : 0)
 
@@ -63,7 +63,7 @@ export function locate(
     .flatMap(({ node, facts }) => (facts?.marker === undefined ? [] : { node, marker: toMarker(facts) }))
     .filter(({ node, marker }) => node.id !== copy.nodeId && marker.atMs >= sinceMs)
     .filter(
-      ({ node, marker }) => marker.retiredAtMs === undefined && !findCopy(view, copy, node.id)?.users.length,
+      ({ node, marker }) => marker.oldSinceMs === undefined && !findCopy(view, copy, node.id)?.users.length,
     )
     .toSorted((a, b) => b.marker.atMs - a.marker.atMs)
   const wasUsedThere = ({ node, marker }: (typeof newer)[number]) => marker.nodeId === node.id
@@ -71,14 +71,13 @@ export function locate(
   const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOnHost(view, copy, node)
   // A directory that somebody has only copied is not the data while the original may still exist.
   const same = newer.filter(
-    (one) =>
-      one.marker.id === recorded.id && (wasUsedThere(one) || isRetired || isRemoved || isSameHost(one)),
+    (one) => one.marker.id === recorded.id && (wasUsedThere(one) || isOld || isRemoved || isSameHost(one)),
   )
   const others = newer.filter((one) => wasUsedThere(one) && one.marker.id !== recorded.id)
   const [rival] = copy.isUnconfirmed && hasOneCopy(view, copy) ? others : []
   // If the recorded directory is retired, a restore or an empty start has replaced it. Accept the other directory then,
   // unless a copy of the recorded one is in use too.
-  const successor = rival === undefined ? same[0] : isRetired && same.length === 0 ? rival : undefined
+  const successor = rival === undefined ? same[0] : isOld && same.length === 0 ? rival : undefined
   if (successor !== undefined) return { kind: 'found', nodeId: successor.node.id, marker: successor.marker }
   if (rival !== undefined)
     return { kind: 'contested', node: { nodeId: rival.node.id, hostname: getHostname(rival.node) } }
@@ -91,7 +90,7 @@ export function locate(
 /** Whether a late answer shows files that an unsearched node has used after those that the restored swarm chose. */
 export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: NodeResponse): boolean {
   const { marker } = facts ?? {}
-  if (marker === undefined || marker.retiredAtMs !== undefined || copy.unsearched === undefined) return false
+  if (marker === undefined || marker.oldSinceMs !== undefined || copy.unsearched === undefined) return false
   return (
     marker.atMs > copy.unsearched.atMs &&
     copy.unsearched.nodes.some(({ nodeId }) => nodeId === marker.nodeId) &&

@@ -25,7 +25,7 @@ import {
   ensureCopy,
   inUse,
   recordMarkers,
-  retireCopy,
+  markCopyOld,
   serviceOfReplica,
   exposes,
   withoutMounts,
@@ -93,7 +93,7 @@ function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
   const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, replica, volumeKey(copy))
   if (former !== undefined && !isHere(former)) {
     const users = former.users.filter((other) => other !== replica)
-    if (users.length === 0) retireCopy(tx, former)
+    if (users.length === 0) markCopyOld(tx, former)
     else tx.update('localVolumes', former.id, { users })
   }
   for (const { id, formerUsers } of listCopies(tx, copy)) {
@@ -166,7 +166,7 @@ export function releaseScratch(tx: Tx, service: Service): void {
     if (rest.users.length > 0 || copy.lock !== undefined) tx.update('localVolumes', copy.id, rest)
     // Keep the record, because the next task must wait until its lease has expired.
     else if (isLeased(copy) && isDownOrRemoved(tx, copy.nodeId))
-      retireCopy(tx, tx.update('localVolumes', copy.id, rest))
+      markCopyOld(tx, tx.update('localVolumes', copy.id, rest))
     else tx.remove('localVolumes', copy.id)
   }
 }

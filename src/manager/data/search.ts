@@ -63,7 +63,7 @@ interface Finding {
 export function summarizeSearch(view: View, volume: VolumeName, all: readonly NodeResponse[]): Finding {
   const retired = listCopies(view, volume).filter((copy) => !isCurrent(copy))
   const isOld = ({ node, facts }: NodeResponse) =>
-    facts?.marker?.retiredAtMs !== undefined ||
+    facts?.marker?.oldSinceMs !== undefined ||
     retired.some(
       (copy) =>
         copy.nodeId === node.id || (isOnHost(view, copy, node) && copy.marker?.id === facts?.marker?.id),

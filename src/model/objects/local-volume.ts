@@ -107,7 +107,7 @@ export interface DataMarker {
   /** The node whose task wrote the marker. It stays the same when somebody copies the directory. */
   readonly nodeId?: string
   /** When the copy became outdated. In `LocalVolume.marker`, it means that a user has chosen that copy again. */
-  readonly retiredAtMs?: number
+  readonly oldSinceMs?: number
   /** Whether the directory had files. The node reports this, but does not write it onto the directory. */
   readonly hasFiles?: boolean
 }

@@ -86,8 +86,8 @@ export function describeDifference(facts: DataFacts, marker: DataMarker | undefi
   if (marker === undefined) return undefined
   if (!facts.exists) return 'no longer exists'
   const found = facts.marker
-  if (found?.retiredAtMs !== undefined && found.retiredAtMs !== marker.retiredAtMs)
-    return `is an old copy from ${formatSecond(found.retiredAtMs)}`
+  if (found?.oldSinceMs !== undefined && found.oldSinceMs !== marker.oldSinceMs)
+    return `is an old copy from ${formatSecond(found.oldSinceMs)}`
   const isEmptied = marker.hasFiles === true && facts.hasFiles === false
   if (isEmptied && (marker.id === undefined || found?.id !== marker.id)) return 'is empty, but had files'
   if (marker.id === undefined) return undefined

@@ -27,9 +27,9 @@ export function inspectThrough(env: Env, getCallee: CalleeOf): InspectData {
 }
 
 /** Has a node write into the marker of a directory that it is an old copy. @throws if the node does not answer. */
-export type MarkOld = (node: Node, name: VolumeName, retiredAtMs: number) => Promise<unknown>
+export type MarkOld = (node: Node, name: VolumeName, oldSinceMs: number) => Promise<unknown>
 
 export function markThrough(getCallee: CalleeOf): MarkOld {
-  return (node, name, retiredAtMs) =>
-    getCallee(node.id).call(volumeCalls.markOld, { name: volumeOnNode(name, node), retiredAtMs })
+  return (node, name, oldSinceMs) =>
+    getCallee(node.id).call(volumeCalls.markOld, { name: volumeOnNode(name, node), oldSinceMs })
 }

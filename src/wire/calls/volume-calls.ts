@@ -76,7 +76,7 @@ export const volumeCalls = {
   }),
   markOld: defineNodeCall({
     name: 'mark-old-data',
-    request: Type.Object({ name: DataName, retiredAtMs: Time }),
+    request: Type.Object({ name: DataName, oldSinceMs: Time }),
     reply: Nothing,
     limits: { requestBytes: 64 * kilobytes, replyBytes: kilobytes, timeoutMs: 10_000, perPeer: 8 },
   }),

@@ -328,7 +328,7 @@ export class DataChecker {
     if (expected.marker !== undefined) return undefined
     // A newer marker comes from a task that was placed here at the same time.
     const isLeftOver = expected.mustBeNew === true && marker !== undefined && marker.atMs < this.#assignedAtMs
-    return expected.oldSinceMs ?? marker?.retiredAtMs ?? (isLeftOver ? marker.atMs : undefined)
+    return expected.oldSinceMs ?? marker?.oldSinceMs ?? (isLeftOver ? marker.atMs : undefined)
   }
 
   #writerError(

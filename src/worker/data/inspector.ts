@@ -50,7 +50,7 @@ export class DataInspector {
       volumeCalls.repoDigests,
       async ({ image }) => (await this.#api.findImage(image))?.RepoDigests ?? [],
     ),
-    handle(volumeCalls.markOld, ({ name, retiredAtMs }) => this.markOld(name, retiredAtMs).then(() => null)),
+    handle(volumeCalls.markOld, ({ name, oldSinceMs }) => this.markOld(name, oldSinceMs).then(() => null)),
   ]
 
   readonly #env: Env
@@ -154,7 +154,7 @@ export class DataInspector {
   }
 
   /** Writes into the marker of a directory with files that it is an old copy. The next start on it removes that. */
-  async markOld(name: VolumeName, retiredAtMs: number): Promise<void> {
+  async markOld(name: VolumeName, oldSinceMs: number): Promise<void> {
     const [{ directory, hasFiles } = { directory: undefined, hasFiles: false }] = await this.inspect([name])
     if (directory === undefined || hasFiles !== true) return
     await this.#serially(directory, async () =>
@@ -162,7 +162,7 @@ export class DataInspector {
         id: newId(this.#env),
         atMs: 0,
         ...(await readMarker(directory)),
-        retiredAtMs,
+        oldSinceMs,
       }),
     )
   }

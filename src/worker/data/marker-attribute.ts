@@ -14,7 +14,7 @@ export type StoredMarker = NonNullable<DataFacts['marker']>
 const name = 'trusted.skep.marker'
 const maxBytes = 256
 
-const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: retired=(\d+))?$/
+const format = /^([0-9a-z]+) (\d+)(?: node=(\w+))?(?: old=(\d+))?$/
 
 const getxattr = cFunctionInPool('long', 'getxattr', 'const char *, const char *, void *, size_t')
 const setxattr = cFunctionInPool('int', 'setxattr', 'const char *, const char *, void *, size_t, int')
@@ -24,24 +24,23 @@ export async function readMarker(directory: string): Promise<StoredMarker | unde
   if (process.platform !== 'linux') return undefined
   const value = Buffer.alloc(maxBytes)
   const length = await getxattr(directory, name, value, maxBytes)
-  const [, id, atMs, nodeId, retiredAtMs] =
-    format.exec(value.toString('latin1', 0, Math.max(0, length))) ?? []
+  const [, id, atMs, nodeId, oldSinceMs] = format.exec(value.toString('latin1', 0, Math.max(0, length))) ?? []
   if (id === undefined) return undefined
   const time = (digits = '') => Math.min(Number(digits), lastTimeMs)
   return {
     id,
     atMs: time(atMs),
     ...(nodeId && { nodeId }),
-    ...(retiredAtMs && { retiredAtMs: time(retiredAtMs) }),
+    ...(oldSinceMs && { oldSinceMs: time(oldSinceMs) }),
   }
 }
 
 /** Resolves when the marker is on disk. @throws {Error} without root, or if the file system refuses the attribute. */
 export async function writeMarker(
   directory: string,
-  { id, atMs, nodeId, retiredAtMs }: StoredMarker,
+  { id, atMs, nodeId, oldSinceMs }: StoredMarker,
 ): Promise<void> {
-  const old = retiredAtMs === undefined ? '' : ` retired=${Math.floor(retiredAtMs)}`
+  const old = oldSinceMs === undefined ? '' : ` old=${Math.floor(oldSinceMs)}`
   const value = Buffer.from(`${id} ${atMs}${nodeId === undefined ? '' : ` node=${nodeId}`}${old}`)
   const isSet =
     process.platform === 'linux' && (await setxattr(directory, name, value, value.length, 0)) === 0

@@ -42,7 +42,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
   const pathOf = (node: number, name: string) => on(node, `volume inspect -f {{.Mountpoint}} ${name}`)
   const readVolumeMarker = async (node: number, name: string) => readMarker(await pathOf(node, name))
   const awaitRetirement = (node: number, name: string) =>
-    eventually('the mark of the old copy', async () => (await readVolumeMarker(node, name))?.retiredAtMs)
+    eventually('the mark of the old copy', async () => (await readVolumeMarker(node, name))?.oldSinceMs)
 
   async function volume(line: string, expectedCode = 0, node = manager): Promise<string> {
     const { code, stdout, stderr } = await skep(cluster.node(node), ['volume', ...line.split(' ')])
@@ -135,7 +135,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     const assertMarkerMoved = async (from: number, to: number) => {
       await awaitRetirement(from, 'data')
       const marker = await readVolumeMarker(to, 'data')
-      assert.deepEqual([marker?.id, marker?.retiredAtMs], [id, undefined])
+      assert.deepEqual([marker?.id, marker?.oldSinceMs], [id, undefined])
     }
     assert.match(await volume('move data node-3', 1, docker), /not a swarm manager/)
     assert.match(await volume('move data node-3'), /^Moved data, wal from node-2 to node-3/m)

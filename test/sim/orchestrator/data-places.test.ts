@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMove } from '../../../src/manager/control/volume-moves.js'
 import { noteRemoval, recordDataNodes } from '../../../src/manager/data/choices.js'
-import { ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import { ensureCopy, markCopyOld } from '../../../src/manager/data/copies.js'
 import { markDataUnconfirmed } from '../../../src/manager/data/locate.js'
 import { lockVolumes } from '../../../src/manager/data/moves.js'
 import type { DataFacts } from '../../../src/model/volumes/data-check.js'
@@ -57,14 +57,14 @@ test('the node of an old copy writes that into its marker, also if it was down',
   const { world, dataNode } = await startWithMarker()
   await world.settled(world.setNodeState(dataNode, 'down'))
   await world.command((control) => control.forgetVolume({ name: 'data' }))
-  const retiredAtMs = () => world.disks.get(`${dataNode} data`)?.marker?.retiredAtMs
-  assert.equal(retiredAtMs(), undefined)
+  const oldSinceMs = () => world.disks.get(`${dataNode} data`)?.marker?.oldSinceMs
+  assert.equal(oldSinceMs(), undefined)
   await world.settled(world.setNodeState(dataNode, 'ready'))
-  assert.ok(retiredAtMs())
+  assert.ok(oldSinceMs())
 })
 
 type Disk = Partial<NonNullable<DataFacts['marker']>> | 'missing' | 'down'
-const retired = { retiredAtMs: 150 }
+const oldCopy = { oldSinceMs: 150 }
 const usedThere = { atMs: 200, nodeId: 'other' }
 
 const restores: Readonly<
@@ -72,13 +72,13 @@ const restores: Readonly<
 > = {
   'nothing has changed': [{}, 'missing', 'dataNode'],
   'another node is down': [{}, 'down', 'dataNode'],
-  'the volume was moved': [retired, usedThere, 'other'],
-  'the volume was moved, and not used since': [retired, {}, 'other'],
+  'the volume was moved': [oldCopy, usedThere, 'other'],
+  'the volume was moved, and not used since': [oldCopy, {}, 'other'],
   'the old copy has no mark yet': [{}, usedThere, 'other'],
   'the old copy was removed': ['missing', usedThere, 'other'],
-  'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...retired }, 'dataNode'],
-  'a backup was restored elsewhere': [retired, { ...usedThere, id: 'new' }, 'other'],
-  'the newest copy is on a dead node': [retired, 'down', /no node has shown it since/],
+  'the volume was moved there and back': [{ atMs: 300 }, { ...usedThere, ...oldCopy }, 'dataNode'],
+  'a backup was restored elsewhere': [oldCopy, { ...usedThere, id: 'new' }, 'other'],
+  'the newest copy is on a dead node': [oldCopy, 'down', /no node has shown it since/],
   'somebody has copied the directory of a missing disk': ['missing', { atMs: 200 }, /has that directory now/],
   'the host has joined again as another node': [
     'down',
@@ -117,7 +117,7 @@ async function returnedWith(change: Exclude<Disk, string>, { wasOld = false } = 
   world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, atMs: 150 } })
   world.disks.set(`${other} data`, { ...files, marker: theirs })
   await world.setNodeState(other, 'down')
-  if (wasOld) await world.write((tx) => retireCopy(tx, ensureCopy(tx, data, other)))
+  if (wasOld) await world.write((tx) => markCopyOld(tx, ensureCopy(tx, data, other)))
   await world.settled(world.write(markDataUnconfirmed))
   const { questions } = world
   const written = { marker: { ...marker, atMs: 900 } }
@@ -134,7 +134,7 @@ async function returnedWith(change: Exclude<Disk, string>, { wasOld = false } = 
   await world.run(1000)
   world.muteNodes.clear()
   await world.run(20_000)
-  const isMarkedOld = () => world.disks.get(`${other} data`)?.marker?.retiredAtMs !== undefined
+  const isMarkedOld = () => world.disks.get(`${other} data`)?.marker?.oldSinceMs !== undefined
   return { world, db, dataNode, other, theirs, isMarkedOld }
 }
 
@@ -158,7 +158,7 @@ test('newer files that the backup calls old are marked only once the user forget
 })
 
 test('a node that returns to a restored swarm with older, retired or copied files is no problem', async () => {
-  for (const change of [{ atMs: 120 }, retired, { nodeId: 'elsewhere' }]) {
+  for (const change of [{ atMs: 120 }, oldCopy, { nodeId: 'elsewhere' }]) {
     const { world, isMarkedOld } = await returnedWith(change, { wasOld: true })
     assert.deepEqual([world.problems().open, isMarkedOld()], [[], true], JSON.stringify(change))
   }
@@ -168,11 +168,11 @@ test('a restored swarm marks no copy as old before it has found the data', async
   const { world, db, dataNode, other, marker } = await startWithMarker()
   await world.scale(db, 0)
   // After the backup, the user has chosen the old copy, whose node was down until then.
-  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, ...retired } })
+  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, ...oldCopy } })
   world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
   world.muteNodes.add(other)
   await world.write((tx) => {
-    retireCopy(tx, ensureCopy(tx, data, other))
+    markCopyOld(tx, ensureCopy(tx, data, other))
     markDataUnconfirmed(tx)
   })
   await world.run(100)
@@ -186,11 +186,11 @@ test('a restored swarm marks an old copy once it has found the data', async () =
   world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 50 } })
   await world.settled(
     world.write((tx) => {
-      retireCopy(tx, ensureCopy(tx, data, other))
+      markCopyOld(tx, ensureCopy(tx, data, other))
       markDataUnconfirmed(tx)
     }),
   )
-  assert.ok(world.disks.get(`${other} data`)?.marker?.retiredAtMs)
+  assert.ok(world.disks.get(`${other} data`)?.marker?.oldSinceMs)
 })
 
 test('a restored swarm does not repeat a move that has ended after the backup', async () => {
@@ -200,7 +200,7 @@ test('a restored swarm does not repeat a move that has ended after the backup', 
   await world.settled(
     world.write((tx) => lockVolumes(tx, tx.volumeMoves.get(createMove(tx, move).id) ?? assert.fail())),
   )
-  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, ...retired } })
+  world.disks.set(`${dataNode} data`, { ...files, marker: { ...marker, ...oldCopy } })
   world.disks.set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
   await world.settled(world.write(markDataUnconfirmed))
   assert.deepEqual([world.store.view.volumeMoves.get('move')?.state, world.where(db)], ['cancelled', other])
@@ -321,7 +321,7 @@ test('a host that has joined again has no old copy, so the user can replace its 
 test('after a prune and forget, a task starts where the old copy is gone', async () => {
   const { world, db, dataNode, other, third } = await startWithMarker()
   await world.scale(db, 0)
-  await world.write((tx) => [other, third].map((node) => retireCopy(tx, ensureCopy(tx, data, node))))
+  await world.write((tx) => [other, third].map((node) => markCopyOld(tx, ensureCopy(tx, data, node))))
   world.disks.clear()
   for (const node of [other, third]) world.disks.set(`${node} data`, files)
   await world.command((control) => control.forgetVolume({ name: 'data' }))
@@ -420,7 +420,7 @@ test('a restored swarm lets the user choose between the moved directory and a fo
   const { world, db, dataNode, other, third, marker } = await startWithMarker()
   await world.scale(db, 0)
   world.disks
-    .set(`${dataNode} data`, { ...files, marker: { ...marker, ...retired } })
+    .set(`${dataNode} data`, { ...files, marker: { ...marker, ...oldCopy } })
     .set(`${other} data`, { ...files, marker: { ...marker, atMs: 200, nodeId: other } })
     .set(`${third} data`, { ...files, marker: { id: 'foreign', atMs: 201, nodeId: third } })
   await world.write(markDataUnconfirmed)

@@ -6,7 +6,7 @@ import { isRunning } from '../../../src/model/tasks/task-predicates.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
 import { checkStackData } from '../../../src/manager/data/check-stack.js'
 import type { DataFacts } from '../../../src/model/volumes/data-check.js'
-import { findCopy, ensureCopy, retireCopy } from '../../../src/manager/data/copies.js'
+import { findCopy, ensureCopy, markCopyOld } from '../../../src/manager/data/copies.js'
 import { composed, data, database, on, required, specOf, World } from './data-world.js'
 import { withImage } from './harness.js'
 
@@ -63,7 +63,7 @@ test('after a move and the loss of its target, forget starts empty, and the old 
   for (const Labels of [{}, composed]) {
     const world = await World.create()
     await world.write((tx) => {
-      retireCopy(tx, ensureCopy(tx, data, 'node001'))
+      markCopyOld(tx, ensureCopy(tx, data, 'node001'))
       tx.update('localVolumes', ensureCopy(tx, data, 'node002').id, { users: ['db.1'] })
     })
     world.disks.set('node001 data', files)
@@ -76,7 +76,7 @@ test('after a move and the loss of its target, forget starts empty, and the old 
     const { oldSinceMs, former } = await use(world, 'data', 'node001')
     assert.deepEqual(
       [world.where(db), former[0]?.hostname, expectations(world, db)?.[0]?.marker],
-      ['node001', 'node003', { ...marker, retiredAtMs: Math.floor(oldSinceMs ?? 0) }],
+      ['node001', 'node003', { ...marker, oldSinceMs: Math.floor(oldSinceMs ?? 0) }],
     )
     assert.ok(oldSinceMs)
   }
@@ -84,7 +84,7 @@ test('after a move and the loss of its target, forget starts empty, and the old 
 
 test('a task that can only run beside an old copy tells its node to accept no files', async () => {
   const world = await World.create()
-  await world.write((tx) => retireCopy(tx, ensureCopy(tx, data, 'node001')))
+  await world.write((tx) => markCopyOld(tx, ensureCopy(tx, data, 'node001')))
   const db = await world.deploy('db', { task: on('node001') })
   assert.deepEqual(Object.keys(expectations(world, db)?.[0] ?? {}), ['index', 'isFirstStart', 'oldSinceMs'])
 })
@@ -374,7 +374,7 @@ test('after use of one old volume, the remedy names the old copy of the other', 
 test('a host that has joined again does not pass its old copy off as an empty start', async () => {
   const world = await World.create()
   await world.write((tx) => {
-    retireCopy(tx, tx.update('localVolumes', ensureCopy(tx, data, 'former').id, { hostname: 'node001' }))
+    markCopyOld(tx, tx.update('localVolumes', ensureCopy(tx, data, 'former').id, { hostname: 'node001' }))
   })
   world.disks.set('node001 data', files)
   await world.loadNode('node002')

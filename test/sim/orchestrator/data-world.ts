@@ -47,10 +47,10 @@ export class World extends Harness {
       if (status.state !== 'ready' || world.muteNodes.has(id)) return undefined
       return names.map(({ source }) => world.disks.get(`${id} ${source}`) ?? missing)
     }
-    const mark = dataMarkLoop(async ({ id }, { source }, retiredAtMs) => {
+    const mark = dataMarkLoop(async ({ id }, { source }, oldSinceMs) => {
       const facts = world.disks.get(`${id} ${source}`)
       if (facts?.marker)
-        world.disks.set(`${id} ${source}`, { ...facts, marker: { ...facts.marker, retiredAtMs } })
+        world.disks.set(`${id} ${source}`, { ...facts, marker: { ...facts.marker, oldSinceMs } })
     })
     // This loop asks only about volumes that tasks have written.
     const release = dataReleaseLoop(async ({ id }, names) =>

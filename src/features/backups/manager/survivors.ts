@@ -50,7 +50,7 @@ function objectionTo(view: View, copy: LocalVolume, responses: readonly NodeResp
     const isTaken = record !== undefined && record.id !== copy.id && record.users.length > 0
     if (hasFiles !== true || isTaken) return false
     if (marker === undefined) return copy.marker?.id === undefined && mayBeItsHost(response)
-    return marker.retiredAtMs === undefined && marker.atMs > (record?.oldSinceMs ?? 0)
+    return marker.oldSinceMs === undefined && marker.atMs > (record?.oldSinceMs ?? 0)
   })
   const own = survivors.find(({ facts }) => facts?.marker?.id === copy.marker?.id)
   const found = own ?? survivors[0]

@@ -330,7 +330,7 @@ test('a backup replaces lost data only if no node has its files', async () => {
     /b has another volume data/,
   )
   await assert.rejects(judge('a'), /a has not said whether it still has volume data/)
-  for (const facts of [undefined, nothing, files, { ...files, marker: { ...marker, retiredAtMs: 1 } }])
+  for (const facts of [undefined, nothing, files, { ...files, marker: { ...marker, oldSinceMs: 1 } }])
     await judge('b', facts)
   await place('shop_db.2', 'b', ['data'])
   await judge('b', { ...files, marker })

@@ -7,7 +7,7 @@ const day = 86_400_000
 const marker = { id: 'a', atMs: 7 * day, hasFiles: true }
 const same: DataFacts = { isLocal: true, exists: true, hasFiles: true, marker: { id: 'a', atMs: 7 * day } }
 const withMarker = (id: string, atMs: number): DataFacts => ({ ...same, marker: { id, atMs } })
-const retired: DataFacts = { ...same, marker: { id: 'a', atMs: 7 * day, retiredAtMs: 8 * day } }
+const oldCopy: DataFacts = { ...same, marker: { id: 'a', atMs: 7 * day, oldSinceMs: 8 * day } }
 const unmarked: DataFacts = { isLocal: true, exists: true, hasFiles: true }
 const missing: DataFacts = { isLocal: true, exists: false }
 
@@ -35,8 +35,8 @@ const cases: Readonly<Record<string, readonly [DataFacts, ExpectedData, RegExp?]
   'a pruned volume that had no files': [missing, { marker: { ...marker, hasFiles: false } }],
   "another task's directory": [withMarker('b', 9 * day), { marker }, /is not the directory/],
   'an emptied directory with the right marker': [{ ...same, hasFiles: false }, { marker }],
-  'a copy that says it is old': [retired, { marker }, /is an old copy from 1970-01-09/],
-  'an old copy that the user has chosen': [retired, { marker: { ...marker, retiredAtMs: 8 * day } }],
+  'a copy that says it is old': [oldCopy, { marker }, /is an old copy from 1970-01-09/],
+  'an old copy that the user has chosen': [oldCopy, { marker: { ...marker, oldSinceMs: 8 * day } }],
   'the mount point of a missing disk': [
     { ...unmarked, hasFiles: false },
     { marker },

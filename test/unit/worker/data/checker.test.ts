@@ -121,7 +121,7 @@ for (const [name, wrong, dataFault, fields] of [
   ['an earlier task of the slot', { ...right, writers: ['box', earlier] }, { index: 1, writer: earlier }, {}],
   [
     'an old copy without a record',
-    { ...right, marker: { ...recorded, retiredAtMs: 1 } },
+    { ...right, marker: { ...recorded, oldSinceMs: 1 } },
     { index: 1 },
     firstStart,
   ],
