@@ -141,7 +141,7 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
  * @throws {SwarmError} Unavailable if the engine does not respond. Interfaces and rules are removed regardless.
  */
 export async function cleanHost(config: DaemonConfig, invocation: Invocation): Promise<void> {
-  if (!new SwarmDirectory(systemFiles, config.dataRoot).holdsCertificate) return
+  if (!new SwarmDirectory(systemFiles, config.dataRoot).containsCertificate) return
   const env = systemEnv(createLog(config.logLevel, config.logFormat))
   const cleanup = new Cleanup(env)
   const { signal } = new AbortController()
@@ -193,7 +193,7 @@ async function prepare(
   base.add('the data root', lockDataRoot(config.dataRoot))
   await claimDataFormat(config.dataRoot, invocation.version)
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
-  const isInSwarm = directory.holdsCertificate
+  const isInSwarm = directory.containsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
   const sockets = config.engine === 'auto' ? engineSockets(env, ownSockets(config)) : []
   const choice = {

@@ -263,7 +263,7 @@ export class Coordinator {
   /** Reads the state of the new Skep swarm. Returns undefined if this host has not joined it, or it has no leader. */
   async #readSkep(): Promise<SwarmObjects | undefined> {
     const { env, directories, skepd } = this.#host
-    if (!directories.skep.holdsCertificate) return undefined
+    if (!directories.skep.containsCertificate) return undefined
     return inTime(env, skepTimeoutMs, readSwarmObjects(skepd)).catch((error: unknown) => {
       env.log.warn({ err: error }, "could not read Skep's swarm")
       return undefined

@@ -204,7 +204,7 @@ export class Node {
   /** Creates a swarm or, with `ForceNewCluster`, recovers this manager's swarm. Returns this node's ID. */
   init(request: SwarmInitRequest): Promise<string> {
     return this.#changes.run(async () => {
-      const isForced = request.ForceNewCluster === true && this.#directory.holdsCertificate
+      const isForced = request.ForceNewCluster === true && this.#directory.containsCertificate
       if (!isForced) this.#requireInactive()
       const keys = isForced ? await this.#managerKeys() : undefined
       const plan = (await import('./manager/manager-code.js')).planInit(request)
@@ -379,7 +379,7 @@ export class Node {
     await directory.removeLeftovers()
     const saved = directory.readState()
     if (saved === undefined) {
-      if (directory.holdsCertificate) throw directory.withoutState()
+      if (directory.containsCertificate) throw directory.withoutState()
       this.#cleanup.resume()
       return this.#enter('inactive')
     }
@@ -597,7 +597,7 @@ export class Node {
   /** Returns this manager's TLS certificate and key. Reads them from disk if the node failed to start. */
   async #managerKeys(): Promise<KeyReadWriter> {
     const { membership } = this
-    if (membership === undefined && !this.#directory.holdsCertificate) throw this.#noManager()
+    if (membership === undefined && !this.#directory.containsCertificate) throw this.#noManager()
     const keys = membership?.keys ?? (await this.#directory.loadKeys())
     if (keys === undefined) throw new SwarmError('Unavailable', lockedText)
     const { role } = certificateIdentity(keys.certificate)

@@ -37,7 +37,7 @@ const byStack = <T extends Parameters<typeof getStackName>[0]>() =>
 
 /** Finds a service by the keys of its spec, and by those of its earlier releases. */
 const byReleases = (keysOf: (spec: ServiceSpec) => readonly string[]): IndexRule<Service> => ({
-  hasSameKeys: (a, b) => a.spec === b.spec && a.good === b.good && a.held === b.held,
+  hasSameKeys: (a, b) => a.spec === b.spec && a.good === b.good && a.slotReleases === b.slotReleases,
   keysOf: (service) => [...new Set(liveReleases(service).flatMap(({ spec }) => keysOf(spec)))],
 })
 

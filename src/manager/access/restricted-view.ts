@@ -132,10 +132,10 @@ export const restrictedView = memoize((user: User, view: View): View => {
         ...(unfitNodes && failoverObstacle && { failoverObstacle: hidden }),
       }
     }),
-    services: where(view.services, isOwn, ({ previousSpec, good, held, ...service }: Service) => ({
+    services: where(view.services, isOwn, ({ previousSpec, good, slotReleases, ...service }: Service) => ({
       ...withSpec(service),
       ...(good && { good: withSpec(good) }),
-      ...(held && { held: held.map(withSpec) }),
+      ...(slotReleases && { slotReleases: slotReleases.map(withSpec) }),
       ...(previousSpec && { previousSpec: redactService(previousSpec) }),
     })),
     revisions: where(view.revisions, isOwn, withSpec),

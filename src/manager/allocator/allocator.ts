@@ -6,7 +6,7 @@ import type { WorkQueue } from '../../env/work-queue.js'
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { publishedText } from '../../model/networks/host-ports.js'
 import type { Network, Node, Service, Task, Meta } from '../../model/objects.js'
-import { heldPorts } from '../policy/held-ports.js'
+import { listPortsInUse } from '../policy/held-ports.js'
 import { earlierReleases, getRelease } from '../../model/services/releases.js'
 import { proxyNetwork } from '../../model/services/sites.js'
 import type { PortConfig } from '../../model/spec/index.js'
@@ -219,7 +219,9 @@ class Allocator implements Loop {
       this.#allocation.removeService(id)
       this.#retry('services')
     } else if (
-      (before?.spec !== after.spec || before.good !== after.good || before.held !== after.held) &&
+      (before?.spec !== after.spec ||
+        before.good !== after.good ||
+        before.slotReleases !== after.slotReleases) &&
       !isComplete
     )
       this.#dirty.services.add(id)
@@ -349,14 +351,14 @@ class Allocator implements Loop {
   #freeFormerPorts(tx: Tx, service: Service | undefined): void {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
-    const held = heldPorts(service)
+    const slotReleases = listPortsInUse(service)
     const isRequested = (port: PortConfig) =>
       tx.services
         .by('publishedPort', publishedText(port))
         .flatMap((other) => (other.id === id ? [] : (other.spec.EndpointSpec?.Ports ?? [])))
         .some((wanted) => isIngress(wanted) && publishedText(wanted) === publishedText(port))
     const ports = endpoint.ports.filter(
-      (port) => held.includes(port) || !isIngress(port) || !isRequested(port),
+      (port) => slotReleases.includes(port) || !isIngress(port) || !isRequested(port),
     )
     if (ports.length === endpoint.ports.length) return
     this.#allocation.keepPorts(id, ports)

@@ -20,7 +20,7 @@ export type PortsOutcome =
 export class PortSpace {
   readonly #spaces = new Map<string, NumberSpace>()
   readonly #owners = new Map<string, string>()
-  readonly #heldBy = new Map<string, readonly PortConfig[]>()
+  readonly #portsByService = new Map<string, readonly PortConfig[]>()
 
   /** Marks a service's previously assigned ingress ports as taken, for example after a restart. */
   restore(serviceId: string, ports: readonly PortConfig[]): void {
@@ -41,7 +41,7 @@ export class PortSpace {
         return { takenBy: owner, port: port.PublishedPort }
     }
     const kept = requested.length === current.length ? current : []
-    const had = this.#heldBy.get(serviceId) ?? []
+    const had = this.#portsByService.get(serviceId) ?? []
     this.free(serviceId)
     // Requested numbers go first, and then those that the service had, so that no new number takes their place.
     for (const port of requested) this.#take(port)
@@ -64,11 +64,11 @@ export class PortSpace {
   }
 
   free(serviceId: string): void {
-    for (const port of this.#heldBy.get(serviceId) ?? []) {
+    for (const port of this.#portsByService.get(serviceId) ?? []) {
       this.#space(port).free(port.PublishedPort ?? 0)
       this.#owners.delete(publishedText(port))
     }
-    this.#heldBy.delete(serviceId)
+    this.#portsByService.delete(serviceId)
   }
 
   #withFormerNumber(port: PortConfig, current: readonly PortConfig[]): PortConfig {
@@ -86,7 +86,7 @@ export class PortSpace {
 
   #record(serviceId: string, taken: readonly PortConfig[]): void {
     for (const port of taken) this.#owners.set(publishedText(port), serviceId)
-    if (taken.length > 0) this.#heldBy.set(serviceId, taken)
+    if (taken.length > 0) this.#portsByService.set(serviceId, taken)
   }
 
   #space(port: PortConfig): NumberSpace {

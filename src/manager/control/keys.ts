@@ -13,7 +13,7 @@ import { hasReached, type RotationStep } from '../../model/cluster/key-rotation.
 import type { RootCa } from '../../model/objects.js'
 import { argv } from '../../model/text/shell.js'
 import type { Tx } from '../../store/store.js'
-import { heldKeys, nextStep, type KeySource } from '../keys/inventory.js'
+import { listStoredKeys, nextStep, type KeySource } from '../keys/inventory.js'
 import { rootObstacle, listNodesWithState } from '../keys/own-keys.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import type { ControlContext } from './context.js'
@@ -39,7 +39,7 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
 export function isDue(source: KeySource, step: RotationStep, nowMs: number): boolean {
   const { view } = source
   if (hasReached(existingCluster(view).keyRotation, step)) return false
-  const next = nextStep(view, heldKeys(source, nowMs))
+  const next = nextStep(view, listStoredKeys(source, nowMs))
   if (next?.step !== step) throw wrongState(`the step ${next?.step ?? 'root'} must come before ${step}`)
   if (next.waitsFor.length > 0) throw wrongState(`the step ${step} waits for ${next.waitsFor.join('; ')}`)
   return true

@@ -28,7 +28,7 @@ import { mayRun } from '../../model/tasks/task-predicates.js'
 import { hasEnded, restoredNamePattern } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { listCopies, findCopy, serviceOfReplica, specOfReplica, tasksUsing } from '../data/copies.js'
-import { holdsRestoredDump } from '../data/leases.js'
+import { hasRestoredDump } from '../data/leases.js'
 import { listTaskDataMounts, mayMount } from '../data/mounts.js'
 import { abandonMove, findActiveMove, mustNotBeMoving } from '../data/moves.js'
 import { nodeArgument } from '../policy/node-argument.js'
@@ -281,7 +281,7 @@ function removeOldMoves(tx: Tx): void {
   const isNeeded = (move: VolumeMove) => {
     const { recovery, failover, restore } = move
     if (recovery === undefined) return false
-    return failover || recovery.step !== 'ended' || holdsRestoredDump(tx, restore?.replica ?? '', move)
+    return failover || recovery.step !== 'ended' || hasRestoredDump(tx, restore?.replica ?? '', move)
   }
   const ended = tx.volumeMoves.list().filter((move) => move.isCleanedUp && !isNeeded(move))
   for (const { id } of ended.toSorted((a, b) => b.version - a.version).slice(keptMoves)) {

@@ -71,7 +71,7 @@ export function mayRestoreDump(view: View, replica: string, { failover }: Restor
 }
 
 /** Whether a restore may have brought back a replica's dump, and no backup has followed it. */
-export function holdsRestoredDump(view: View, replica: string, move: VolumeMove): boolean {
+export function hasRestoredDump(view: View, replica: string, move: VolumeMove): boolean {
   const savedAtMs = view.backups.get(replica)?.last?.snapshot?.clusterMs ?? 0
   return (move.recovery?.sinceMs ?? 0) > savedAtMs && mayRestoreDump(view, replica, move)
 }

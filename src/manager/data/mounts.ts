@@ -33,7 +33,7 @@ export function declaringSpec(view: View, task: Task): ServiceSpec {
  * Whether a mount of the service is data. Recorded data stays data until the user declares it scratch, because
  * `docker stack deploy` drops the labels that `skep deploy` and `skep migrate` have added.
  */
-export function holdsData(view: View, spec: ServiceSpec, mount: LocalMount): boolean {
+export function isDataMount(view: View, spec: ServiceSpec, mount: LocalMount): boolean {
   if (isData(spec, mount)) return true
   if (declaredKind(spec, mount.target) !== undefined) return false
   return listCopies(view, mount).some(({ mountedBy }) =>
@@ -55,7 +55,7 @@ export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[
     task.data?.expected?.some(({ index }) => index === mount.index) === true ||
     (!isLeaving && (task.spec === spec.TaskTemplate || mayMount(view, replicaName(task), mount)))
   return listTaskMounts(task).filter(
-    (mount) => holdsData(view, spec, mount) && isCovered(mount) && !isDroppedScratch(view, task, mount),
+    (mount) => isDataMount(view, spec, mount) && isCovered(mount) && !isDroppedScratch(view, task, mount),
   )
 }
 
@@ -64,7 +64,8 @@ function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
   const service = view.services.get(task.serviceId)
   if (service === undefined || getRelease(service, task) === service) return false
   return (
-    !mountsCopy(service, replicaName(task), mount) && !holdsData(view, getRelease(service, task).spec, mount)
+    !mountsCopy(service, replicaName(task), mount) &&
+    !isDataMount(view, getRelease(service, task).spec, mount)
   )
 }
 

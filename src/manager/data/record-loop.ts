@@ -105,7 +105,11 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
           if (isLostNode(after)) mark(view.tasks.by('node', id))
           break
         case 'services':
-          if (before?.spec === after?.spec && before?.good === after?.good && before?.held === after?.held)
+          if (
+            before?.spec === after?.spec &&
+            before?.good === after?.good &&
+            before?.slotReleases === after?.slotReleases
+          )
             break
           mark(view.tasks.by('service', id))
           if (after !== undefined) markService(after)

@@ -115,7 +115,7 @@ function unpublishSuccessor(tx: Tx, { id, spec, version, endpoint }: Service): v
     // The allocator would free the ports only after this transaction.
     endpoint: endpoint && { ...endpoint, ports: [] },
     good: undefined,
-    held: undefined,
+    slotReleases: undefined,
     updateStatus: { state: 'paused', startedAtMs: tx.nowMs, message },
   })
 }

@@ -33,10 +33,10 @@ export interface KeySource {
   readonly parts: readonly KeyPart[]
 }
 
-export type HeldKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'> & { readonly kind: KeyKind }
+export type StoredKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'> & { readonly kind: KeyKind }
 
 /** Lists the keys that this swarm has, with the progress of their rotation. @param nowMs Unix ms. */
-export function heldKeys({ view, parts }: KeySource, nowMs: number): readonly HeldKey[] {
+export function listStoredKeys({ view, parts }: KeySource, nowMs: number): readonly StoredKey[] {
   const finders = parts.reduce((all, { keys }) => ({ ...all, ...keys }), { ...ofCore })
   const cluster = existingCluster(view)
   const reached = (step: RotationStep) => hasReached(cluster.keyRotation, step)
@@ -60,7 +60,7 @@ export function heldKeys({ view, parts }: KeySource, nowMs: number): readonly He
  * Returns the next step of the running rotation, and what it waits for. Undefined if none is running.
  * An attacker with the old root could pose as a manager, so no other key is made while a node still trusts that root.
  */
-export function nextStep(view: View, keys: readonly HeldKey[]) {
+export function nextStep(view: View, keys: readonly StoredKey[]) {
   const last = existingCluster(view).keyRotation?.step
   const step = last && rotationSteps[rotationSteps.indexOf(last) + 1]
   if (step === undefined) return undefined

@@ -27,25 +27,28 @@ const listNames = (objects: readonly { readonly spec: { readonly Name: string } 
   sorted(objects.map(({ spec }) => spec.Name))
 
 /** @param describeRemedy gets the names as one text. */
-function held(names: readonly string[], describeRemedy: (list: string) => string): KeyState | undefined {
+function slotReleases(
+  names: readonly string[],
+  describeRemedy: (list: string) => string,
+): KeyState | undefined {
   return names.length === 0 ? undefined : { names, remedies: [{ text: describeRemedy(names.join(', ')) }] }
 }
 
 export const secrets: KeyFinder = ({ view }) =>
-  held(
+  slotReleases(
     listNames(view.secrets.list().filter(({ spec }) => spec.Driver?.Name === undefined)),
     (list) => `Change what the secrets ${list} contain, and deploy the new values.`,
   )
 
 export const ownCertificates: KeyFinder = ({ view }) =>
-  held(
+  slotReleases(
     sorted(view.services.by('http', 'site').flatMap(({ spec }) => getTlsSecret(spec.Labels) ?? [])),
     (list) =>
       `Replace the certificates in the secrets ${list}, and have their authority revoke the old ones.`,
   )
 
 export const storageSecrets: KeyFinder = ({ view }) =>
-  held(
+  slotReleases(
     listNames(view.volumes.list().filter(({ spec }) => (spec.Secrets ?? []).length > 0)),
     (list) => `Change the storage system's passwords for the cluster volumes ${list}.`,
   )
@@ -67,13 +70,13 @@ export const registryLogins: KeyFinder = ({ view }) => {
 /** Names the logins of a service and its tasks, such as `ci at ghcr.io`. The Docker CLI also sends empty ones. */
 function listLogins(
   view: View,
-  { id, spec, registryAuth, previousRegistryAuth, good, held = [] }: Service,
+  { id, spec, registryAuth, previousRegistryAuth, good, slotReleases = [] }: Service,
 ): readonly string[] {
   const headers = [
     registryAuth,
     previousRegistryAuth,
     good?.registryAuth,
-    ...held.map((release) => release.registryAuth),
+    ...slotReleases.map((release) => release.registryAuth),
     ...view.tasks.by('service', id).map((task) => task.registryAuth),
   ]
   const registry =
@@ -111,7 +114,7 @@ export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
 }
 
 export const configs: KeyFinder = ({ view }) =>
-  held(listNames(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
+  slotReleases(listNames(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
 
 /** Earlier specs count too, because their passwords may still be valid. */
 export const specValues: KeyFinder = ({ view }) => {
@@ -126,7 +129,10 @@ export const specValues: KeyFinder = ({ view }) => {
     ...listNames(view.volumes.list().filter(({ spec }) => hasOptions(spec.Driver))),
     ...listNames(view.secrets.list().filter(({ spec }) => hasOptions(spec.Driver))),
   ]
-  return held(sorted(names), (list) => `Change any passwords in the variables and driver options of ${list}.`)
+  return slotReleases(
+    sorted(names),
+    (list) => `Change any passwords in the variables and driver options of ${list}.`,
+  )
 }
 
 function hasValues({ TaskTemplate: task }: ServiceSpec): boolean {

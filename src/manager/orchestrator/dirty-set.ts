@@ -91,10 +91,11 @@ export class DirtySet {
     const begun = isNewState && isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
     const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
     // Drains and moves go on while an update is held back.
-    const held = before !== undefined && isHeldBack(before) !== isHeldBack(after)
+    const slotReleases = before !== undefined && isHeldBack(before) !== isHeldBack(after)
     const judged = before?.updateStatus?.verdict !== after.updateStatus?.verdict
-    const lostReleases = isUpdating(after) && (before?.good ?? before?.held) !== (after.good ?? after.held)
-    if (specChanged || begun || judged || cleared || held || lostReleases) this.services.add(id)
+    const lostReleases =
+      isUpdating(after) && (before?.good ?? before?.slotReleases) !== (after.good ?? after.slotReleases)
+    if (specChanged || begun || judged || cleared || slotReleases || lostReleases) this.services.add(id)
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {

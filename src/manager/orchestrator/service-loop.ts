@@ -376,7 +376,7 @@ class ServiceLoop implements Loop {
     const isOver = hasWorked && keepsReleases(service) && !hasUnfinishedUpdate(tx, next)
     const patch = {
       ...(updateStatus && { updateStatus }),
-      ...(isOver && { good: undefined, held: undefined }),
+      ...(isOver && { good: undefined, slotReleases: undefined }),
     }
     if (Object.keys(patch).length > 0) tx.update('services', id, patch)
     if (step.done) this.#rollouts.delete(id)
@@ -403,8 +403,8 @@ function noteStopFirst(tx: Tx, service: Service, slotId: SlotId, successor: Task
   tx.update('services', service.id, { updateStatus: { ...status, message } })
 }
 
-function keepsReleases({ good, held }: Service): boolean {
-  return good !== undefined || held !== undefined
+function keepsReleases({ good, slotReleases }: Service): boolean {
+  return good !== undefined || slotReleases !== undefined
 }
 
 /**

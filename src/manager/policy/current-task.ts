@@ -35,7 +35,7 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
 export function releaseOfSlot(service: Service, current: Task | undefined): Release {
   if (current === undefined) {
     // Until a release has proved good, a new slot gets what the others have.
-    if (service.good === undefined) return service.held?.[0] ?? service
+    if (service.good === undefined) return service.slotReleases?.[0] ?? service
     // It may get data that a newer release than the good one has upgraded.
     return getRelease(service, { specVersion: getFallbackRelease(service)?.versionOnData })
   }

@@ -33,7 +33,7 @@ export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean
   for (const service of tx.services.unsorted()) {
     if (isHeldBack(service) || !tx.visibility.includes(getStackName(service))) continue
     if (earlierReleases(service).some(({ spec }) => uses(spec)))
-      tx.update('services', service.id, { good: undefined, held: undefined })
+      tx.update('services', service.id, { good: undefined, slotReleases: undefined })
   }
 }
 

@@ -5,7 +5,10 @@ import type { PortConfig } from '../../model/spec/index.js'
  * Returns the allocated ports that a service still needs. Until the allocator has processed an update, the endpoint
  * also lists ports that only the previous spec used. Those count as free, so that two services can swap ports.
  */
-export function heldPorts({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
+export function listPortsInUse({
+  spec,
+  endpoint,
+}: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
   const names = (ports: readonly PortConfig[] | undefined, port: PortConfig) =>
     (ports ?? []).some((other) => isSameNumber(other, port))
   const desired = spec.EndpointSpec?.Ports

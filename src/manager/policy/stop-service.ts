@@ -16,4 +16,8 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
  * The changes for a service that was switched off, and now starts with a new release. Its user may have stopped the
  * earlier releases because they do harm, so no slot may heal with them, and no automatic rollback may start them.
  */
-export const withoutEarlierReleases: Patch<Service> = { wasStopped: true, good: undefined, held: undefined }
+export const withoutEarlierReleases: Patch<Service> = {
+  wasStopped: true,
+  good: undefined,
+  slotReleases: undefined,
+}

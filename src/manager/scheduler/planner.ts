@@ -185,7 +185,7 @@ export class Planner {
   }
 
   /** Holds a task back from scheduling, and reports `reason` as its error. */
-  holdTask(task: Task, reason: string): void {
+  keepPending(task: Task, reason: string): void {
     this.removeTask(task.id)
     if (takesResources(task)) this.#needResources.set(task)
     if (task.status.err !== reason) this.#decided.set(task.id, { kind: 'explain', taskId: task.id, reason })

@@ -157,7 +157,7 @@ class Scheduler implements Loop {
     try {
       const waitsFor = getDependencyWait(service, task)
       if (waitsFor === undefined) this.#planner.setTask(task)
-      else this.#planner.holdTask(task, waitsFor)
+      else this.#planner.keepPending(task, waitsFor)
     } catch (error) {
       errors.fail(taskId, error)
     }

@@ -12,7 +12,7 @@ import { isPaused } from '../../model/services/update-state.js'
 import type { View, TimedView } from '../../store/store.js'
 import { preflightCall } from '../../wire/calls/preflight-call.js'
 import type { CalleeOf } from '../../wire/rpc/index.js'
-import { holdsData } from '../data/mounts.js'
+import { isDataMount } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
 import { releaseAfter } from '../policy/current-task.js'
 
@@ -121,7 +121,7 @@ function buildPreflightTask(
     // The node looks for other writers of these mounts.
     data: {
       expected: listSpecMounts(spec).flatMap((mount) =>
-        holdsData(view, spec, mount) ? { index: mount.index } : [],
+        isDataMount(view, spec, mount) ? { index: mount.index } : [],
       ),
     },
   }

@@ -76,7 +76,7 @@ export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'task
  * Protects the tasks' anonymous volumes by mounting them in a placeholder container that never starts. Docker Swarm and
  * Skep both delete these volumes along with a task's container, but not while another container mounts them.
  */
-export async function holdVolumes(engine: DockerApi, planId: string): Promise<void> {
+export async function protectVolumes(engine: DockerApi, planId: string): Promise<void> {
   const owners = (await taskContainers(engine)).filter(
     (container) => listAnonymousVolumes(container).length > 0,
   )
@@ -98,7 +98,7 @@ export async function holdVolumes(engine: DockerApi, planId: string): Promise<vo
 }
 
 /**
- * Removes the placeholder containers that `holdVolumes` created. The volumes survive: the placeholders mount them by
+ * Removes the placeholder containers that `protectVolumes` created. The volumes survive: the placeholders mount them by
  * name, so the engine does not treat them as anonymous volumes to delete.
  */
 export async function releaseVolumes(engine: DockerApi): Promise<void> {

@@ -48,7 +48,7 @@ export class SwarmDirectories {
 
   /** Moves the staged swarm state into place, so that skepd starts as a member of the swarm. skepd must be stopped. */
   async activate(): Promise<void> {
-    if (this.staged.holdsCertificate) await this.#replace(this.staged.path, this.skep.path)
+    if (this.staged.containsCertificate) await this.#replace(this.staged.path, this.skep.path)
   }
 
   async #replace(from: string, to: string): Promise<void> {

@@ -63,7 +63,7 @@ function detectPhase({ env, settings, directories }: HostContext): Inventory['ph
   if (journal === undefined) return 'docker'
   if (!journal.hasStoppedTasks) return 'prepared'
   const hasSwitched =
-    journal.plan.goal !== 'undo' && directories.isSaved && !directories.staged.holdsCertificate
+    journal.plan.goal !== 'undo' && directories.isSaved && !directories.staged.containsCertificate
   return hasSwitched ? 'skep' : 'switching'
 }
 
@@ -101,7 +101,7 @@ async function checkSwitch(host: HostContext): Promise<Findings> {
         `${settings.networkProblem}. Then restart skepd`,
       ),
       ...obstacleIf(
-        directories.skep.holdsCertificate,
+        directories.skep.containsCertificate,
         'skepd is in another swarm',
         `Run "docker -H unix://${settings.skepdSocket} swarm leave --force" there`,
       ),

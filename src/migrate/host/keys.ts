@@ -57,7 +57,7 @@ export class HostKeys {
     const { skep } = this.#directories
     const found = [
       await this.docker(),
-      skep.holdsCertificate
+      skep.containsCertificate
         ? await this.#open(async (key) => (await skep.loadKeys(key)) ?? 'locked')
         : undefined,
     ]

@@ -25,7 +25,7 @@ import { warnIfRefused, type DockerApi } from '../docker-api.js'
 import { readDockerAddresses } from '../docker-state/node-files.js'
 import type { HostStep, MigrationPlan } from '../protocol.js'
 import { setAvailability } from '../swarm-objects.js'
-import { holdVolumes, releaseVolumes, removeSkepNetworks, removeTasks } from './containers.js'
+import { protectVolumes, releaseVolumes, removeSkepNetworks, removeTasks } from './containers.js'
 import type { HostContext } from './context.js'
 import { readGatewayBridge, restoreGatewayBridge } from './gateway-bridge.js'
 import { journalPath, readJournal, writeJournal, type HostJournal } from './journal.js'
@@ -79,7 +79,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   },
 
   async 'start-skep'(host) {
-    if (host.directories.staged.holdsCertificate) {
+    if (host.directories.staged.containsCertificate) {
       // Stop the daemons again, in case a reboot since the previous step has restarted them.
       await stopDaemons()
       await installUnits(requireJournal(host).socketAccess)
@@ -107,7 +107,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
   },
 
   async 'pause-skep'({ env, directories, skepd }) {
-    if (!directories.skep.holdsCertificate || !(await isActive('skepd.service'))) return
+    if (!directories.skep.containsCertificate || !(await isActive('skepd.service'))) return
     const untilMs = env.monotonicMs() + pauseTimeoutMs
     for (;;) {
       const [err] = await tryEach(() => tolerating([503], setAvailability(skepd, 'all', ['active', 'pause'])))
@@ -252,7 +252,7 @@ async function begin(
     started: [],
     hasStoppedTasks: before?.hasStoppedTasks ?? false,
   })
-  await holdVolumes(dockerd, plan.id)
+  await protectVolumes(dockerd, plan.id)
 }
 
 function requireJournal({ env, settings }: HostContext): HostJournal {

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import type { LogBatch, TaskLogMessage } from './logs.js'
 
 /** Containers choose their lines, so a reader holds only this much of unfinished ones. */
-const maxHeldBytes = 8 * 1024 * 1024
+const maxBufferedBytes = 8 * 1024 * 1024
 /** An estimate of the memory that a part needs beside its data. */
 const partOverheadBytes = 128
 /** A prompt, or the last words of a program, may never get a newline. */
@@ -28,7 +28,7 @@ export async function* wholeLines(batches: AsyncIterable<LogBatch>, env?: Env): 
   try {
     for (;;) {
       const next = iterator.next()
-      if (env !== undefined && lines.isHolding) {
+      if (env !== undefined && lines.isBuffering) {
         const startMs = env.monotonicMs()
         const isSilent = (await inTime(env, pauseMs, next)) === undefined
         yield { messages: lines.endAfter(isSilent ? Infinity : env.monotonicMs() - startMs) }
@@ -51,7 +51,7 @@ class OpenLines {
   readonly #lines = new Map<string, OpenLine>()
   #bytes = 0
 
-  get isHolding(): boolean {
+  get isBuffering(): boolean {
     return this.#lines.size > 0
   }
 
@@ -59,7 +59,7 @@ class OpenLines {
   add(message: TaskLogMessage): TaskLogMessage | [] {
     const { source, timestampNs, data } = message
     const isEnd = data.at(-1) === newline[0]
-    if (isEnd && !this.isHolding) return message
+    if (isEnd && !this.isBuffering) return message
     const key = `${source.taskId} ${source.stream}`
     const line = this.#lines.get(key) ?? { source, timestampNs, parts: [], bytes: 0, waitedMs: 0 }
     this.#lines.set(key, line)
@@ -68,7 +68,7 @@ class OpenLines {
     line.waitedMs = 0
     line.bytes += data.length + partOverheadBytes
     this.#bytes += data.length + partOverheadBytes
-    return isEnd || this.#bytes > maxHeldBytes ? this.#end(key, line) : []
+    return isEnd || this.#bytes > maxBufferedBytes ? this.#end(key, line) : []
   }
 
   /** Counts a wait for the log, and returns the lines whose tasks have paused. */

@@ -13,11 +13,11 @@ export interface Service extends Meta, Release {
    */
   readonly good?: GoodRelease
   /** The other releases that held a slot when the spec last changed, the newest first. They go when an update has worked. */
-  readonly held?: readonly Release[]
+  readonly slotReleases?: readonly Release[]
   readonly previousSpec?: WithName<ServiceSpec>
   readonly previousSpecVersion?: number
   readonly endpoint?: Endpoint
-  /** The endpoints of `good` and `held` that differ from the current one. Never empty. */
+  /** The endpoints of `good` and `slotReleases` that differ from the current one. Never empty. */
   readonly earlierEndpoints?: readonly Endpoint[]
   readonly updateStatus?: UpdateStatus
   readonly jobStatus?: JobStatus

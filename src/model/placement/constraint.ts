@@ -25,11 +25,11 @@ export function requiredNodes(
 
 /** Whether the node satisfies all constraints. The comparison ignores case, and does not support patterns. */
 export function nodeMatches(constraints: readonly Constraint[], node: ConstrainedNode): boolean {
-  return constraints.every((constraint) => constraintHolds(constraint, node))
+  return constraints.every((constraint) => matchesConstraint(constraint, node))
 }
 
 /** Whether the node satisfies one constraint. An unknown key never matches, not even with `!=`. */
-export function constraintHolds(constraint: Constraint, node: ConstrainedNode): boolean {
+export function matchesConstraint(constraint: Constraint, node: ConstrainedNode): boolean {
   const actual = constrainedValue(constraint.key, node)
   if (actual === undefined) return false
   if (hasKey(constraint, 'node.ip')) return addressCompares(constraint, actual)

@@ -1,7 +1,7 @@
 import type { GoodRelease, Release, Service, Task } from '../objects.js'
 import { isPaused } from './update-state.js'
 
-type Releases = Pick<Service, keyof Release | 'good' | 'held'>
+type Releases = Pick<Service, keyof Release | 'good' | 'slotReleases'>
 
 /** Returns the last good release if the service has a newer spec that has not succeeded yet. */
 export function getFallbackRelease({ good, specVersion }: Releases): GoodRelease | undefined {
@@ -9,9 +9,9 @@ export function getFallbackRelease({ good, specVersion }: Releases): GoodRelease
 }
 
 /** Returns the releases besides the spec that may get new tasks. A return to the good release gives up all others. */
-export function earlierReleases({ good, held = [], specVersion }: Releases): readonly Release[] {
-  if (good === undefined) return held
-  return good.specVersion === specVersion ? [] : [...held, good]
+export function earlierReleases({ good, slotReleases = [], specVersion }: Releases): readonly Release[] {
+  if (good === undefined) return slotReleases
+  return good.specVersion === specVersion ? [] : [...slotReleases, good]
 }
 
 /** Returns the releases from which the service may get new tasks, the newest first. */

@@ -86,7 +86,7 @@ export class SwarmDirectory {
    */
   async begin(): Promise<void> {
     this.create()
-    if (this.holdsCertificate) throw this.withoutState()
+    if (this.containsCertificate) throw this.withoutState()
     await this.wipe()
     await this.#mark()
     this.create()
@@ -110,7 +110,7 @@ export class SwarmDirectory {
   }
 
   /** Whether the directory has a node certificate, which means that it holds the data of a swarm. */
-  get holdsCertificate(): boolean {
+  get containsCertificate(): boolean {
     return !this.isIncomplete && this.#files.size(join(this.certificates, 'swarm-node.crt')) !== undefined
   }
 

@@ -1,5 +1,5 @@
 import { isDue } from '../../manager/control/keys.js'
-import { heldKeys, nextStep, type KeySource } from '../../manager/keys/inventory.js'
+import { listStoredKeys, nextStep, type KeySource } from '../../manager/keys/inventory.js'
 import type { RotationRequest } from '../../manager/keys/key-state.js'
 import { listNodesWithState } from '../../manager/keys/own-keys.js'
 import { existingCluster } from '../../model/cluster/cluster-of.js'
@@ -40,7 +40,7 @@ async function replaceDataKeys(swarm: SwarmBackend, view: View): Promise<void> {
 
 export function keyList(manager: KeySource, nowMs: number): KeyList {
   const { view } = manager
-  const keys = heldKeys(manager, nowMs)
+  const keys = listStoredKeys(manager, nowMs)
   const { keyRotation } = existingCluster(view)
   const { step, waitsFor = [] } = nextStep(view, keys) ?? {}
   return {

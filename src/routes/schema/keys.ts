@@ -5,7 +5,7 @@ import { oneOf, optional, responseStruct, time, requestStruct } from './response
 import { ProblemRemedySchema } from './status.js'
 
 const KeySchema = responseStruct(
-  'HeldKey',
+  'StoredKey',
   {
     kind: oneOf(keyKinds, 'The kind of key.'),
     names: texts('The objects that have such a key.'),

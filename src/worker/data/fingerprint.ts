@@ -72,7 +72,7 @@ class TreeHash {
       if (stats.isDirectory())
         await withDescriptor(path, 'isDirectory', (child) => this.#addDirectory(child, location))
       else if (stats.isSymbolicLink()) this.#add(location, `link to ${await readlink(path, 'latin1')}`)
-      else if (stats.isFile() && holdsData(name, stats))
+      else if (stats.isFile() && isDataFile(name, stats))
         await this.#addFile(location, stats, () => withDescriptor(path, 'isFile', readStart))
     }
   }
@@ -108,7 +108,7 @@ class TreeHash {
   }
 }
 
-function holdsData(name: string, { size }: BigIntStats): boolean {
+function isDataFile(name: string, { size }: BigIntStats): boolean {
   if (runtimeFile.test(name)) return false
   return size > 0 || !placeholderFile.test(name)
 }

@@ -50,7 +50,7 @@ const maxTurnMs = 50
 const attacksPerSeed = 40
 const megabyte = 2 ** 20
 /** Memory growth limits: while a client is connected, and after all clients have disconnected. */
-const maxHeldBytes = 24 * megabyte
+const maxBufferedBytes = 24 * megabyte
 const maxKeptBytes = 8 * megabyte
 /** The allowance for connections that a process keeps for its own use. */
 const spareFiles = 10
@@ -113,7 +113,7 @@ async function watch({ gauges, keptFiles = 0 }: Target) {
   }
   return {
     settle,
-    assertBounded: () => assertGrowth(maxHeldBytes),
+    assertBounded: () => assertGrowth(maxBufferedBytes),
     longestTurnMs: () => most((gauge) => gauge.longestTurnMs()),
     assertReleased: () =>
       eventually('memory and connections to be released', async () => {

@@ -377,7 +377,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     loop: 'constraint enforcer',
-    at: `${orchestrator}/enforcer/constraint-enforcer constraintsHold(task)`,
+    at: `${orchestrator}/enforcer/constraint-enforcer matchesConstraints(task)`,
     scene: evicted,
   },
   {
@@ -394,7 +394,12 @@ export const sabotages: readonly Sabotage[] = [
     restarts,
   },
   { loop: 'allocator', at: 'manager/allocator/allocation allocateTask(task)', scene: published },
-  { loop: 'scheduler', at: 'model/constraint constraintHolds(constraint)', scene: constrained, restarts },
+  {
+    loop: 'scheduler',
+    at: 'model/placement/constraint matchesConstraint(constraint)',
+    scene: constrained,
+    restarts,
+  },
   { loop: 'scheduler', at: 'manager/scheduler/planner #confirm(entry)', scene: global },
   { loop: 'scheduler', at: 'manager/scheduler/scheduler applyDecision(decision)', scene: stateful },
   {

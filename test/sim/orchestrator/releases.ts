@@ -218,7 +218,7 @@ export async function runReleases(
   const isRepaired = () =>
     h.running(id).filter((task) => imageOf(task) === `app:${tag}`).length === replicas &&
     h.live(id).length === replicas &&
-    (h.service(id).good ?? h.service(id).held) === undefined
+    (h.service(id).good ?? h.service(id).slotReleases) === undefined
   await h.until(`the repair of ${story()}\n`, isRepaired)
   const violations = [...h.violations, ...oracle.violations]
   assert.deepEqual(violations, [], `${violations[0]} in ${story()}`)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createRootCa } from '../../../src/ca/index.js'
-import { heldKeys } from '../../../src/manager/keys/inventory.js'
+import { listStoredKeys } from '../../../src/manager/keys/inventory.js'
 import { keyKinds, type KeyKind } from '../../../src/model/cluster/key-rotation.js'
 import { registryAuthHeader } from '../../../src/worker/executor/registry/credentials.js'
 import { recordingPath } from '../schema/describe.js'
@@ -71,7 +71,7 @@ test('the list names the credentials that the swarm has, and shows none of them'
   const rootCa = { ...createRootCa(f.env), lastForcedRotation: 0 }
   const { id } = await f.addCluster({ rootCa })
   const forUser = () =>
-    heldKeys({ view: f.store.view, parts: managerParts }, 0).flatMap(({ kind, step, names }) =>
+    listStoredKeys({ view: f.store.view, parts: managerParts }, 0).flatMap(({ kind, step, names }) =>
       step ? [] : `${kind}: ${names.join()}`,
     )
   await f.addService(aSpec({ Name: 'plain' }), registryAuthHeader({}))
@@ -104,7 +104,7 @@ test('the list names the credentials that the swarm has, and shows none of them'
     'variables and options: web',
   ])
   assert.doesNotMatch(
-    JSON.stringify(heldKeys({ view: f.store.view, parts: managerParts }, 0)),
+    JSON.stringify(listStoredKeys({ view: f.store.view, parts: managerParts }, 0)),
     /hunter2|PRIVATE/,
   )
 })
@@ -120,7 +120,7 @@ test('after a restore of the swarm, the backup key says that it waits for the lo
   const Labels = { 'skep.backup': '@daily', 'skep.backup.mode': 'live' }
   await f.addService(aSpec({ Name: 'db', Labels, TaskTemplate: { ContainerSpec: { Image: 'db', Mounts } } }))
   const waitsFor = () =>
-    heldKeys({ view: f.store.view, parts: managerParts }, 0).find(({ kind }) => kind === 'backup key')
+    listStoredKeys({ view: f.store.view, parts: managerParts }, 0).find(({ kind }) => kind === 'backup key')
       ?.waitsFor
   assert.deepEqual(waitsFor(), ['the swarm needs a backup with the new key'])
 

@@ -6,7 +6,7 @@ import { restrictedView } from '../../../src/manager/access/restricted-view.js'
 import { rootRotationLoop } from '../../../src/manager/ca/root-rotation.js'
 import { certificateLoop } from '../../../src/features/https/manager/certificate-loop.js'
 import { retirementLoop } from '../../../src/features/https/manager/retirement-loop.js'
-import { heldKeys, nextStep } from '../../../src/manager/keys/inventory.js'
+import { listStoredKeys, nextStep } from '../../../src/manager/keys/inventory.js'
 import { LoopRunner } from '../../../src/manager/loop/loop.js'
 import { repositoryAccess, withNewKey } from '../../../src/model/backups/backups.js'
 import { existingCluster } from '../../../src/model/cluster/cluster-of.js'
@@ -37,7 +37,7 @@ async function leader(t: TestContext) {
   loops.start()
   t.after(() => loops.stop())
   const run = (ms: number) => runFor(env, ms)
-  const keys = () => heldKeys({ view: store.view, parts: managerParts }, env.nowMs())
+  const keys = () => listStoredKeys({ view: store.view, parts: managerParts }, env.nowMs())
   await run(minute)
   return {
     f,

@@ -71,7 +71,7 @@ describe('the swarm directories', () => {
       changes = 0
       const isInDocker = () => env.files.list(join(view.docker, 'certificates')).length === 3
       const changed = () => {
-        assert.ok(!isInDocker() || !view.skep.holdsCertificate)
+        assert.ok(!isInDocker() || !view.skep.containsCertificate)
         if (++changes === crashAt) throw new RangeError('crash')
       }
       const files: Files = {
@@ -86,7 +86,7 @@ describe('the swarm directories', () => {
         // dockerd creates an empty directory whenever it starts.
         env.files.makeDirectory(view.docker)
         await directories[change]()
-        return [isInDocker(), view.skep.holdsCertificate, view.ofDockerSwarm]
+        return [isInDocker(), view.skep.containsCertificate, view.ofDockerSwarm]
       }
       assert.deepEqual(await twice('save'), [false, false, view.saved])
       assert.deepEqual(await twice('activate'), [false, true, view.saved])

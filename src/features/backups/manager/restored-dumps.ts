@@ -1,5 +1,5 @@
 // `skep.backup.before` overwrites a restored dump, and Skep cannot see when the user has loaded it.
-import { holdsRestoredDump } from '../../../manager/data/leases.js'
+import { hasRestoredDump } from '../../../manager/data/leases.js'
 import type { VolumeMove } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'
 import type { BackupPlan } from './plans.js'
@@ -11,7 +11,7 @@ export function keepsDump(view: View, plan: BackupPlan): boolean {
     plan.copies.some(({ source, nodeId }) => nodeId === to.nodeId && volumes.includes(source))
   return view.volumeMoves
     .unsorted()
-    .some((move) => restoresPlan(move) && holdsRestoredDump(view, plan.id, move))
+    .some((move) => restoresPlan(move) && hasRestoredDump(view, plan.id, move))
 }
 
 /** Fails a job's due run without a retry, so that the status reports it. */

@@ -24,7 +24,7 @@ const renewal = 'renewal'
 const leasesShape = new Shape(LeasesSchema)
 const expiredText = 'its node had lost the leader for half the time of skep.failover'
 
-interface HeldLease extends Lease {
+interface ActiveLease extends Lease {
   /** Monotonic time. */
   readonly sinceMs: number
   /** False if it comes from an earlier process. Running tasks may then go on, but none starts. */
@@ -39,7 +39,7 @@ export class Leases {
   /** Timers for the next renewal (key `renewal`), and for the expiry of each lease (by its key). */
   readonly #queue: WorkQueue
   readonly #change = new Condition()
-  #held: readonly HeldLease[]
+  #active: readonly ActiveLease[]
   /** The leases that are saved on disk and known to the watchdog. The leader relies only on these. */
   #secured: readonly Lease[]
   /** The keys of ended leases whose alarms the watchdog may still have. */
@@ -54,7 +54,7 @@ export class Leases {
     this.#queue = new WorkQueue(env, () => this.#handleDue(), renewBackoff)
     stopping.addEventListener('abort', () => this.#queue.stop())
     this.#secured = leasesShape.parse(env.files.read(this.#path) ?? '') ?? []
-    this.#held = this.#secured.map((lease) => ({
+    this.#active = this.#secured.map((lease) => ({
       ...lease,
       sinceMs: env.monotonicMs() - fractions.unknown * lease.delayMs,
       isRenewed: false,
@@ -63,13 +63,13 @@ export class Leases {
 
   /** Continues the leases of an earlier process, with the deadlines that the watchdog has kept. */
   start(): void {
-    if (this.#held.length === 0) return
+    if (this.#active.length === 0) return
     this.#resumed = this.#tell({}).then(async (alarms) => {
-      const resume = (lease: HeldLease) => {
+      const resume = (lease: ActiveLease) => {
         const alarm = ownValue(alarms, lease.key)
         return alarm ? { ...lease, sinceMs: alarm.atMs - fractions.kill * lease.delayMs } : lease
       }
-      await this.#hold(this.#held.map(resume))
+      await this.#activate(this.#active.map(resume))
     })
     this.renewSoon()
   }
@@ -80,7 +80,7 @@ export class Leases {
 
   /** Resolves when the task's container may start, or `signal` aborts. */
   async admit(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    const needed = () => this.#held.filter(({ key }) => usesData(task, [key]))
+    const needed = () => this.#active.filter(({ key }) => usesData(task, [key]))
     const mayStart = () => needed().every((lease) => this.#isValid(lease))
     if (needed().length === 0) return
     if (!mayStart()) this.renewSoon()
@@ -88,7 +88,7 @@ export class Leases {
     if (!signal.aborted) await this.#tell(this.#buildAlarms(needed()))
   }
 
-  #isValid({ isRenewed, sinceMs, delayMs }: HeldLease): boolean {
+  #isValid({ isRenewed, sinceMs, delayMs }: ActiveLease): boolean {
     return isRenewed && this.#context.env.monotonicMs() < sinceMs + fractions.stop * delayMs
   }
 
@@ -111,7 +111,7 @@ export class Leases {
     await this.#resumed
     const [sinceMs, reported] = [env.monotonicMs(), this.#secured]
     const granted = await managers.call(renewLeasesCall, reported, { signal })
-    const isWatched = await this.#hold(granted.map((lease) => ({ ...lease, sinceMs, isRenewed: true })))
+    const isWatched = await this.#activate(granted.map((lease) => ({ ...lease, sinceMs, isRenewed: true })))
     const isSaved = isDeepStrictEqual(granted, reported) || (await this.#save(granted))
     this.#secured = isWatched && isSaved ? granted : []
     if (!isDeepStrictEqual(this.#secured, reported)) this.renewSoon()
@@ -119,17 +119,17 @@ export class Leases {
   }
 
   /** Replaces the leases. @returns whether the watchdog knows them. */
-  async #hold(leases: readonly HeldLease[]): Promise<boolean> {
+  async #activate(leases: readonly ActiveLease[]): Promise<boolean> {
     const { env, tasks } = this.#context
-    const ended = this.#held.filter(({ key }) => !leases.some((lease) => lease.key === key))
+    const ended = this.#active.filter(({ key }) => !leases.some((lease) => lease.key === key))
     // The data may have failed over, and the assignments that say so may come later.
     const doubted = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
     for (const user of dataUsers(tasks(), doubted))
       if (user.status.state < TaskState.Running) user.stop(expiredText)
-    for (const { key } of this.#held) this.#queue.forget(key)
+    for (const { key } of this.#active) this.#queue.forget(key)
     for (const { key, sinceMs, delayMs } of leases)
       this.#queue.addAfter(key, sinceMs + fractions.stop * delayMs - env.monotonicMs())
-    this.#held = leases
+    this.#active = leases
     this.#change.notify()
     for (const { key } of ended) this.#toDisarm.add(key)
     const removals = Object.fromEntries(Array.from(this.#toDisarm, (key) => [key, null]))
@@ -138,8 +138,8 @@ export class Leases {
     return true
   }
 
-  #buildAlarms(leases: readonly HeldLease[]): NamedAlarms {
-    const buildAlarm = ({ key, sinceMs, delayMs }: HeldLease): Alarm => ({
+  #buildAlarms(leases: readonly ActiveLease[]): NamedAlarms {
+    const buildAlarm = ({ key, sinceMs, delayMs }: ActiveLease): Alarm => ({
       action: 'kill',
       containerIds: listContainerIds(dataUsers(this.#context.tasks(), [key])),
       atMs: sinceMs + fractions.kill * delayMs,

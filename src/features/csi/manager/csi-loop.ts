@@ -29,14 +29,14 @@ export function csiLoop(access: CsiAccess): LoopFactory {
      * Timers that hold up calls. The key is a volume that the old leader worked on, a removed node that may still write,
      * or a failed step. Each step has its own backoff, so that a failing node does not hold up the calls for other nodes.
      */
-    const holds = newQueue()
+    const delays = newQueue()
 
     /** Returns the unblocked step that has failed least often. */
     function nextStep(volume: Volume): CsiStep | undefined {
-      const isHeld = (key: string | undefined) => key !== undefined && holds.isWaiting(key)
-      const failures = (step: CsiStep) => holds.failures(holdKey(volume, step))
+      const isDelayed = (key: string | undefined) => key !== undefined && delays.isWaiting(key)
+      const failures = (step: CsiStep) => delays.failures(delayKey(volume, step))
       return planSteps(volume)
-        .filter((step) => ![volume.id, step.status?.nodeId, holdKey(volume, step)].some(isHeld))
+        .filter((step) => ![volume.id, step.status?.nodeId, delayKey(volume, step)].some(isDelayed))
         .toSorted((a, b) => failures(a) - failures(b))[0]
     }
 
@@ -45,11 +45,11 @@ export function csiLoop(access: CsiAccess): LoopFactory {
       const fields = { volume: volume.spec.Name, step: step.call, node: step.status?.nodeId }
       try {
         await record(volume, step, await call(volume, step, signal), signal)
-        holds.forget(holdKey(volume, step))
+        delays.forget(delayKey(volume, step))
         log.info(fields, 'cluster volume: step is done')
       } catch (error) {
         if (signal.aborted) return
-        holds.retry(holdKey(volume, step))
+        delays.retry(delayKey(volume, step))
         log.warn({ ...fields, err: error }, 'cluster volume: step failed; retrying later')
         // A failed write is ignored, because it means lost leadership and the next leader repeats the step.
         await Promise.allSettled([record(volume, step, recordFailure(step, errorText(error)), signal)])
@@ -88,21 +88,21 @@ export function csiLoop(access: CsiAccess): LoopFactory {
 
     for (const volume of store.view.volumes.list()) {
       if (queue.errors.tryKey(volume.id, () => planSteps(volume).length) !== 0)
-        holds.addAfter(volume.id, takeOverMs)
+        delays.addAfter(volume.id, takeOverMs)
       // Only the former leader knew when a node was removed, so the wait for its containers starts again.
       for (const { nodeId } of volume.unconfirmed ?? volume.publishStatus ?? [])
-        if (store.view.nodes.get(nodeId) === undefined) holds.addAfter(nodeId, removalMs)
+        if (store.view.nodes.get(nodeId) === undefined) delays.addAfter(nodeId, removalMs)
     }
     return {
       name: 'cluster volumes',
       onChange({ table, id, before, after }) {
         if (table === 'nodes' && after === undefined && before?.status.state !== 'down')
-          holds.addAfter(id, removalMs)
+          delays.addAfter(id, removalMs)
         if (table === 'volumes') queue.add(id)
       },
       tick() {
         const { volumes } = store.view
-        if (holds.take().length > 0) queue.addAll(volumes.list())
+        if (delays.take().length > 0) queue.addAll(volumes.list())
         for (const volume of queue.take().flatMap((id) => volumes.get(id) ?? [])) {
           const step = queue.errors.tryKey(volume.id, () => nextStep(volume))
           if (step !== undefined) queue.run(volume.id, (signal) => takeStep(volume, step, signal))
@@ -112,4 +112,4 @@ export function csiLoop(access: CsiAccess): LoopFactory {
   }
 }
 
-const holdKey = ({ id }: Volume, step: CsiStep) => `${id} ${stepKey(step)}`
+const delayKey = ({ id }: Volume, step: CsiStep) => `${id} ${stepKey(step)}`

@@ -74,8 +74,8 @@ export function sitesWithSecret(view: View, name: string): readonly Service[] {
 
 /** Returns the specs with routes that a service's slots may run, or to which its update may still roll back. */
 function siteSpecs(view: View, service: Service): readonly WithName<ServiceSpec>[] {
-  const { spec, previousSpec, held = [] } = service
-  const earlier = [previousSpec ?? [], held.map((release) => release.spec)]
+  const { spec, previousSpec, slotReleases = [] } = service
+  const earlier = [previousSpec ?? [], slotReleases.map((release) => release.spec)]
     .flat()
     .filter(({ Labels }) => isSite(Labels))
   return [

@@ -133,7 +133,7 @@ export function hasImages({ localImages, stacks }: View): boolean {
 }
 
 /** Returns the images that a node may hold. A node that is short of room gives up those of older revisions. */
-export function imagesToHold(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
+export function listAllowedImages(view: View, use: ImageUse, { diskPressure }: Node): ReadonlySet<string> {
   const freesSpace =
     diskPressure !== undefined && cleanAbovePercent(getCluster(view)?.spec.Labels) !== undefined
   return freesSpace ? use.recent : use.digests
@@ -187,7 +187,7 @@ export function planTransfers(
     const candidates = nodes.filter(
       (node) =>
         (storageNodes.length < minStorageNodes || !isDrained(node)) &&
-        imagesToHold(view, use, node).has(digest),
+        listAllowedImages(view, use, node).has(digest),
     )
     const transferTo = (nodeId: string) => ({ image: digest, nodeId, into: 'store' }) as const
     const chosen = chooseStorageNode(view, image, candidates, slow, (nodeId) =>

@@ -3,7 +3,7 @@ import type { LocalImage, Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence } from '../../../manager/policy/local-images.js'
 import { imageCalls } from '../calls.js'
 import type { ImageContext } from './transfer.js'
-import { hasImages, imagesToHold, type ImageUse } from './plan.js'
+import { hasImages, listAllowedImages, type ImageUse } from './plan.js'
 
 export const sweepEveryMs = 60_000
 /** The sweep interval for a node with an unused or idle image. */
@@ -65,14 +65,14 @@ export class Sweeper {
     const before = store.view.localImages.unsorted()
     // For an image without a storage node, an engine has the only copy.
     const unheld = before.flatMap(({ id, storedOn }) => (digests.has(id) && storedOn.length === 0 ? id : []))
-    const request = { used: [...imagesToHold(store.view, use, node)], wanted: [...recent, ...unheld] }
+    const request = { used: [...listAllowedImages(store.view, use, node)], wanted: [...recent, ...unheld] }
     const reply = await getCallee(nodeId).call(imageCalls.sweep, request, { signal })
     const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
     const corrections = before.flatMap((image) => {
       // A worker that names itself as a storage node would get no blobs, but keep other nodes from getting a copy.
-      const mayHold = role === 'manager' || image.storedOn.includes(nodeId)
+      const mayStore = role === 'manager' || image.storedOn.includes(nodeId)
       const facts = [
-        { field: 'storedOn', has: mayHold && held.has(image.manifest ?? '') },
+        { field: 'storedOn', has: mayStore && held.has(image.manifest ?? '') },
         { field: 'cachedOn', has: cached?.has(image.id) ?? image.cachedOn.includes(nodeId) },
       ] as const
       return facts

@@ -14,7 +14,7 @@ import { fillingTasks } from '../../orchestrator/slot.js'
 import { serviceState, listSlots } from '../../orchestrator/status/service-state.js'
 import {
   hasFaultPassed,
-  heldReleases,
+  findSlotReleases,
   isUnfinished,
   lastGoodRelease,
 } from '../../orchestrator/update/good-release.js'
@@ -56,7 +56,7 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
     // A task that has yet to pull its image needs the new login.
     ...(registryAuth !== service.registryAuth && {
       ...next,
-      held: heldReleases(tx, service, good, next.specVersion),
+      slotReleases: findSlotReleases(tx, service, good, next.specVersion),
       updateStatus: undefined,
     }),
     good: good && { ...good, spec: scaled(good.spec) },
@@ -121,7 +121,7 @@ export function keepComplete(tx: Tx, service: Service): boolean {
   if (!hasCompletedBefore(tx, service)) return false
   const settled = {
     good: undefined,
-    held: undefined,
+    slotReleases: undefined,
     updateStatus: undefined,
     waitsFor: undefined,
     isStopped: undefined,
@@ -136,8 +136,13 @@ function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']
   const keepsPrevious =
     good === undefined && service.previousSpec && isPaused(service) && !isRollback(service)
   const isGood = good !== undefined && sameRelease(next.spec, good.spec)
-  const held = isGood ? undefined : heldReleases(tx, service, good, next.specVersion)
-  const patch = { ...next, good, held, ...(!keepsPrevious && asPrevious(good ?? held?.[0] ?? service)) }
+  const slotReleases = isGood ? undefined : findSlotReleases(tx, service, good, next.specVersion)
+  const patch = {
+    ...next,
+    good,
+    slotReleases,
+    ...(!keepsPrevious && asPrevious(good ?? slotReleases?.[0] ?? service)),
+  }
   if (!isGood) return patch
   if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
   // The good release has met its dependencies before.
@@ -165,7 +170,7 @@ function asksForRetry(before: ServiceSpec, after: ServiceSpec): boolean {
 /** Resumes a paused update, and retries its failed slots. @returns the service's changes. */
 export function resumeUpdate(tx: Tx, service: Service): Patch<Service> {
   if (!isUnfinished(tx, service, tx.clusterMs))
-    return { good: undefined, held: undefined, updateStatus: undefined }
+    return { good: undefined, slotReleases: undefined, updateStatus: undefined }
   for (const task of listSlots(tx, service).flatMap((tasks) => fillingTasks(service, tasks))) {
     const { id, restart, specVersion } = task
     if (restart?.failedUpdate) tx.update('tasks', id, { restart: { ...restart, failedUpdate: false } })

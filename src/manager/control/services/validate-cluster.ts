@@ -1,6 +1,6 @@
 import { foreignService } from '../../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../../model/errors.js'
-import { heldPorts } from '../../policy/held-ports.js'
+import { listPortsInUse } from '../../policy/held-ports.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import type { Service } from '../../../model/objects.js'
@@ -55,7 +55,10 @@ export function checkPortConflicts(tx: Tx, spec: ServiceSpec, ownId?: string): v
   )
   if (ownId !== undefined) others.delete(ownId)
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
-    for (const port of [...published(service.spec.EndpointSpec?.Ports), ...published(heldPorts(service))]) {
+    for (const port of [
+      ...published(service.spec.EndpointSpec?.Ports),
+      ...published(listPortsInUse(service)),
+    ]) {
       const newModes = modes.get(publishedText(port))
       const isHost = port.PublishMode === 'host'
       if (newModes === undefined || (isHost && !newModes.has('ingress'))) continue

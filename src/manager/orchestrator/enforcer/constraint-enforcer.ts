@@ -69,7 +69,7 @@ export function planEnforcement(
     const fits = tryKey(
       task.id,
       () =>
-        constraintsHold(node, task, serviceOf) &&
+        matchesConstraints(node, task, serviceOf) &&
         (free === undefined || task.assignment?.insteadOf !== undefined || take(free, task)),
     )
     if (fits === false) victims.push(task.id)
@@ -86,7 +86,7 @@ function inOrderOfKeeping(a: Task, b: Task): number {
  * Whether the node meets the task's own constraints or its service's. If it fails only the newer ones, the update moves
  * the task.
  */
-function constraintsHold(node: Node, task: Task, serviceOf: (id: string) => Service | undefined): boolean {
+function matchesConstraints(node: Node, task: Task, serviceOf: (id: string) => Service | undefined): boolean {
   const service = task.serviceId === undefined ? undefined : serviceOf(task.serviceId)
   return [service?.spec.TaskTemplate ?? task.spec, task.spec].some(({ Placement }) =>
     nodeMatches(parseStoredConstraints(Placement), node),

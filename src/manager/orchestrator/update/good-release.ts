@@ -91,16 +91,16 @@ function newestOnData(service: Service, tasks: readonly Task[]): Release | undef
 }
 
 /**
- * Returns `Service.held` for a write that replaces the service's spec: the releases that its slots may heal with.
+ * Returns `Service.slotReleases` for a write that replaces the service's spec: the releases that its slots may heal with.
  * @param good the write's `lastGoodRelease`.
  * @param nextVersion the write's `specVersion`.
  */
-export function heldReleases(
+export function findSlotReleases(
   view: View,
   service: Service,
   good: GoodRelease | undefined,
   nextVersion: number,
-): Service['held'] {
+): Service['slotReleases'] {
   if (isJob(service.spec) || good?.specVersion === service.specVersion) return undefined
   const tasks = view.tasks.by('service', service.id)
   // A stopped release must not start by itself, and one that has never had a node may have unmet dependencies.
@@ -114,13 +114,13 @@ export function heldReleases(
     if (isActiveTask(current)) needed.add(current.specVersion)
     if (current.status.state < TaskState.Running) needed.add(current.rollout?.returnsTo)
   }
-  const held = liveReleases(service)
+  const slotReleases = liveReleases(service)
     .filter(
       ({ specVersion: version }) =>
         needed.has(version) && version !== good?.specVersion && version !== nextVersion,
     )
     .map(storedRelease)
-  return held.length === 0 ? undefined : held
+  return slotReleases.length === 0 ? undefined : slotReleases
 }
 
 function storedRelease({ spec, specVersion, registryAuth }: Release): Release {

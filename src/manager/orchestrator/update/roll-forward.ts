@@ -92,7 +92,7 @@ function rollForward(
     ...undone,
     registryAuth: undone.registryAuth,
     good: { spec, specVersion, untilMs, ...fieldGroup({ registryAuth }) },
-    held: undefined,
+    slotReleases: undefined,
     previousSpec: spec,
     previousSpecVersion: specVersion,
     previousRegistryAuth: registryAuth,

@@ -1,6 +1,6 @@
 import { wireGuardRemedy } from '../../../model/networks/encryption.js'
 import { nodeHasFeature, nodeVersion } from '../../../model/cluster/cluster-version.js'
-import { constrainedValue, constraintHolds, nodeMatches } from '../../../model/placement/constraint.js'
+import { constrainedValue, matchesConstraint, nodeMatches } from '../../../model/placement/constraint.js'
 import { pressureText } from '../../../model/nodes/disk.js'
 import { acceptsTasks } from '../../../model/nodes/node-absence.js'
 import type { Node } from '../../../model/objects.js'
@@ -151,7 +151,7 @@ export const constraints: Filter = {
   key: ({ constraints: requirements, pins }) => [requirements, pins],
   summary: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
   explain: ({ node }, { constraints: requirements, pins }) => {
-    const failed = requirements.filter((constraint) => !constraintHolds(constraint, node))
+    const failed = requirements.filter((constraint) => !matchesConstraint(constraint, node))
     const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
     return [
       ...failed.filter((constraint) => !isPin(constraint)).map((constraint) => mismatch(constraint, node)),

@@ -66,9 +66,9 @@ test("a deployer can neither change, remove nor restore an administrator's spec"
 test('a deployer cannot scale a service while a slot heals with a release that it may not have', async () => {
   const shop = await Shop.open()
   const { id } = await shop.addService(plain)
-  const held = [{ spec: privileged, specVersion: 7 }]
+  const slotReleases = [{ spec: privileged, specVersion: 7 }]
   await assert.rejects(
-    change(shop, (tx) => tx.update('services', id, { spec: replicas('shop_web', 2), held })),
+    change(shop, (tx) => tx.update('services', id, { spec: replicas('shop_web', 2), slotReleases })),
     byAdministrator,
   )
 })

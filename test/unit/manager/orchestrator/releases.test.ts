@@ -337,7 +337,7 @@ test('three replicas serve after a reboot, if a working release had reached two 
   await s.act(h.reboot())
   assert.deepEqual([s.serving(), s.state()], [['app:1', 'app:2', 'app:2'], 'paused'])
   await s.act(h.rollbackService(id))
-  assert.deepEqual([s.serving(), h.service(id).held], [old(3), undefined])
+  assert.deepEqual([s.serving(), h.service(id).slotReleases], [old(3), undefined])
 })
 
 test('one of two replicas with a shared volume serves after a release that crashes, and a reboot', async (t) => {
