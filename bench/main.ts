@@ -26,6 +26,7 @@ import { measureStart } from './start.js'
 import { measureThroughput } from './throughput.js'
 import { measurePauses } from './pauses.js'
 import { measureWorkers, workerRows } from './workers.js'
+import { measureStacks, stackFlags } from './stacks.js'
 
 const env = systemEnv(silentLog)
 const { values } = parseArgs({
@@ -41,6 +42,7 @@ const { values } = parseArgs({
     ...downtimeFlags,
     ...dailyFlags,
     ...fullHostFlags,
+    ...stackFlags,
     ...imageFlags,
     ...backupFlags,
   },
@@ -84,6 +86,9 @@ const suites: Readonly<Record<string, () => Promise<void>>> = {
   'full-host': async () => {
     rows.push(...(await measureFullHost(values)))
   },
+  stacks: async () => {
+    rows.push(...(await measureStacks(values)))
+  },
   host: async () => {
     rows.push(...(await measureHost(values)))
   },
@@ -115,7 +120,7 @@ const chosen = values.suite.split(',').map((name) => {
   if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(suites).join(', ')}`)
   return suite
 })
-if (!['host', 'rivals', 'downtime', 'daily', 'full-host'].includes(values.suite)) console.error(header())
+if (!['host', 'rivals', 'downtime', 'daily', 'full-host', 'stacks'].includes(values.suite)) console.error(header())
 for (const suite of chosen) await suite()
 const report = reportOf(env, rows)
 console.error(`\nreference work: ${report.referenceMs.toFixed(1)} ms; compare only runs with a similar value`)

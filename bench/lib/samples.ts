@@ -1,6 +1,6 @@
 import { median, medianWithRange, type Row } from './table.js'
 
-/** Skep's median must be at most `times` that of the contender `rival`. */
+/** The subject's median must be at most `times` that of the contender `rival`. */
 export interface Goal {
   readonly rival: string
   readonly times: number
@@ -10,6 +10,12 @@ export interface Goal {
 export class Samples {
   readonly #all: { contender: string; figure: string; value: number }[] = []
   readonly #goals = new Map<string, Goal>()
+  readonly #subject: string
+
+  /** @param subject the contender that must meet the goals. */
+  constructor(subject = 'skep') {
+    this.#subject = subject
+  }
 
   /** Records and prints one sample. The figure's name ends with its unit. */
   note(contender: string, figure: string, value: number, goal?: Goal): void {
@@ -19,7 +25,7 @@ export class Samples {
     console.error(`round ${round}, ${contender}: ${figure}: ${digits(value)}`)
   }
 
-  /** Prints a Markdown table of medians and ranges. @returns the medians of the contender `skep`. */
+  /** Prints a Markdown table of medians and ranges. @returns the subject's medians. */
   report(contenders: readonly string[]): readonly Row[] {
     const figures = [...new Set(this.#all.map(({ figure }) => figure))]
     const heads = [...contenders, ...(this.#goals.size > 0 ? ['Ratio', 'Goal'] : [])]
@@ -34,7 +40,7 @@ export class Samples {
       name,
       unit: '',
       lessIsBetter: true,
-      skepd: median(this.#valuesOf('skep', name)),
+      skepd: median(this.#valuesOf(this.#subject, name)),
     }))
   }
 
@@ -42,7 +48,7 @@ export class Samples {
   #goalCells(figure: string): readonly string[] {
     const goal = this.#goals.get(figure)
     if (goal === undefined) return ['', '']
-    const ratio = median(this.#valuesOf('skep', figure)) / median(this.#valuesOf(goal.rival, figure))
+    const ratio = median(this.#valuesOf(this.#subject, figure)) / median(this.#valuesOf(goal.rival, figure))
     return [
       ratio > goal.times ? `**${ratio.toFixed(2)}**` : ratio.toFixed(2),
       `${goal.times} × ${goal.rival}`,
