@@ -1,9 +1,12 @@
 import { call } from '../routes/call.js'
 import type { BindFacts, DeployedService } from '../compose/files/facts.js'
-import { projectPathsLabel } from '../model/volumes/service-data.js'
-import { stackLabel, getStackName } from '../model/stacks/stack.js'
-import type { ReadFile } from '../compose/project.js'
+import { projectPathsLabel, mountLocation } from '../model/volumes/service-data.js'
+import { getStackName, stackFilter } from '../model/stacks/stack.js'
+import type { ReadFile, Project } from '../compose/project.js'
 import type { DockerClient } from '../client/client.js'
+import { mountsOf } from '../compose/files/binds.js'
+import { listPossibleNodePaths } from '../compose/files/project-paths.js'
+import type { ServiceSpec } from '../model/spec/index.js'
 
 /** The files of the user's machine. */
 export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
@@ -15,13 +18,28 @@ export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
 /** The services that matter to a deployment. */
 export type KnownServices = Pick<BindFacts, 'deployed' | 'others'>
 
-/** Fetches the services of a stack, and all services with data. Both include removed services whose data remains. */
-export async function knownServices(api: DockerClient, stack: string): Promise<KnownServices> {
-  const [{ services }, present] = await Promise.all([
-    call(api, 'GET /skep/v1/service-data'),
+/** A longer list of volumes and paths may not fit into a URL. */
+const maxSourcesLength = 3000
+
+/**
+ * Fetches the services of a stack, and the other services whose data it may mount. Both include removed services whose
+ * data remains.
+ * @param specs the services as the Compose files describe them.
+ */
+export async function knownServices(
+  api: DockerClient,
+  project: Project,
+  specs: readonly ServiceSpec[],
+): Promise<KnownServices> {
+  const stack = project.model.name
+  const sources = new Set(specs.flatMap(mountsOf).map((mount) => mountLocation(mount).source))
+  // Anonymous volumes and tmpfs mounts have no source.
+  sources.delete('')
+  const [withData, present] = await Promise.all([
+    readServiceData(api, stack, [...sources]),
     existingServices(api, stack),
   ])
-  const own = services.filter((service) => getStackName(service) === stack)
+  const own = withData.filter((service) => getStackName(service) === stack)
   const existing = present.map((service) => ({
     ...service,
     isRemoved: false,
@@ -30,13 +48,22 @@ export async function knownServices(api: DockerClient, stack: string): Promise<K
   const removed = own
     .filter(({ isRemoved }) => isRemoved)
     .map((service) => ({ ...service, nodeId: undefined }))
+  // After a deployment from another directory, the project's files have other paths on the node.
+  const nodePaths = listPossibleNodePaths(project, [...sources], [...existing, ...removed])
+  const allSources = new Set([...sources, ...nodePaths])
+  const services = allSources.size > sources.size ? await readServiceData(api, stack, [...allSources]) : withData
   return {
     deployed: [...existing, ...removed].map((service) => ({
       ...service,
       nodeId: service.nodeId ?? service.data.flatMap(({ nodes }) => nodes)[0]?.nodeId,
     })),
-    others: services.filter((service) => !own.includes(service)),
+    others: services.filter((service) => stackOf(service) !== stack),
   }
+}
+
+async function readServiceData(api: DockerClient, stack: string, sources: readonly string[]) {
+  const query = sources.join().length > maxSourcesLength ? {} : { stack, sources }
+  return (await call(api, 'GET /skep/v1/service-data', { query })).services
 }
 
 /** Fetches the services of a stack, each with the node of its newest container. */
@@ -44,9 +71,7 @@ async function existingServices(
   api: DockerClient,
   stack: string,
 ): Promise<readonly Pick<DeployedService, 'spec' | 'nodeId'>[]> {
-  const services = await call(api, 'GET /services', {
-    query: { filters: { label: [`${stackLabel}=${stack}`] } },
-  })
+  const services = await call(api, 'GET /services', { query: { filters: stackFilter(stack) } })
   if (services.length === 0) return []
   // A task lacks the stack's label if its service got that later.
   const tasks = await call(api, 'GET /tasks', {

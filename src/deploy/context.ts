@@ -66,12 +66,8 @@ export interface DeployContext extends Preparation {
  */
 export async function readContext(preparation: Preparation): Promise<DeployContext> {
   const { api, project, files, warn } = preparation
-  const [ports, known, swarm] = await Promise.all([
-    portOwners(preparation),
-    knownServices(api, project.model.name),
-    readNodeInfo(api),
-  ])
-  const { unused, ...written } = toStack(project, files.readFile, ports)
+  const { unused, ...written } = toStack(project, files.readFile, await portOwners(preparation))
+  const [known, swarm] = await Promise.all([knownServices(api, project, written.services), readNodeInfo(api)])
   for (const key of unused) warn(unusedText(key))
   return {
     ...preparation,

@@ -41,7 +41,7 @@ export async function lookUpImage(
     needsLogin = classifyResponse(await askRegistry(api, image, 'node')) === 'denied'
   }
   const local = await findOnManager(image, context)
-  const running = 'digest' in registry ? undefined : await findRunning(image, context)
+  const running = 'digest' in registry ? undefined : await findRunning(image, isNew, context)
   return { registry, local, running, hasLogin, needsLogin, isOnlyEngine }
 }
 
@@ -85,10 +85,10 @@ export function classifyPull(image: string, pulled: ImageInspect | undefined): R
   return digest === undefined ? undefined : { digest, platforms: [platform] }
 }
 
-/** Finds a service of any stack that is pinned to the image. */
-async function findRunning(image: string, { api }: DeployContext): Promise<ServiceSpec | undefined> {
+/** Finds a service that is pinned to the image. @param isNew whether a service changes to it. Only then do other stacks count. */
+async function findRunning(image: string, isNew: boolean, { api, current }: DeployContext): Promise<ServiceSpec | undefined> {
   const matches = (other: string) =>
     image.includes('@') ? imageKey(other) === imageKey(image) : other.includes('@') && isSameTag(other, image)
-  const specs = (await call(api, 'GET /services')).map(({ Spec }) => Spec)
+  const specs = isNew ? (await call(api, 'GET /services')).map(({ Spec }) => Spec) : current
   return specs.find((spec) => !usesLocalImage(spec.Labels) && matches(getImage(spec)))
 }

@@ -102,10 +102,10 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
     }),
   )
 
-  serve(app, operations.data, async ({ access }, reply) => {
+  serve(app, operations.data, async ({ access, query }, reply) => {
     const { view } = await access.manager()
     const { servicesWithData } = await import('../manager/data/services.js')
-    return sendJson(reply, { services: servicesWithData(view) })
+    return sendJson(reply, { services: servicesWithData(view, query.stack, query.sources) })
   })
 
   serve(app, operations.plan, async (request, reply) =>

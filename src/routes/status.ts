@@ -14,14 +14,7 @@ import type { SiteState } from '../model/services/sites.js'
 import { getStackName } from '../model/stacks/stack.js'
 import { hasHealthCheck } from '../model/tasks/task-predicates.js'
 import { formatTime } from '../model/text/time.js'
-import {
-  isSettled,
-  serviceState,
-  serviceStateNames,
-  shownState,
-  unknownState,
-  type ServiceState,
-} from '../manager/orchestrator/status/service-state.js'
+import { isSettled, serviceState, serviceStateNames, shownState, unknownState, type ServiceState } from '../manager/orchestrator/status/service-state.js'
 import { findStage } from '../manager/orchestrator/status/stage.js'
 import { currentRevision } from '../manager/policy/revisions.js'
 import { counted } from '../model/text/units.js'
@@ -192,9 +185,8 @@ async function lastKnown(access: RequestAccess): Promise<{ manager: ManagerReade
 
 /** @throws {SwarmError} NotFound when neither a service nor a stack has that name. */
 export function selectServices(view: View, name: string): readonly Service[] {
-  const all = view.services.list()
-  if (name === '') return all
-  const stack = all.filter((service) => getStackName(service) === name)
+  if (name === '') return view.services.list()
+  const stack = view.services.by('stack', name)
   return stack.length > 0 ? stack : [findService(view, name)]
 }
 

@@ -6,16 +6,8 @@ import { argv, inline } from '../../model/text/shell.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
 import { readProject, removesOrphans } from '../compose/project.js'
-import {
-  buildOnOption,
-  changeFilesOption,
-  formatOption,
-  hostOption,
-  leaveDataOption,
-  repeated,
-  replicaCounts,
-} from '../flags.js'
-import { declarationHere, listServices, projectHere } from '../names/index.js'
+import { buildOnOption, changeFilesOption, formatOption, hostOption, leaveDataOption, repeated, replicaCounts } from '../flags.js'
+import { declarationHere, projectHere, listNamedServices, listStackServices } from '../names/index.js'
 import { defaultTimeout } from './apply.js'
 import { deploy } from './deploy.js'
 import { awaitDaemon, RetryingClient } from './timeout.js'
@@ -96,10 +88,9 @@ async function meansStack(api: DaemonClient, name: string, timeout: string): Pro
   const [isService, here] = [declarationHere('services', name) !== undefined, projectHere()?.stack]
   if (name === here) return true
   await awaitDaemon(api, parseDurationMs(timeout))
-  const services = await listServices(api)
-  if (isService) return services.some(({ spec }) => spec.Name === toServiceName(name, name))
-  const stacks = services.flatMap((service) => getStackName(service) ?? [])
-  if (here !== undefined && stacks.includes(here) && !stacks.includes(name))
+  if (isService) return (await listNamedServices(api, [toServiceName(name, name)])).length > 0
+  const isDeployed = async (stack: string) => (await listStackServices(api, stack)).length > 0
+  if (here !== undefined && (await isDeployed(here)) && !(await isDeployed(name)))
     throw new Error(
       `project ${here} has no service ${name}. To deploy it as a second stack, run ${inline(argv('skep deploy -p', name))}`,
     )

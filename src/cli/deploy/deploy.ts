@@ -15,15 +15,7 @@ import { selectBuilds, splitBuilds, type ImageBuild } from '../compose/builds/bu
 import { withDefaultVariables } from '../compose/project.js'
 import { editServices, selectServices } from '../compose/select.js'
 import { readIfThere } from '../files.js'
-import { listServices } from '../names/index.js'
-import {
-  applyStack,
-  exitCodes,
-  followReplicas,
-  type ApplyOptions,
-  specCalls,
-  type StackCalls,
-} from './apply.js'
+import { applyStack, exitCodes, followReplicas, type ApplyOptions, specCalls, type StackCalls } from './apply.js'
 import { awaitDaemon } from './timeout.js'
 import { Builder, isBuilt } from './builder.js'
 import { checkSources, type SourceUse } from './check-sources.js'
@@ -36,6 +28,7 @@ import { gitMessage } from './git-message.js'
 import { stepProgress } from './step-progress.js'
 import { env } from '../env.js'
 import { getTarget } from '../target.js'
+import { listNamedServices } from '../names/index.js'
 
 /** The flags of `skep deploy` and `skep up`. */
 export interface DeployOptions extends ApplyOptions {
@@ -151,9 +144,9 @@ async function mustKeepSources(
 /** Like `deploy`, but replaces and removes no service. Those that are deployed only start, as they are. */
 export async function deployMissing(api: DaemonClient, project: Project, options: DeployOptions) {
   const { model } = project
-  const deployed = await listServices(api)
   const [missing, started]: [string[], string[]] = [[], []]
   const selected = selectServices(model, options.services ?? [], options.deps !== false)
+  const deployed = await listNamedServices(api, selected.map((key) => toServiceName(model.name, key)))
   if (selected.some((key) => !deployed.some(({ name }) => name === toServiceName(model.name, key))))
     await mustKeepSources(api, project, { ...options, selected, prune: false })
   // Dependents come first, because a service waits only for the dependencies that start together with it.

@@ -5,7 +5,8 @@ import { isWithin } from '../../model/volumes/local-volumes.js'
 import { writableMounts } from '../../model/volumes/service-data.js'
 import { call, type Api } from '../../routes/call.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { findServiceToEnter } from '../names/index.js'
+import { stackOf } from '../../model/stacks/stack.js'
+import { findServiceToEnter, listNamedServices } from '../names/index.js'
 import { containerName, listTasks, newestFirst } from '../../deploy/tasks.js'
 
 interface Choice {
@@ -68,7 +69,9 @@ async function lastTasks(
     throw new Error(
       `${name} does not run, and its next container will lack ${path}, which is in no volume: first run ${inline(argv('skep start', name))}`,
     )
-  const { services } = await call(api, 'GET /skep/v1/service-data')
+  const [service] = await listNamedServices(api, [name])
+  const query = { stack: service && stackOf(service) }
+  const { services } = await call(api, 'GET /skep/v1/service-data', { query })
   const { data = [] } = services.find(({ spec }) => spec.Name === name) ?? {}
   return last.filter(({ NodeID }) =>
     data.every(({ nodes }) => nodes.length === 0 || nodes.some(({ nodeId }) => nodeId === NodeID)),

@@ -12,14 +12,7 @@ import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
 import { confirm } from '../ask.js'
 import { choiceOption, hostOption, stopTimeoutOption } from '../flags.js'
-import {
-  asService,
-  declarationHere,
-  findSubject,
-  listServices,
-  expandToServices,
-  type StackOrService,
-} from '../names/index.js'
+import { asService, declarationHere, findSubject, listServices, expandToServices, type StackOrService } from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
 import { removeImages } from '../project/images.js'
 import { table } from '../table.js'
@@ -30,6 +23,7 @@ import { newId } from '../../env/id.js'
 import { env } from '../env.js'
 import { connect } from '../target.js'
 import { formatRelativeTime } from '../times.js'
+import { readStates } from '../status/states.js'
 
 type Removal = Omit<RemovalPlan, 'basis' | 'effects'> & Partial<RemovalPlan>
 type RemovalPlan = RouteResponse<'POST /skep/v1/stacks/{id}/remove/plan'>
@@ -90,9 +84,10 @@ export const rmCommand = new Command('rm')
   .addOption(hostOption())
   .action(async (names, { force, stop, volumes, dryRun }) => {
     const api = connect()
-    const { services } = await call(api, 'GET /skep/v1/status')
-    const ended = services.filter(({ state }) => stop || state === 'stopped' || state === 'complete')
-    const subjects = (await expandToServices(api, await select(api, names)))
+    const services = await expandToServices(api, await select(api, names))
+    const states = await readStates(api, services)
+    const ended = states.filter(({ state }) => stop || state === 'stopped' || state === 'complete')
+    const subjects = services
       .filter(({ id }) => ended.some(({ serviceId }) => serviceId === id))
       .map(({ name }) => asService(name))
     const own = volumes ? await volumesHere(api, names, subjects, 'anonymous') : undefined
@@ -159,10 +154,12 @@ async function volumesHere(
   const { model, inactive } = project
   const getServiceName = (key: string) => toServiceName(model.name, key)
   const keys = names.length > 0 ? names : Object.keys(model.services)
+  const isWholeStack = subjects[0]?.kind === 'stack'
   const [going, deployed, { services: recorded }, { volumes = [] } = {}] = await Promise.all([
     expandToServices(api, subjects),
-    listServices(api),
-    call(api, 'GET /skep/v1/service-data'),
+    // A service of any stack may mount a volume. The removal of a whole stack checks that itself.
+    listServices(api, isWholeStack ? { name: [`${model.name}_`] } : undefined),
+    call(api, 'GET /skep/v1/service-data', { query: { stack: model.name } }),
     preview(api, { kind: 'stack', name: model.name }, true),
   ])
   const removed = going.map(({ name }) => name)
@@ -184,9 +181,7 @@ async function volumesHere(
       spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
     )
   const all = volumes.filter(({ action }) => action === 'remove')
-  const copies = all.filter(
-    (service) => isChosen(service) && (subjects[0]?.kind === 'stack' || !isInUse(service)),
-  )
+  const copies = all.filter((service) => isChosen(service) && (isWholeStack || !isInUse(service)))
   return { copies, isAll: copies.length === all.length }
 }
 

@@ -1,6 +1,6 @@
 import { getStackName } from '../../model/stacks/stack.js'
 import type { Api } from '../../routes/call.js'
-import { listServices, type StackOrService } from '../names/index.js'
+import { type StackOrService, listNamedServices } from '../names/index.js'
 import { fetchDeployments } from '../deploy/history.js'
 
 /**
@@ -25,7 +25,7 @@ export async function dependentsFirst<S extends StackOrService>(
 }
 
 async function deployedDependencies(api: Api, names: readonly string[]) {
-  const named = (await listServices(api)).filter(({ name }) => names.includes(name))
+  const named = await listNamedServices(api, names)
   const stacks = new Set(named.flatMap((service) => getStackName(service) ?? []))
   const histories = await Promise.all([...stacks].map((id) => fetchDeployments(api, id)))
   return histories.flatMap(([latest]) => latest?.stack.dependencies ?? [])

@@ -6,7 +6,7 @@ import { nearest } from '../../model/text/nearest.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
-import { getStackName } from '../../model/stacks/stack.js'
+import { getStackName, stackFilter } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import { projectFlags } from '../compose/flags.js'
 import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
@@ -14,17 +14,9 @@ import { ComposeError } from '../../compose/positions.js'
 import { findDeclaration, resolveProjectName } from '../compose/project.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import type { Environment } from '../../compose/model.js'
-import {
-  dataNamed,
-  didYouMean,
-  resolveName,
-  listNamedObjects,
-  unknownName,
-  UnknownName,
-  type CurrentProject,
-  type KnownService,
-  type NamedObject,
-} from './resolve.js'
+import { dataNamed, didYouMean, resolveName, listNamedObjects, unknownName, UnknownName, type CurrentProject, type KnownService, type NamedObject } from './resolve.js'
+import type { AnswerOf } from '../../routes/schema/index.js'
+import type { ListFilters } from '../../model/filters.js'
 
 /** Every command looks its names up here. Each function throws `UnknownName` for a name that means nothing. */
 
@@ -34,12 +26,64 @@ const leastIdLength = 6
 /** This directory's project has the service, but the swarm does not. */
 export class NotDeployed extends Error {}
 
-export async function listServices(api: Api) {
-  return (await call(api, 'GET /services')).map(({ ID, Spec }) => ({
-    id: ID,
-    name: Spec.Name ?? '',
-    spec: Spec,
-  }))
+/** @param filters those of `GET /services`. Without any, the response grows with the swarm. */
+export async function listServices(api: Api, filters?: ListFilters) {
+  return (await call(api, 'GET /services', { query: { filters } })).map(toListedService)
+}
+
+export type ListedService = ReturnType<typeof toListedService>
+
+function toListedService({ ID, Spec, Endpoint }: AnswerOf<'GET /services/{id}'>) {
+  return { id: ID, name: Spec.Name ?? '', spec: Spec, endpoint: Endpoint }
+}
+
+/** Lists the services of a stack, including its one-off tasks. */
+export async function listStackServices(api: Api, stack: string): Promise<readonly ListedService[]> {
+  const services = await listServices(api, stackFilter(stack))
+  // For an empty name, the filter matches every stack.
+  return services.filter((service) => stackOf(service) === stack)
+}
+
+/** Lists the services with these full names, as far as they exist. */
+export async function listNamedServices(api: Api, names: readonly string[]): Promise<readonly ListedService[]> {
+  if (names.length === 0) return []
+  // The filter matches prefixes.
+  return (await listServices(api, { name: names })).filter(({ name }) => names.includes(name))
+}
+
+/** Lists the services of this folder's project. */
+async function listProjectServices(api: Api): Promise<readonly ListedService[]> {
+  const stack = projectHere()?.stack
+  return stack === undefined ? [] : listStackServices(api, stack)
+}
+
+/**
+ * Reads enough services to resolve a name: first those of this folder's project, and then the stack and the service
+ * with that name. Only for other names, such as a volume or a typo, does it read the whole swarm.
+ */
+async function listCandidates(
+  api: Api,
+  wanted: string,
+  preferred: StackOrService['kind'],
+): Promise<readonly ListedService[]> {
+  const findKind = (services: readonly ListedService[]) =>
+    resolveName(namedObjectsIn(services), wanted, projectHere(), preferred)?.kind
+  const own = await listProjectServices(api)
+  if (findKind(own) === preferred) return own
+
+  if (/^\w[\w.-]*$/.test(wanted)) {
+    const [stack, service] = await Promise.all([
+      listStackServices(api, wanted),
+      // The status 400 means that the name is the start of several IDs.
+      tolerating([400, 404], call(api, 'GET /services/{id}', { id: wanted })),
+    ])
+    const named = [...own, ...stack]
+    const isNew = service !== undefined && !named.some(({ id }) => id === service.ID)
+    if (isNew) named.push(toListedService(service))
+    const kind = findKind(named)
+    if (kind === 'stack' || kind === 'service') return named
+  }
+  return listServices(api)
 }
 
 function lookUp(services: readonly KnownService[], wanted: string, preferred: StackOrService['kind']) {
@@ -58,7 +102,7 @@ function lookUp(services: readonly KnownService[], wanted: string, preferred: St
 
 /** Returns the full names of the services that a name stands for. */
 export async function findServices(api: Api, wanted: string): Promise<readonly string[]> {
-  return lookUp(await listServices(api), wanted, 'service').services
+  return lookUp(await listCandidates(api, wanted, 'service'), wanted, 'service').services
 }
 
 /**
@@ -89,11 +133,9 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
  * @throws {NotDeployed}
  */
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
-  const [services, stack] = [await listServices(api), projectHere()?.stack]
+  const [services, stack] = [await listCandidates(api, wanted, 'service'), projectHere()?.stack]
   const isOwn = (service: KnownService) =>
-    stack !== undefined &&
-    getStackName(service) === stack &&
-    service.spec.Name === toServiceName(stack, wanted)
+    stack !== undefined && getStackName(service) === stack && service.spec.Name === toServiceName(stack, wanted)
   // The files are read last, because that takes longer than the rest of `skep exec`.
   if (services.some(isOwn) || declarationHere('services', wanted) === undefined)
     return lookUp(services, wanted, 'service')
@@ -128,17 +170,20 @@ export async function findSubject(api: Api, wanted: string): Promise<StackOrServ
 
 /** Returns the services that stacks and services stand for. A stack's one-off tasks do not count. */
 export async function expandToServices(api: Api, subjects: readonly StackOrService[]) {
-  return (await listServices(api)).filter((service) =>
-    subjects.some(({ kind, name }) =>
-      kind === 'service' ? service.name === name : getStackName(service) === name && !isOneOff(service.spec),
-    ),
-  )
+  const listNames = (kind: StackOrService['kind']) =>
+    subjects.filter((subject) => subject.kind === kind).map(({ name }) => name)
+  const [named, ...stacks] = await Promise.all([
+    listNamedServices(api, listNames('service')),
+    ...listNames('stack').map((stack) => listStackServices(api, stack)),
+  ])
+  const services = [...named, ...stacks.flat().filter(({ spec }) => !isOneOff(spec))]
+  return [...new Map(services.map((service) => [service.id, service])).values()]
 }
 
 /** Returns the full name of a stack or a service, for a route that takes both. '' stays, and means the whole swarm. */
 export async function findScope(api: Api, wanted: string): Promise<string> {
   // The list needs a leader, but `skep status` must work without one.
-  const services = wanted === '' ? undefined : await tolerating([500, 503], listServices(api))
+  const services = wanted === '' ? undefined : await tolerating([500, 503], listCandidates(api, wanted, 'stack'))
   if (services === undefined) return wanted
   const found = lookUp(services, wanted, 'stack')
   return found.kind === 'data' ? onlyOne(wanted, found.services) : found.name
@@ -201,9 +246,7 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
 export type ShortPath = (name: string) => string
 
 export async function shortPaths(api: Api): Promise<ShortPath> {
-  const here = projectHere()
-  const all = here === undefined ? [] : listNamedObjects(await listServices(api))
-  const directories = all.filter(({ name, stack }) => name.startsWith('/') && stack === here?.stack)
+  const directories = listNamedObjects(await listProjectServices(api)).filter(({ name }) => name.startsWith('/'))
   return (path) => directories.find(({ name }) => name === path)?.short ?? path
 }
 

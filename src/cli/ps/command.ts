@@ -4,9 +4,10 @@ import { listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import { formatAge } from '../times.js'
 import { hostOption, repeated, tableFormatOption } from '../flags.js'
-import { findDeployed, projectHere } from '../names/index.js'
+import { findDeployed, listNamedServices, listServices, listStackServices, projectHere } from '../names/index.js'
+import { readStates } from '../status/states.js'
 import { table } from '../table.js'
-import { lastContainers, replicaRows, statusInCompose, type Row } from './rows.js'
+import { lastContainers, replicaRows, statusInCompose, type Facts, type Row } from './rows.js'
 import { connect } from '../target.js'
 
 const statuses = ['created', 'running', 'restarting', 'exited', 'dead', 'paused', 'removing']
@@ -98,21 +99,29 @@ async function composeJson(api: Api, row: Row & { readonly containerId: string }
 
 /** Reads the rows of the named services. Without a name, those of this directory's project, or else of the swarm. */
 export async function readRows(api: Api, names: readonly string[], all: boolean): Promise<readonly Row[]> {
+  const [facts, nodes] = await Promise.all([readServices(api, names), call(api, 'GET /nodes')])
+  return replicaRows({ ...facts, nodes }, all)
+}
+
+async function readServices(api: Api, names: readonly string[]): Promise<Omit<Facts, 'nodes'>> {
+  const stack = names.length === 0 ? projectHere()?.stack : undefined
+  if (names.length === 0 && stack === undefined) {
+    const [services, status, tasks] = await Promise.all([
+      listServices(api),
+      call(api, 'GET /skep/v1/status'),
+      listTasks(api, {}),
+    ])
+    return { services, states: status.services, tasks }
+  }
   const named = (await Promise.all(names.map((name) => findDeployed(api, name)))).flat()
-  const here = names.length === 0 ? projectHere() : undefined
-  const [services, nodes, status] = await Promise.all([
-    call(api, 'GET /services'),
-    call(api, 'GET /nodes'),
-    call(api, 'GET /skep/v1/status'),
+  const services =
+    stack !== undefined
+      ? await listStackServices(api, stack)
+      : await listNamedServices(api, named)
+  if (services.length === 0) return { services, states: [], tasks: [] }
+  const [states, tasks] = await Promise.all([
+    readStates(api, services),
+    listTasks(api, { service: services.map(({ id }) => id) }),
   ])
-  const isWholeSwarm = names.length === 0 && here === undefined
-  const states = status.services.filter(
-    ({ serviceName, stackName }) =>
-      isWholeSwarm || (here ? stackName === here.stack : named.includes(serviceName)),
-  )
-  const tasks = await listTasks(
-    api,
-    isWholeSwarm ? {} : { service: states.map(({ serviceId }) => serviceId) },
-  )
-  return replicaRows({ states, services, nodes, tasks }, all)
+  return { services, states, tasks }
 }

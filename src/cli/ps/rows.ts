@@ -6,11 +6,12 @@ import { isOneOff } from '../../model/services/one-off.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
 import type { SwarmState, TaskResponse } from '../../routes/schema/types.js'
 import { byText } from '../../env/order.js'
+import type { ListedService } from '../names/index.js'
 
-interface Facts {
+export interface Facts {
   /** The services to list. */
   readonly states: SwarmState['services']
-  readonly services: RouteResponse<'GET /services'>
+  readonly services: readonly ListedService[]
   readonly nodes: RouteResponse<'GET /nodes'>
   readonly tasks: readonly TaskResponse[]
 }
@@ -44,11 +45,11 @@ export interface Row {
 /** Returns the rows of `skep ps`, sorted by name, and the newest task of a replica first. Pure. */
 export function replicaRows({ states, services, nodes, tasks }: Facts, withHistory: boolean): readonly Row[] {
   const nodeById = new Map(nodes.map((node) => [node.ID, node]))
-  const serviceById = new Map(services.map((service) => [service.ID, service]))
+  const serviceById = new Map(services.map((service) => [service.id, service]))
   const tasksOf = groupBy(newestFirst(tasks), ({ ServiceID }) => ServiceID)
   const rows = states.flatMap(
     ({ serviceId, serviceName, stackName, state, reason, sites = [] }): readonly Row[] => {
-      const { Spec, Endpoint } = serviceById.get(serviceId) ?? {}
+      const { spec: Spec, endpoint: Endpoint } = serviceById.get(serviceId) ?? {}
       const slots = groupBy(
         tasksOf.get(serviceId) ?? [],
         ({ Slot, NodeID }) => Slot ?? (Spec?.Mode?.ReplicatedJob ? 0 : NodeID),

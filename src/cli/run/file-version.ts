@@ -18,11 +18,11 @@ import { defaultTimeout, exitCodes } from '../deploy/apply.js'
 import { deploy, deployMissing, type DeployOptions } from '../deploy/deploy.js'
 import { fetchDeployments } from '../deploy/history.js'
 import { isUntouched, lagInGit, withStoredFiles } from '../lifecycle/checkout.js'
-import { listServices } from '../names/index.js'
 import type { KnownService } from '../names/resolve.js'
 import { withStdoutOnStderr } from '../output.js'
 import { newRetries } from '../deploy/timeout.js'
 import { describeImage } from './one-off.js'
+import { listNamedServices } from '../names/index.js'
 
 type Options = Pick<DeployOptions, 'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles'> & {
   readonly yes: boolean
@@ -55,11 +55,12 @@ export async function withFileVersion(
 ): Promise<number> {
   const { model } = project
   const getServiceName = (serviceKey: string) => toServiceName(model.name, serviceKey)
-  const deployed = new Map((await listServices(api)).map((service) => [service.name, service]))
-  const current = deployed.get(getServiceName(key))
   const needed = selectServices(model, [key], options.deps !== false).filter(
     (dependency) => dependency !== key,
   )
+  const services = await listNamedServices(api, [key, ...needed].map(getServiceName))
+  const deployed = new Map(services.map((service) => [service.name, service]))
+  const current = deployed.get(getServiceName(key))
 
   async function startDependencies(): Promise<void> {
     const code = await deployMissing(api, project, { ...options, ...likeUp, services: needed })

@@ -31,7 +31,7 @@ export interface BindFacts {
    * paths may not exist on any node.
    */
   readonly deployed: readonly DeployedService[]
-  /** The services of other stacks, or of none, that have data. */
+  /** The services of other stacks, or of none, that have data in the volumes and paths of this stack. */
   readonly others: readonly ServiceData[]
   /** The mounts whose data the user gives up (`--leave-data`). */
   readonly leaveData: readonly string[]

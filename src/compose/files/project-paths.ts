@@ -3,7 +3,7 @@ import { repositoryOfImage } from '../../model/images/image-reference.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { standardNames, type Project } from '../project.js'
-import { overlap, type ProjectBind } from './binds.js'
+import { overlap, sourceOf, type ProjectBind } from './binds.js'
 import type { BindFacts, DeployedService } from './facts.js'
 import type { NodeBind } from './on-node.js'
 
@@ -28,8 +28,29 @@ export function recordedPaths(
     )
     .filter((path) => group.some(({ source }) => overlap(source, path.source)))
   const anchor = known.find(({ hasData }) => hasData) ?? known[0]
-  return (source) =>
-    anchor === undefined ? source : posix.resolve(anchor.nodePath, posix.relative(anchor.source, source))
+  return (source) => (anchor === undefined ? source : toNodePath(source, anchor))
+}
+
+/** Lists each path on the node that `recordedPaths` may choose for the paths among `sources`. */
+export function listPossibleNodePaths(
+  project: Project,
+  sources: readonly string[],
+  deployed: readonly Pick<DeployedService, 'spec'>[],
+): readonly string[] {
+  const paths = sources.filter((source) => source.startsWith('/'))
+  const nodePaths = new Set<string>()
+  for (const { spec } of deployed) {
+    for (const [name, nodePath] of Object.entries(parseProjectPaths(spec.Labels?.[projectPathsLabel]) ?? {})) {
+      const anchor = { source: sourceOf(project, name), nodePath }
+      for (const path of paths) nodePaths.add(toNodePath(path, anchor))
+    }
+  }
+  return [...nodePaths]
+}
+
+/** Converts a path of this machine. @param anchor another path, and where that is on the node. */
+function toNodePath(source: string, anchor: { readonly source: string; readonly nodePath: string }): string {
+  return posix.resolve(anchor.nodePath, posix.relative(anchor.source, source))
 }
 
 /**

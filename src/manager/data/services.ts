@@ -1,25 +1,10 @@
 import { isNamedAfter } from '../../model/access/access.js'
-import {
-  getDataId,
-  isSameData,
-  listSpecMounts,
-  buildReplicaIdentity,
-  parseServiceName,
-  parseSlot,
-  getMountTarget,
-} from '../../model/volumes/local-volumes.js'
+import { getDataId, isSameData, listSpecMounts, buildReplicaIdentity, parseServiceName, parseSlot, getMountTarget, overlaps, parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { earlierReleases } from '../../model/services/releases.js'
-import {
-  mountAt,
-  mountName,
-  mountLocation,
-  protectedMounts,
-  type ServiceData,
-  type StoredData,
-} from '../../model/volumes/service-data.js'
+import { mountAt, mountName, mountLocation, protectedMounts, type ServiceData, type StoredData } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
@@ -29,10 +14,25 @@ import { listTaskDataMounts, hasStarted, mayMount, mountsCopy } from './mounts.j
 /** The store remembers this many removed services. It forgets the oldest first. */
 export const maxRemovedServices = 1000
 
-/** Lists the services that have data, including removed ones. @param stack limits the list to one stack. */
-export function servicesWithData(view: View, stack?: string): readonly ServiceData[] {
-  const isWanted = (service: Service | RemovedService) =>
-    stack === undefined || getStackName(service) === stack
+/**
+ * Lists the services that have data, including removed ones.
+ * @param stack limits the list to one stack.
+ * @param sources adds the services of other stacks that mount one of these volumes, or overlap with one of these paths.
+ */
+export function servicesWithData(
+  view: View,
+  stack?: string,
+  sources: readonly string[] = [],
+): readonly ServiceData[] {
+  const volumes = sources.map(parseVolumeName)
+  const isAskedFor = (mount: Mount) => {
+    const { source } = mountLocation(mount)
+    return sources.includes(source) || volumes.some((volume) => overlaps(volume, parseVolumeName(source)))
+  }
+  const isWanted = ({ spec }: Service | RemovedService) =>
+    stack === undefined ||
+    getStackName({ spec }) === stack ||
+    (sources.length > 0 && protectedMounts(spec).some(isAskedFor))
   const removed = view.removedServices.list().filter(({ id }) => view.services.countBy('name', id) === 0)
   return [
     ...view.services

@@ -12,6 +12,11 @@ export function getStackName({ spec }: Labelled): string | undefined {
   return spec.Labels?.[stackLabel]
 }
 
+/** Returns the filters with which Docker's lists select the objects of a stack. */
+export function stackFilter(stack: string): { readonly label: readonly string[] } {
+  return { label: [`${stackLabel}=${stack}`] }
+}
+
 /** The name of a stack's config or secret may end with this many digits of a hash of its data. */
 export const hashLength = 8
 const longestName = 64

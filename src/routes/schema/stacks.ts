@@ -7,7 +7,7 @@ import {
   ServiceSpecSchema,
   type Spec,
 } from '../../model/spec/index.js'
-import { example, flag, int64, list, struct, text, word } from '../../model/spec/schema.js'
+import { example, flag, int64, list, struct, text, texts, word } from '../../model/spec/schema.js'
 import { nodeRef } from './objects.js'
 import { objectResponse, oneOf, openEnum, optional, requestStruct, responseStruct, time } from './response.js'
 import { basisArgument, deploymentId, planBasis, verdictFields, waitArguments } from './deployments.js'
@@ -349,6 +349,12 @@ export const stackOperations = {
     stability: 'internal',
     summary: 'List the services that have data',
     description: '`skep deploy` reads this list to keep each service with its data and its image.',
+    query: {
+      stack: text('Only the services of this stack, and those that `sources` adds.'),
+      sources: texts(
+        'With `stack`, also the services that mount one of these volumes, or a path above or below one of these paths.',
+      ),
+    },
     responses: objectResponse(
       'ServiceDataList',
       { services: list(ServiceDataSchema, 'Existing services, and removed services of stacks.') },

@@ -17,6 +17,8 @@ import { WholeLists } from '../http/whole-list.js'
 import { strictBoolean } from '../http/query.js'
 import type { serviceOperations } from '../schema/services.js'
 import type { RequestOf } from '../serve.js'
+import { stackLabel } from '../../model/stacks/stack.js'
+import { splitPair } from '../../model/text/key-value.js'
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime']
 const statusSince = '1.41'
@@ -30,12 +32,19 @@ export async function listServices(
   const filters = Filters.parse(query, filterKeys)
   const withStatus = !isOlderThan(apiVersion, statusSince) && strictBoolean(query, 'status')
   const { view } = await access.read()
-  const all = view.services.list()
+  const stack = findStackFilter(filters)
+  const all = stack === undefined ? view.services.list() : view.services.by('stack', stack)
   if (!withStatus && filters.isEmpty)
     return wholeLists.send(reply, [all], () => selectServices(all, filters), encodeService)
   const services = selectServices(all, filters)
   if (!withStatus) return sendList(reply, services, encodeService)
   return sendList(reply, services, (service) => encodeWithStatus(service, view))
+}
+
+/** Returns the stack that the label filters ask for. Like there, the last filter for a label counts. */
+function findStackFilter(filters: Filters): string | undefined {
+  const stack = new Map(filters.get('label').map(splitPair)).get(stackLabel)
+  return stack === '' ? undefined : stack
 }
 
 /** Caches each service's JSON, keyed by its task list, which stays the same array until one of the tasks changes. */

@@ -91,9 +91,11 @@ export class StacksLab {
     const numbers = Array.from({ length: count - this.#stacks }, (_, index) => this.#stacks + index)
     const copies = mapLimit(numbers, 4, async (number) => {
       const id = `other${number}`
+      // As in Docker, the ingress network has addresses for only about a hundred services.
+      const ports = number % 5 === 0 ? [{ TargetPort: 80, PublishedPort: port + number }] : []
       const text = template
-        .replaceAll(/(?<=["/])shop(?=["_/])/g, id)
-        .replaceAll(`"PublishedPort":${port}`, `"PublishedPort":${port + number}`)
+        .replaceAll(/(?<=")shop(?=["_-])/g, id)
+        .replace(/"Ports":\[.*?\]/, `"Ports":${JSON.stringify(ports)}`)
       await call(api, 'POST /skep/v1/stacks/{id}/specs', { id, json: JSON.parse(text) as never })
     })
     await Promise.all(copies)
