@@ -1,9 +1,11 @@
 // Measures whether a command on one project takes longer among many stacks. See README.md.
 import type { ChildProcess } from 'node:child_process'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { TestCluster } from '../test/lib/cluster/cluster.js'
 import { projectCommands, StacksLab } from '../test/lib/labs/stacks-lab.js'
 import { joinFleet, joinManagers } from './lib/local-cluster.js'
+import { packageBin } from './lib/package.js'
 import { killAll, processorMs } from './lib/processes.js'
 import { Samples } from './lib/samples.js'
 import type { Row } from './lib/table.js'
@@ -55,7 +57,7 @@ async function measureSwarm({ stacks, workers, rounds, baseline }: Setting, samp
     const manager = cluster.node(1)
     await joinManagers(cluster)
     if (workers > 0) await joinFleet(manager, workers, children)
-    const lab = await StacksLab.deploy(manager.skepd)
+    const lab = await StacksLab.deploy(manager.skepd, [join(packageBin, 'skep')])
     await lab.growTo(stacks)
     // The first round is slower, because skepd has yet to load and compile its code.
     for (const command of projectCommands) await lab.run(command)

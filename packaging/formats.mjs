@@ -53,7 +53,7 @@ globalThis.downloadedVersion = ${JSON.stringify(version)}
 ${ascii.replaceAll(/^/gm, '// ')}
 `
   const path = join(out, cliName)
-  const program = readFileSync('dist/bin/skep.js', 'utf8').replace(/^#!.*\n/, () => header)
+  const program = readFileSync('dist/bin/skep-all.js', 'utf8').replace(/^#!.*\n/, () => header)
   writeFileSync(path, program, { mode: 0o755 })
   return path
 }

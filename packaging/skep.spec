@@ -45,9 +45,8 @@ rm -r %{buildroot}/usr/share/zsh/vendor-completions
 getent group skep >/dev/null || groupadd --system skep
 
 %post
-# Node.js keeps the compiled code of `skep` here. That of an earlier version is of no use.
-rm -rf /usr/lib/skep/compile-cache
-mkdir -m 700 /usr/lib/skep/compile-cache
+# `skep` also works without this cache.
+/usr/lib/skep/bin/fill-compile-cache || true
 systemctl daemon-reload >/dev/null 2>&1 || :
 if [ $1 -eq 1 ]; then
   # On these distributions, an administrator decides what starts at boot.

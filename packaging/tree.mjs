@@ -24,8 +24,28 @@ import { manPage, skepdTopic, skepTopics } from './man.mjs'
 const makeLauncher = (setup) => `#!/bin/sh
 ':' /*; program=$(readlink -f "$0"); prefix=\${program%/dist/*}; ${setup} exec "$prefix/bin/node" -- "$0" "$@" #*/; `
 
-/** Saves a third of a short command's time. The package's scripts create the directory, and only root can enter it. */
-const useCompileCache = '[ -w "$prefix/compile-cache" ] && export NODE_COMPILE_CACHE="$prefix/compile-cache";'
+/**
+ * Lets every user read the compiled code that `fillCompileCache` has written. Node.js also adds directories there when
+ * root runs it. So the cache is off under a umask that would let others write to them.
+ */
+const useCompileCache = `case $(umask) in *[2367]) [ -d "$prefix/compile-cache" ] && \
+export NODE_COMPILE_CACHE="$prefix/compile-cache" NODE_COMPILE_CACHE_PORTABLE=1;; esac;`
+
+/** Runs at the installation, because compiled code depends on the processor. */
+const fillCompileCache = `#!/bin/sh
+# Compiles each bundle of skep, which saves every user a part of each command's time.
+prefix=$(dirname "$(readlink -f "$0")")/..
+umask 022
+rm -rf "$prefix/compile-cache"
+mkdir "$prefix/compile-cache" && cd "$prefix/compile-cache" || exit
+echo '{ name: sample, services: { web: { image: web, ports: [80], volumes: ["./web:/web"] } } }' >compose.yaml
+for command in ps config --help; do
+  # Node.js keeps the functions that have run, even if the command fails for lack of a daemon.
+  env -i PATH="$PATH" DOCKER_HOST=unix:///dev/null "$prefix/dist/bin/skep.js" $command >/dev/null 2>&1
+done
+rm compose.yaml
+chmod -R a+rX .
+`
 
 /**
  * @param {string} root
@@ -64,6 +84,7 @@ export function makeTree(root, { version, date, tarball, runtime }) {
     writeFileSync(path, readFileSync(path, 'utf8').replace('#!/usr/bin/env node\n', launcher))
     link(join(usr, 'bin', name), path)
   }
+  writeFileSync(join(skep, 'bin/fill-compile-cache'), fillCompileCache, { mode: 0o755 })
   link(join(usr, 'libexec/docker/cli-plugins/docker-skep'), programs.skep)
 
   const completions = {

@@ -1,7 +1,7 @@
 // Runs the benchmarks on what users get: `node scripts/bench.mjs [OPTIONS]`. It unpacks the files of the packages, and
 // runs bench/main.ts with their Node.js. See bench/README.md.
 //   --running-node   uses the running Node.js instead, to compare the two
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { runningNode, unverifiedNode } from '../packaging/node.mjs'
@@ -38,6 +38,7 @@ function unpack(runtime) {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
   const { tarball } = npmPack('.', root)
   makeTree(root, { version, date: '2000-01-01', tarball, runtime })
+  execFileSync(join(installed, 'bin/fill-compile-cache'))
 }
 
 function link(path, target) {

@@ -158,7 +158,7 @@ export async function bundle(out) {
   const replies = await computedReplies()
   const inputs = await Promise.all([
     ...Object.entries(programs).map(([name, source]) => bundleProgram(directory, source, name, replies)),
-    bundleCli(`${directory}/skep.js`, replies),
+    bundleCli(directory, replies),
     bundleDashboard(`${directory}/ui`),
   ])
   writeFileSync(`${directory}/LICENCES`, licencesOf([...new Set(inputs.flat())]))
@@ -201,14 +201,54 @@ const require = (name) => {
 const importMetaUrl = require('node:url').pathToFileURL(require('node:fs').realpathSync(process.argv[1])).href;`
 
 /**
- * Bundles `skep` into one file, which is also its download. It is not minified, so that people can read what they
- * give access to their servers.
+ * Leaves all other commands of the core out of a bundle.
+ * @param {readonly string[]} commands
+ * @returns {import('esbuild').Plugin}
+ */
+function keepCommands(commands) {
+  const loaders = readFileSync('src/cli/program.ts', 'utf8').matchAll(/'(\w+)',\s+async .*?import\('(.+?)'\)/g)
+  const paths = new Map(Array.from(loaders, ([, command, path]) => [command, path]))
+  const missing = commands.find((command) => !paths.has(command))
+  if (missing !== undefined) throw new Error(`src/cli/program.ts has no loader for the command ${missing}`)
+  const unused = new Set(paths.values())
+  for (const command of commands) unused.delete(paths.get(command))
+  return {
+    name: 'keep-commands',
+    setup(bundler) {
+      bundler.onResolve({ filter: /^\.\// }, ({ path, importer }) => {
+        const isUnused = importer.endsWith('/src/cli/program.ts') && unused.has(path)
+        return isUnused ? { path: `unused:${path}`, external: true } : undefined
+      })
+    },
+  }
+}
+
+/**
+ * Bundles `skep`: see src/cli/start.ts. `skep-all.js` works alone, and is also the download. Shared chunks would be
+ * slower, because `skep ps` would load 50 of them.
  * @returns {Promise<readonly string[]>} the files that went into it.
  */
-async function bundleCli(path, replies) {
+async function bundleCli(directory, replies) {
+  const builds = [
+    bundleCliFile('src/cli/start.ts', `${directory}/skep.js`, optionsOf('start', replies)),
+    bundleCliFile('src/cli-main.ts', `${directory}/skep-all.js`, optionsOf('skep', replies)),
+  ]
+  for (const [name, commands] of Object.entries(JSON.parse(readFileSync('src/cli/bundles.json', 'utf8')))) {
+    const options = optionsOf(name, replies)
+    options.plugins.push(keepCommands(commands))
+    builds.push(bundleCliFile('src/cli-main.ts', `${directory}/skep-${name}.js`, options))
+  }
+  return (await Promise.all(builds)).flat()
+}
+
+/**
+ * The file is not minified, so that people can read what they give access to their servers.
+ * @returns {Promise<readonly string[]>} the files that went into it.
+ */
+async function bundleCliFile(source, path, options) {
   const { metafile } = await build({
-    ...optionsOf('skep', replies),
-    entryPoints: ['src/cli-main.ts'],
+    ...options,
+    entryPoints: [source],
     outfile: path,
     format: 'iife',
     splitting: false,

@@ -7,7 +7,8 @@ import { errorText, withoutRpcPrefix } from './model/errors.js'
 import { rememberLine } from './cli/compose/flags.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './cli/docker-plugin.js'
 import { escapeOutput, handleOutputErrors } from './cli/output.js'
-import { expandHelp, findCommand, loadProgram, splitLine } from './cli/program.js'
+import { expandHelp, findCommand, loadProgram } from './cli/program.js'
+import { splitLine } from './cli/split-line.js'
 import { aimedText, repeatInRemedies, tryUseTarget } from './cli/target.js'
 
 const features = Object.values(featuresByName)

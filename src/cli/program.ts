@@ -4,6 +4,7 @@ import { addProjectFlags } from './compose/flags.js'
 import type { CliFeature } from './feature.js'
 import { nonEmpty, refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle, shortHelp } from './help.js'
+import { splitLine } from './split-line.js'
 import { addTargetChoice } from './target.js'
 
 /** The subcommands of the core, by name. */
@@ -71,23 +72,6 @@ function loadersWith(features: readonly CliFeature[]): typeof loaders {
   const order = helpGroups.flatMap(([, names]) => names)
   const rank = (name: string) => (order.includes(name) ? order.indexOf(name) : order.length)
   return new Map([...loaders, ...added].sort(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1)))
-}
-
-/** The flags before the command that take no value. */
-const switches = /^(-h|--(help|version|dry-run|compatibility|all-resources|no-ansi|verbose))$/
-
-/**
- * Splits a command line before its command.
- * @returns the flags of `skep` itself, those that belong to the command, and the words from the command on.
- */
-export function splitLine(line: readonly string[]) {
-  const [own, passed, words]: [string[], string[], string[]] = [[], [], [...line]]
-  for (let [flag = ''] = words; flag.startsWith('-'); [flag = ''] = words) {
-    const isWhole = switches.test(flag) || /^-\w.|=/.test(flag)
-    const list = /^(-H|--(host|context|dry-run)(=|$))/.test(flag) ? passed : own
-    list.push(...words.splice(0, isWhole ? 1 : 2))
-  }
-  return { own, passed, words }
 }
 
 /** Returns the command that a line names, and the number of words in its name. */

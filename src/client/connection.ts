@@ -1,15 +1,11 @@
-import {
-  Agent,
-  request as httpRequest,
-  type ClientRequest,
-  type IncomingMessage,
-  type RequestOptions,
-} from 'node:http'
-import { Agent as TlsAgent, request as httpsRequest } from 'node:https'
+import { Agent, request as httpRequest, type ClientRequest, type IncomingMessage, type RequestOptions } from 'node:http'
 import { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import { errorText, SwarmError } from '../model/errors.js'
 import type { ApiTransport, EngineRequest, EngineResponse, EngineStream } from './transport.js'
+
+/** Loading TLS takes a tenth of the time of `skep ps`, and most daemons need none. */
+const loadHttps = () => process.getBuiltinModule('node:https')
 
 /** The address and TLS files of a daemon with Docker's API: an engine, or skepd. */
 export interface DaemonEndpoint {
@@ -58,7 +54,7 @@ export class DaemonConnection implements ApiTransport {
       signal?.throwIfAborted()
       const { options, tls } = this.#endpoint
       const json = body === undefined ? undefined : Buffer.from(JSON.stringify(body))
-      const outgoing = (tls === undefined ? httpRequest : httpsRequest)({
+      const outgoing = (tls === undefined ? httpRequest : loadHttps().request)({
         ...options,
         ...tls,
         method,
@@ -108,7 +104,7 @@ export class DaemonConnection implements ApiTransport {
 
 /** Reuses connections, because a new one costs a round trip over SSH, and two with TLS. */
 function getPool({ options: { createConnection }, tls }: DaemonEndpoint): Agent {
-  const pool = new (tls === undefined ? Agent : TlsAgent)({ keepAlive: true })
+  const pool = new (tls === undefined ? Agent : loadHttps().Agent)({ keepAlive: true })
   const keep = pool.keepSocketAlive.bind(pool)
   pool.keepSocketAlive = (connection) => {
     // An idle SSH session would keep this process alive. The pool destroys it, which the stream reports as an error.

@@ -1,3 +1,6 @@
+import { posix } from 'node:path'
+import { ComposeError } from '../../compose/positions.js'
+import { DirectoryError, type ReadFile } from '../../compose/project.js'
 import { ownValue } from '../../env/own.js'
 import type { Environment } from '../../compose/model.js'
 import { interpolate, type Lookup } from './interpolate.js'
@@ -71,4 +74,32 @@ export function parseRawEnvFile(text: string, lookup: Lookup, earlier: Environme
     return value === undefined ? [] : [[name, value] as const]
   })
   return { ...earlier, ...Object.fromEntries(entries) }
+}
+
+/** Returns a directory's `.env`, if it has one. Many Python projects have a directory of that name, which Compose ignores. */
+export function standardEnvFiles(directory: string, readFile: ReadFile): readonly string[] {
+  try {
+    return [posix.join(directory, '.env')].filter((path) => readFile(path) !== undefined)
+  } catch (error) {
+    if (error instanceof DirectoryError) return []
+    throw error
+  }
+}
+
+/** Reads env files, and returns their variables merged with `outer`, which takes precedence. */
+export function loadEnvironment(
+  files: readonly string[],
+  outer: Environment,
+  readFile: ReadFile,
+): Environment {
+  const read = files.reduce<Environment>((earlier, file) => {
+    const content = readFile(file)
+    if (content === undefined) throw new ComposeError(`cannot find ${file}`)
+    try {
+      return parseEnvFile(content.toString('utf8'), lookupIn(outer), earlier)
+    } catch (error) {
+      throw new ComposeError(`${file}: ${(error as Error).message}`)
+    }
+  }, {})
+  return { ...read, ...outer }
 }

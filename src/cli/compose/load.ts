@@ -1,25 +1,11 @@
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
-import { DirectoryError, type ReadFile } from '../../compose/project.js'
+import type { ReadFile } from '../../compose/project.js'
 import { type Layer, changed, changedByRules } from '../../compose/layer.js'
-import {
-  asMapping,
-  isList,
-  isMapping,
-  mappingAt,
-  ofMappings,
-  PathRules,
-  asText,
-  asTexts,
-  valueAt,
-  without,
-  type Mapping,
-  type Rewrite,
-  type Value,
-} from '../../compose/tree.js'
+import { asMapping, isList, isMapping, mappingAt, ofMappings, PathRules, asText, asTexts, valueAt, without, type Mapping, type Rewrite, type Value } from '../../compose/tree.js'
 import { mapValues } from '../../env/own.js'
 import { parseDocuments } from './document.js'
-import { createLookup, parseEnvFile } from './env-file.js'
+import { createLookup, loadEnvironment, standardEnvFiles } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { extendedDefaults, longForms } from '../../compose/long-forms.js'
 import { merge, uniqueItems } from './merge.js'
@@ -27,19 +13,6 @@ import { absolutePaths, defaultPaths } from './paths.js'
 import { ComposeError, located, Positions } from '../../compose/positions.js'
 import { checkFile, checkProject } from '../../compose/schema.js'
 import { shellWords } from '../../compose/shell-words.js'
-
-/**
- * Returns a directory's `.env`, if it has one. Many Python projects have a directory of that name, which Compose
- * ignores.
- */
-export function standardEnvFiles(directory: string, readFile: ReadFile): readonly string[] {
-  try {
-    return [posix.join(directory, '.env')].filter((path) => readFile(path) !== undefined)
-  } catch (error) {
-    if (error instanceof DirectoryError) return []
-    throw error
-  }
-}
 
 /** The context in which the files of one project are loaded. */
 export interface LoadContext {
@@ -204,24 +177,6 @@ function includedProject(item: Value, file: string, context: LoadContext): Layer
   const envFiles = named.length > 0 ? named : standardEnvFiles(inner, readFile)
   const environment = loadEnvironment(envFiles, context.environment, readFile)
   return loadFiles(files, { ...context, directory: inner, environment, including })
-}
-
-/** Reads env files, and returns their variables merged with `outer`, which takes precedence. */
-export function loadEnvironment(
-  files: readonly string[],
-  outer: Environment,
-  readFile: ReadFile,
-): Environment {
-  const read = files.reduce<Environment>((earlier, file) => {
-    const content = readFile(file)
-    if (content === undefined) throw new ComposeError(`cannot find ${file}`)
-    try {
-      return parseEnvFile(content.toString('utf8'), createLookup(outer), earlier)
-    } catch (error) {
-      throw new ComposeError(`${file}: ${(error as Error).message}`)
-    }
-  }, {})
-  return { ...read, ...outer }
 }
 
 /**

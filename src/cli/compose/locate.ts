@@ -3,7 +3,7 @@ import type { Environment } from '../../compose/model.js'
 import { standardNames, type ReadFile } from '../../compose/project.js'
 import { readIfThere } from '../files.js'
 import { projectFlags } from './flags.js'
-import { loadEnvironment, standardEnvFiles } from './load.js'
+import { loadEnvironment, standardEnvFiles } from './env-file.js'
 import { ComposeError } from '../../compose/positions.js'
 
 const overrideNames = [

@@ -1,24 +1,15 @@
-import { posix } from 'node:path'
 import { ownValue } from '../../env/own.js'
 import { completeModel } from '../../compose/complete.js'
 import type { Project, ProjectInputs } from '../../compose/project.js'
-import { parseDocuments } from './document.js'
 import { createLookup, parseEnvFile, parseRawEnvFile } from './env-file.js'
-import { interpolate } from './interpolate.js'
 import { loadFiles } from './load.js'
-import {
-  chooseEnvFiles,
-  isTrue,
-  locateHere,
-  projectEnvironment,
-  type ProjectFiles,
-  type ProjectSource,
-} from './locate.js'
+import { chooseEnvFiles, isTrue, locateHere, projectEnvironment, type ProjectFiles, type ProjectSource } from './locate.js'
 import { editServices } from './select.js'
 import type { ServiceModel, Environment } from '../../compose/model.js'
 import { ComposeError, located } from '../../compose/positions.js'
 import { checkReferences, withoutUnused } from '../../compose/references.js'
 import { asText, valueAt, type Value } from '../../compose/tree.js'
+import { directoryOf, layersOf, projectNameOf } from './project-name.js'
 
 /**
  * Reads a project as Docker Compose does.
@@ -96,21 +87,6 @@ export function withDefaultVariables(project: Project, variables: Environment): 
   return editServices(project, ({ environment }) => ({ environment: { ...variables, ...environment } }))
 }
 
-const getProjectDirectory = ({ directory, files }: ProjectFiles) => directory ?? posix.dirname(files[0] ?? '')
-
-/** Returns the name that a project has by default, without loading its services. @throws {ComposeError} */
-export function resolveProjectName(source: ProjectFiles): string {
-  const directory = getProjectDirectory(source)
-  const variables = projectEnvironment(directory, source)
-  return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory))
-    .toLowerCase()
-    .replace(/[^a-z0-9_-]/g, '')
-    .replace(/^[_-]+/, '')
-}
-
-const parseLayers = ({ files, readFile }: ProjectFiles) =>
-  files.flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
-
 /**
  * Returns a project's service or volume with this key, in any profile. If the project does not load, for example because
  * only CI has its variables, returns the entry as the project's own files spell it.
@@ -134,21 +110,6 @@ export function findDeclaration(
       .map(({ tree }) => valueAt(tree, [section, key]))
       .findLast((value) => value !== undefined)
   }
-}
-
-/**
- * Returns the top-level `name` from the last Compose file that sets one. It is read before the rest of the project,
- * because other values can refer to it through interpolation.
- */
-function writtenName(source: ProjectFiles, environment: Environment): string | undefined {
-  // Most commands need only the name, and loading the YAML parser would take a fifth of their time.
-  const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
-  const { tree, positions } =
-    parseLayers({ ...source, files }).findLast((layer) => asText(layer.tree['name'])) ?? {}
-  return (
-    positions &&
-    located(['name'], positions, () => interpolate(asText(tree?.['name']) ?? '', createLookup(environment)))
-  )
 }
 
 /** Whether the selected profiles enable the service. A service without profiles is always enabled. */

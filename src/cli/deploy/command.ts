@@ -7,11 +7,12 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
 import { readProject, removesOrphans } from '../compose/project.js'
 import { buildOnOption, changeFilesOption, formatOption, hostOption, leaveDataOption, repeated, replicaCounts } from '../flags.js'
-import { declarationHere, projectHere, listNamedServices, listStackServices } from '../names/index.js'
+import { projectHere, listNamedServices, listStackServices } from '../names/index.js'
 import { defaultTimeout } from './apply.js'
 import { deploy } from './deploy.js'
 import { awaitDaemon, RetryingClient } from './timeout.js'
 import { getTarget } from '../target.js'
+import { declarationHere } from '../names/declarations.js'
 
 /** Creates a command with the flags that `skep deploy` and `skep up` share. */
 export function deployingCommand(name: string) {

@@ -5,10 +5,11 @@ import { call } from '../../routes/call.js'
 import { changeRows } from '../deploy/text.js'
 import { formatOption, hostOption, nonEmpty, printAs } from '../flags.js'
 import { historyText } from '../change-text.js'
-import { findService, mustMeanStack, stackHere } from '../names/index.js'
+import { findService, stackHere } from '../names/index.js'
 import { table } from '../table.js'
 import { connect } from '../target.js'
 import { formatAge } from '../times.js'
+import { mustMeanStack } from '../names/declarations.js'
 
 export const historyCommand = new Command('history')
   .summary('List the specs of a service or the deployments of a stack')

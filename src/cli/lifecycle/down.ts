@@ -12,7 +12,7 @@ import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
 import { confirm } from '../ask.js'
 import { choiceOption, hostOption, stopTimeoutOption } from '../flags.js'
-import { asService, declarationHere, findSubject, listServices, expandToServices, type StackOrService } from '../names/index.js'
+import { asService, findSubject, listServices, expandToServices, type StackOrService } from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
 import { removeImages } from '../project/images.js'
 import { table } from '../table.js'
@@ -24,6 +24,7 @@ import { env } from '../env.js'
 import { connect } from '../target.js'
 import { formatRelativeTime } from '../times.js'
 import { readStates } from '../status/states.js'
+import { declarationHere } from '../names/declarations.js'
 
 type Removal = Omit<RemovalPlan, 'basis' | 'effects'> & Partial<RemovalPlan>
 type RemovalPlan = RouteResponse<'POST /skep/v1/stacks/{id}/remove/plan'>

@@ -1,5 +1,3 @@
-import { homedir } from 'node:os'
-import { dirname } from 'node:path'
 import { tolerating } from '../../client/daemon-client.js'
 import { parseVolumeName } from '../../model/volumes/local-volumes.js'
 import { nearest } from '../../model/text/nearest.js'
@@ -8,15 +6,14 @@ import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
 import { getStackName, stackFilter } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
-import { projectFlags } from '../compose/flags.js'
-import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
-import { ComposeError } from '../../compose/positions.js'
 import { findDeclaration, resolveProjectName } from '../compose/project.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
-import type { Environment } from '../../compose/model.js'
-import { dataNamed, didYouMean, resolveName, listNamedObjects, unknownName, UnknownName, type CurrentProject, type KnownService, type NamedObject } from './resolve.js'
+import { dataNamed, didYouMean, resolveName, listNamedObjects, unknownName, UnknownName, type KnownService, type NamedObject } from './resolve.js'
 import type { AnswerOf } from '../../routes/schema/index.js'
 import type { ListFilters } from '../../model/filters.js'
+import { projectHere, stackHere } from './here.js'
+
+export { projectHere, stackHere }
 
 /** Every command looks its names up here. Each function throws `UnknownName` for a name that means nothing. */
 
@@ -112,7 +109,7 @@ export async function findDeployed(api: Api, wanted: string): Promise<readonly s
   try {
     return await findServices(api, wanted)
   } catch (error) {
-    if (error instanceof UnknownName && declarationHere('services', wanted) !== undefined) return []
+    if (error instanceof UnknownName && (await isDeclaredService(wanted))) return []
     throw error
   }
 }
@@ -137,20 +134,11 @@ async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   const isOwn = (service: KnownService) =>
     stack !== undefined && getStackName(service) === stack && service.spec.Name === toServiceName(stack, wanted)
   // The files are read last, because that takes longer than the rest of `skep exec`.
-  if (services.some(isOwn) || declarationHere('services', wanted) === undefined)
+  if (services.some(isOwn) || !(await isDeclaredService(wanted)))
     return lookUp(services, wanted, 'service')
   throw new NotDeployed(
     `service ${wanted} of project ${stackHere()} is not deployed: see 'skep ps'. If its stack has another name, add -p`,
   )
-}
-
-/** @throws {Error} if the name of another stack is also that of a service in this directory's project. */
-export function mustMeanStack(name: string): void {
-  const here = projectHere()?.stack
-  if (here !== undefined && here !== name && declarationHere('services', name) !== undefined)
-    throw new Error(
-      `${name} can mean stack ${name} or service ${toServiceName(here, name)}: write the service's full name, or leave this directory`,
-    )
 }
 
 /** A stack or a service that a command changes. */
@@ -250,52 +238,14 @@ export async function shortPaths(api: Api): Promise<ShortPath> {
   return (path) => directories.find(({ name }) => name === path)?.short ?? path
 }
 
+async function isDeclaredService(key: string): Promise<boolean> {
+  const { declarationHere } = await import('./declarations.js')
+  return declarationHere('services', key) !== undefined
+}
+
 function onlyOne(wanted: string, names: readonly string[]): string {
   const [name, ...others] = names
   if (name !== undefined && others.length === 0) return name
   throw new Error(`${wanted} stands for ${names.join(', ')}: name one of them`)
 }
 
-/** Returns the Compose project of this command, if it has a readable one or a name for it. */
-export function projectHere(): CurrentProject | undefined {
-  const directories = { workingDirectory: process.cwd(), home: homedir() }
-  const found = readHere((source) => ({
-    stack: source.name ?? resolveProjectName(source),
-    directory: source.directory ?? dirname(source.files[0] ?? ''),
-    ...directories,
-  }))
-  const stack = projectFlags.projectName ?? (process.env['COMPOSE_PROJECT_NAME'] || undefined)
-  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...directories })
-}
-
-/** Returns the entry of this directory's project. @throws {ComposeError} if a mistake in its files may hide one. */
-export function declarationHere(section: 'services' | 'volumes', key: string) {
-  // A mistake in `.env` must neither hide the project's names nor block full ones.
-  const variables = projectHere() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
-  return readHere((source) => findDeclaration(source, section, key), NoComposeFile, variables)
-}
-
-/** @param ignored the errors that count as having no project. */
-function readHere<T>(
-  read: (source: ProjectSource) => T,
-  ignored = ComposeError,
-  variables: Environment = {},
-): T | undefined {
-  // A mistyped `-f` or `--env-file` must not turn the command to another project, or to the whole swarm.
-  const { file = [], envFile = [], projectDirectory } = projectFlags
-  const source = [...file, ...envFile, projectDirectory].some(Boolean) ? locateHere(variables) : undefined
-  try {
-    return read(source ?? locateHere(variables))
-  } catch (error) {
-    // A full name must work in any directory, also in that of another user.
-    if (error instanceof ignored || (error as NodeJS.ErrnoException).code === 'EACCES') return undefined
-    throw error
-  }
-}
-
-/** Returns the stack that a command without a name means. @throws {Error} outside a readable Compose project. */
-export function stackHere(): string {
-  const stack = projectHere()?.stack ?? readHere(resolveProjectName, NoComposeFile)
-  if (stack === undefined) throw new Error('this directory has no Compose project: name a service or a stack')
-  return stack
-}

@@ -82,12 +82,10 @@ skep status`)
     assert.equal(session.match(/1 of 1 services healthy/g)?.length, 2)
   })
 
-  test("only root's commands keep compiled code, in the installation", async () => {
-    await debian.run('skep --version')
-    await asAdmin('skep --version')
+  test("every user reads the compiled code in the installation, and only root can write it", async () => {
+    assert.match(await asAdmin('NODE_DEBUG_NATIVE=COMPILE_CACHE skep ps 2>&1'), /skep-inspect\.js was accepted/)
     const cache = '/usr/lib/skep/compile-cache'
-    assert.equal(await debian.run(`stat -c '%a %U' ${cache}`), '700 root\n')
-    assert.equal(await debian.run(`find ${cache} -type f -printf '%u\\n' | sort -u`), 'root\n')
+    assert.equal(await debian.run(`find ${cache} -printf '%m %u\\n' | sort -u`), '644 root\n755 root\n')
   })
 
   test('an upgrade keeps the containers of all tasks, and loses no request', async () => {

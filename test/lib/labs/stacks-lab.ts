@@ -57,17 +57,19 @@ function toCommand(line: string): ProjectCommand {
 export class StacksLab {
   readonly #skepd: Skepd
   readonly #directory: string
+  readonly #skep: readonly string[]
   #stacks = 1
   #release = 0
 
-  private constructor(skepd: Skepd) {
+  private constructor(skepd: Skepd, skep: readonly string[]) {
+    this.#skep = skep
     this.#skepd = skepd
     this.#directory = join(skepd.dir, 'shop')
   }
 
-  /** Deploys the project. @param skepd a manager. */
-  static async deploy(skepd: Skepd): Promise<StacksLab> {
-    const lab = new StacksLab(skepd)
+  /** Deploys the project on a manager. @param skep the command that starts the CLI. */
+  static async deploy(skepd: Skepd, skep = [process.execPath, skepPath]): Promise<StacksLab> {
+    const lab = new StacksLab(skepd, skep)
     mkdirSync(lab.#directory)
     writeFileSync(join(lab.#directory, 'compose.yaml'), JSON.stringify(project))
     await lab.run(toCommand('deploy'))
@@ -77,7 +79,7 @@ export class StacksLab {
   /** Runs a command in the project's directory. @param host the daemon, or a proxy in front of it. */
   async run({ line, isRelease, error }: ProjectCommand, host = this.#skepd.host): Promise<void> {
     if (isRelease) this.#release++
-    const args = ['-C', this.#directory, process.execPath, skepPath, ...line.split(' ')]
+    const args = ['-C', this.#directory, ...this.#skep, ...line.split(' ')]
     const { code, stderr } = await runProgram('env', args, { DOCKER_HOST: host, RELEASE: `${this.#release}` })
     if (error === undefined) assert.equal(code, 0, `skep ${line}: ${stderr}`)
     else assert.match(stderr, error)

@@ -1,0 +1,39 @@
+// Finds the name of a project. Commands such as `skep ps` need nothing else, so this file must not import the loader.
+import { posix } from 'node:path'
+import type { Environment } from '../../compose/model.js'
+import { located } from '../../compose/positions.js'
+import { textOf } from '../../compose/tree.js'
+import { parseDocuments } from './document.js'
+import { lookupIn } from './env-file.js'
+import { interpolate } from './interpolate.js'
+import { projectEnvironment, type ProjectFiles } from './locate.js'
+
+export const directoryOf = ({ directory, files }: ProjectFiles) => directory ?? posix.dirname(files[0] ?? '')
+
+/** Returns the name that a project has by default, without loading its services. @throws {ComposeError} */
+export function projectNameOf(source: ProjectFiles): string {
+  const directory = directoryOf(source)
+  const variables = projectEnvironment(directory, source)
+  return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory))
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, '')
+    .replace(/^[_-]+/, '')
+}
+
+export const layersOf = ({ files, readFile }: ProjectFiles) =>
+  files.flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
+
+/**
+ * Returns the top-level `name` from the last Compose file that sets one. It is read before the rest of the project,
+ * because other values can refer to it through interpolation.
+ */
+function writtenName(source: ProjectFiles, environment: Environment): string | undefined {
+  // Most commands need only the name, and parsing the YAML takes long.
+  const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
+  const { tree, positions } =
+    layersOf({ ...source, files }).findLast((layer) => textOf(layer.tree['name'])) ?? {}
+  return (
+    positions &&
+    located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', lookupIn(environment)))
+  )
+}

@@ -1,0 +1,45 @@
+import { homedir } from 'node:os'
+import { dirname } from 'node:path'
+import type { Environment } from '../../compose/model.js'
+import { ComposeError } from '../../compose/positions.js'
+import { projectFlags } from '../compose/flags.js'
+import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
+import { projectNameOf } from '../compose/project-name.js'
+import type { CurrentProject } from './resolve.js'
+
+/** Returns the Compose project of this command, if it has a readable one or a name for it. */
+export function projectHere(): CurrentProject | undefined {
+  const folders = { workingDirectory: process.cwd(), home: homedir() }
+  const found = readHere((source) => ({
+    stack: source.name ?? projectNameOf(source),
+    directory: source.directory ?? dirname(source.files[0] ?? ''),
+    ...folders,
+  }))
+  const stack = projectFlags.projectName ?? (process.env['COMPOSE_PROJECT_NAME'] || undefined)
+  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...folders })
+}
+
+/** @param ignored the errors that count as having no project. */
+export function readHere<T>(
+  read: (source: ProjectSource) => T,
+  ignored = ComposeError,
+  variables: Environment = {},
+): T | undefined {
+  // A mistyped `-f` or `--env-file` must not turn the command to another project, or to the whole swarm.
+  const { file = [], envFile = [], projectDirectory } = projectFlags
+  const source = [...file, ...envFile, projectDirectory].some(Boolean) ? locateHere(variables) : undefined
+  try {
+    return read(source ?? locateHere(variables))
+  } catch (error) {
+    // A full name must work in any folder, also in that of another user.
+    if (error instanceof ignored || (error as NodeJS.ErrnoException).code === 'EACCES') return undefined
+    throw error
+  }
+}
+
+/** Returns the stack that a command without a name means. @throws {Error} outside a readable Compose project. */
+export function stackHere(): string {
+  const stack = projectHere()?.stack ?? readHere(projectNameOf, NoComposeFile)
+  if (stack === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
+  return stack
+}
