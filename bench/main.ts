@@ -120,7 +120,8 @@ const chosen = values.suite.split(',').map((name) => {
   if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(suites).join(', ')}`)
   return suite
 })
-if (!['host', 'rivals', 'downtime', 'daily', 'full-host', 'stacks'].includes(values.suite)) console.error(header())
+if (!['host', 'rivals', 'downtime', 'daily', 'full-host', 'stacks'].includes(values.suite))
+  console.error(header())
 for (const suite of chosen) await suite()
 const report = reportOf(env, rows)
 console.error(`\nreference work: ${report.referenceMs.toFixed(1)} ms; compare only runs with a similar value`)

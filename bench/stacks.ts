@@ -31,7 +31,10 @@ export async function measureStacks(flags: {
   for (const workers of flags['stack-workers'].split(',').map(Number)) {
     const samples = new Samples(columns.at(-1))
     for (const stacks of sizes) {
-      await measureSwarm({ stacks, workers, rounds: Number(flags.rounds), baseline: columns[0] ?? '' }, samples)
+      await measureSwarm(
+        { stacks, workers, rounds: Number(flags.rounds), baseline: columns[0] ?? '' },
+        samples,
+      )
     }
     const title = workers === 0 ? 'One node that runs everything' : `A manager and ${workers} workers`
     console.error(`\n${title}:\n`)

@@ -206,7 +206,9 @@ const importMetaUrl = require('node:url').pathToFileURL(require('node:fs').realp
  * @returns {import('esbuild').Plugin}
  */
 function keepCommands(commands) {
-  const loaders = readFileSync('src/cli/program.ts', 'utf8').matchAll(/'(\w+)',\s+async .*?import\('(.+?)'\)/g)
+  const loaders = readFileSync('src/cli/program.ts', 'utf8').matchAll(
+    /'(\w+)',\s+async .*?import\('(.+?)'\)/g,
+  )
   const paths = new Map(Array.from(loaders, ([, command, path]) => [command, path]))
   const missing = commands.find((command) => !paths.has(command))
   if (missing !== undefined) throw new Error(`src/cli/program.ts has no loader for the command ${missing}`)

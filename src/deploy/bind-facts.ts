@@ -1,10 +1,10 @@
 import { call } from '../routes/call.js'
 import type { BindFacts, DeployedService } from '../compose/files/facts.js'
 import { projectPathsLabel, mountLocation } from '../model/volumes/service-data.js'
-import { getStackName, stackFilter } from '../model/stacks/stack.js'
+import { getStackName, buildStackFilter } from '../model/stacks/stack.js'
 import type { ReadFile, Project } from '../compose/project.js'
 import type { DockerClient } from '../client/client.js'
-import { mountsOf } from '../compose/files/binds.js'
+import { getMounts } from '../compose/files/binds.js'
 import { listPossibleNodePaths } from '../compose/files/project-paths.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
@@ -32,7 +32,7 @@ export async function knownServices(
   specs: readonly ServiceSpec[],
 ): Promise<KnownServices> {
   const stack = project.model.name
-  const sources = new Set(specs.flatMap(mountsOf).map((mount) => mountLocation(mount).source))
+  const sources = new Set(specs.flatMap(getMounts).map((mount) => mountLocation(mount).source))
   // Anonymous volumes and tmpfs mounts have no source.
   sources.delete('')
   const [withData, present] = await Promise.all([
@@ -51,13 +51,14 @@ export async function knownServices(
   // After a deployment from another directory, the project's files have other paths on the node.
   const nodePaths = listPossibleNodePaths(project, [...sources], [...existing, ...removed])
   const allSources = new Set([...sources, ...nodePaths])
-  const services = allSources.size > sources.size ? await readServiceData(api, stack, [...allSources]) : withData
+  const services =
+    allSources.size > sources.size ? await readServiceData(api, stack, [...allSources]) : withData
   return {
     deployed: [...existing, ...removed].map((service) => ({
       ...service,
       nodeId: service.nodeId ?? service.data.flatMap(({ nodes }) => nodes)[0]?.nodeId,
     })),
-    others: services.filter((service) => stackOf(service) !== stack),
+    others: services.filter((service) => getStackName(service) !== stack),
   }
 }
 
@@ -71,7 +72,7 @@ async function existingServices(
   api: DockerClient,
   stack: string,
 ): Promise<readonly Pick<DeployedService, 'spec' | 'nodeId'>[]> {
-  const services = await call(api, 'GET /services', { query: { filters: stackFilter(stack) } })
+  const services = await call(api, 'GET /services', { query: { filters: buildStackFilter(stack) } })
   if (services.length === 0) return []
   // A task lacks the stack's label if its service got that later.
   const tasks = await call(api, 'GET /tasks', {

@@ -86,7 +86,11 @@ export function classifyPull(image: string, pulled: ImageInspect | undefined): R
 }
 
 /** Finds a service that is pinned to the image. @param isNew whether a service changes to it. Only then do other stacks count. */
-async function findRunning(image: string, isNew: boolean, { api, current }: DeployContext): Promise<ServiceSpec | undefined> {
+async function findRunning(
+  image: string,
+  isNew: boolean,
+  { api, current }: DeployContext,
+): Promise<ServiceSpec | undefined> {
   const matches = (other: string) =>
     image.includes('@') ? imageKey(other) === imageKey(image) : other.includes('@') && isSameTag(other, image)
   const specs = isNew ? (await call(api, 'GET /services')).map(({ Spec }) => Spec) : current

@@ -14,7 +14,14 @@ import type { SiteState } from '../model/services/sites.js'
 import { getStackName } from '../model/stacks/stack.js'
 import { hasHealthCheck } from '../model/tasks/task-predicates.js'
 import { formatTime } from '../model/text/time.js'
-import { isSettled, serviceState, serviceStateNames, shownState, unknownState, type ServiceState } from '../manager/orchestrator/status/service-state.js'
+import {
+  isSettled,
+  serviceState,
+  serviceStateNames,
+  shownState,
+  unknownState,
+  type ServiceState,
+} from '../manager/orchestrator/status/service-state.js'
 import { findStage } from '../manager/orchestrator/status/stage.js'
 import { currentRevision } from '../manager/policy/revisions.js'
 import { counted } from '../model/text/units.js'

@@ -96,7 +96,7 @@ export function loadEnvironment(
     const content = readFile(file)
     if (content === undefined) throw new ComposeError(`cannot find ${file}`)
     try {
-      return parseEnvFile(content.toString('utf8'), lookupIn(outer), earlier)
+      return parseEnvFile(content.toString('utf8'), createLookup(outer), earlier)
     } catch (error) {
       throw new ComposeError(`${file}: ${(error as Error).message}`)
     }

@@ -2,7 +2,21 @@ import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
 import type { ReadFile } from '../../compose/project.js'
 import { type Layer, changed, changedByRules } from '../../compose/layer.js'
-import { asMapping, isList, isMapping, mappingAt, ofMappings, PathRules, asText, asTexts, valueAt, without, type Mapping, type Rewrite, type Value } from '../../compose/tree.js'
+import {
+  asMapping,
+  isList,
+  isMapping,
+  mappingAt,
+  ofMappings,
+  PathRules,
+  asText,
+  asTexts,
+  valueAt,
+  without,
+  type Mapping,
+  type Rewrite,
+  type Value,
+} from '../../compose/tree.js'
 import { mapValues } from '../../env/own.js'
 import { parseDocuments } from './document.js'
 import { createLookup, loadEnvironment, standardEnvFiles } from './env-file.js'

@@ -2,17 +2,18 @@
 import { posix } from 'node:path'
 import type { Environment } from '../../compose/model.js'
 import { located } from '../../compose/positions.js'
-import { textOf } from '../../compose/tree.js'
+import { asText } from '../../compose/tree.js'
 import { parseDocuments } from './document.js'
-import { lookupIn } from './env-file.js'
+import { createLookup } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { projectEnvironment, type ProjectFiles } from './locate.js'
 
-export const directoryOf = ({ directory, files }: ProjectFiles) => directory ?? posix.dirname(files[0] ?? '')
+export const getProjectDirectory = ({ directory, files }: ProjectFiles) =>
+  directory ?? posix.dirname(files[0] ?? '')
 
 /** Returns the name that a project has by default, without loading its services. @throws {ComposeError} */
-export function projectNameOf(source: ProjectFiles): string {
-  const directory = directoryOf(source)
+export function resolveProjectName(source: ProjectFiles): string {
+  const directory = getProjectDirectory(source)
   const variables = projectEnvironment(directory, source)
   return (variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory))
     .toLowerCase()
@@ -20,7 +21,7 @@ export function projectNameOf(source: ProjectFiles): string {
     .replace(/^[_-]+/, '')
 }
 
-export const layersOf = ({ files, readFile }: ProjectFiles) =>
+export const parseLayers = ({ files, readFile }: ProjectFiles) =>
   files.flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
 
 /**
@@ -31,9 +32,9 @@ function writtenName(source: ProjectFiles, environment: Environment): string | u
   // Most commands need only the name, and parsing the YAML takes long.
   const files = source.files.filter((file) => /\bname\b/.test(source.readFile(file)?.toString() ?? ''))
   const { tree, positions } =
-    layersOf({ ...source, files }).findLast((layer) => textOf(layer.tree['name'])) ?? {}
+    parseLayers({ ...source, files }).findLast((layer) => asText(layer.tree['name'])) ?? {}
   return (
     positions &&
-    located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', lookupIn(environment)))
+    located(['name'], positions, () => interpolate(asText(tree?.['name']) ?? '', createLookup(environment)))
   )
 }

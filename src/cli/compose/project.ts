@@ -3,13 +3,20 @@ import { completeModel } from '../../compose/complete.js'
 import type { Project, ProjectInputs } from '../../compose/project.js'
 import { createLookup, parseEnvFile, parseRawEnvFile } from './env-file.js'
 import { loadFiles } from './load.js'
-import { chooseEnvFiles, isTrue, locateHere, projectEnvironment, type ProjectFiles, type ProjectSource } from './locate.js'
+import {
+  chooseEnvFiles,
+  isTrue,
+  locateHere,
+  projectEnvironment,
+  type ProjectFiles,
+  type ProjectSource,
+} from './locate.js'
 import { editServices } from './select.js'
 import type { ServiceModel, Environment } from '../../compose/model.js'
 import { ComposeError, located } from '../../compose/positions.js'
 import { checkReferences, withoutUnused } from '../../compose/references.js'
-import { asText, valueAt, type Value } from '../../compose/tree.js'
-import { directoryOf, layersOf, projectNameOf } from './project-name.js'
+import { valueAt, type Value } from '../../compose/tree.js'
+import { getProjectDirectory, parseLayers, resolveProjectName } from './project-name.js'
 
 /**
  * Reads a project as Docker Compose does.

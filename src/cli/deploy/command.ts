@@ -3,10 +3,17 @@ import type { DaemonClient } from '../../client/daemon-client.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { parseDurationMs } from '../../model/text/duration.js'
 import { argv, inline } from '../../model/text/shell.js'
-import { getStackName } from '../../model/stacks/stack.js'
 import { addProjectFlags, chooseProject, projectFlags } from '../compose/flags.js'
 import { readProject, removesOrphans } from '../compose/project.js'
-import { buildOnOption, changeFilesOption, formatOption, hostOption, leaveDataOption, repeated, replicaCounts } from '../flags.js'
+import {
+  buildOnOption,
+  changeFilesOption,
+  formatOption,
+  hostOption,
+  leaveDataOption,
+  repeated,
+  replicaCounts,
+} from '../flags.js'
 import { projectHere, listNamedServices, listStackServices } from '../names/index.js'
 import { defaultTimeout } from './apply.js'
 import { deploy } from './deploy.js'

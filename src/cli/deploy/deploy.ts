@@ -15,7 +15,14 @@ import { selectBuilds, splitBuilds, type ImageBuild } from '../compose/builds/bu
 import { withDefaultVariables } from '../compose/project.js'
 import { editServices, selectServices } from '../compose/select.js'
 import { readIfThere } from '../files.js'
-import { applyStack, exitCodes, followReplicas, type ApplyOptions, specCalls, type StackCalls } from './apply.js'
+import {
+  applyStack,
+  exitCodes,
+  followReplicas,
+  type ApplyOptions,
+  specCalls,
+  type StackCalls,
+} from './apply.js'
 import { awaitDaemon } from './timeout.js'
 import { Builder, isBuilt } from './builder.js'
 import { checkSources, type SourceUse } from './check-sources.js'
@@ -146,7 +153,10 @@ export async function deployMissing(api: DaemonClient, project: Project, options
   const { model } = project
   const [missing, started]: [string[], string[]] = [[], []]
   const selected = selectServices(model, options.services ?? [], options.deps !== false)
-  const deployed = await listNamedServices(api, selected.map((key) => toServiceName(model.name, key)))
+  const deployed = await listNamedServices(
+    api,
+    selected.map((key) => toServiceName(model.name, key)),
+  )
   if (selected.some((key) => !deployed.some(({ name }) => name === toServiceName(model.name, key))))
     await mustKeepSources(api, project, { ...options, selected, prune: false })
   // Dependents come first, because a service waits only for the dependencies that start together with it.

@@ -5,7 +5,7 @@ import { isWithin } from '../../model/volumes/local-volumes.js'
 import { writableMounts } from '../../model/volumes/service-data.js'
 import { call, type Api } from '../../routes/call.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { findServiceToEnter, listNamedServices } from '../names/index.js'
 import { containerName, listTasks, newestFirst } from '../../deploy/tasks.js'
 
@@ -70,7 +70,7 @@ async function lastTasks(
       `${name} does not run, and its next container will lack ${path}, which is in no volume: first run ${inline(argv('skep start', name))}`,
     )
   const [service] = await listNamedServices(api, [name])
-  const query = { stack: service && stackOf(service) }
+  const query = { stack: service && getStackName(service) }
   const { services } = await call(api, 'GET /skep/v1/service-data', { query })
   const { data = [] } = services.find(({ spec }) => spec.Name === name) ?? {}
   return last.filter(({ NodeID }) =>

@@ -12,7 +12,13 @@ import type { RouteResponse } from '../../routes/schema/index.js'
 import type { StackVolume } from '../../routes/schema/lifecycle.js'
 import { confirm } from '../ask.js'
 import { choiceOption, hostOption, stopTimeoutOption } from '../flags.js'
-import { asService, findSubject, listServices, expandToServices, type StackOrService } from '../names/index.js'
+import {
+  asService,
+  findSubject,
+  listServices,
+  expandToServices,
+  type StackOrService,
+} from '../names/index.js'
 import { UnknownName } from '../names/resolve.js'
 import { removeImages } from '../project/images.js'
 import { table } from '../table.js'

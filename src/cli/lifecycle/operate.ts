@@ -5,7 +5,7 @@ import { argv, inline } from '../../model/text/shell.js'
 import { call, type Api } from '../../routes/call.js'
 import { exitCodes, followReplicas } from '../deploy/apply.js'
 import { hostOption, stopTimeoutOption } from '../flags.js'
-import { servicesIn, type StackOrService } from '../names/index.js'
+import { expandToServices, type StackOrService } from '../names/index.js'
 import { readStates } from '../status/states.js'
 import { dependentsFirst } from './order.js'
 import { select } from './select.js'
@@ -71,7 +71,7 @@ export async function operate(
 /** The restart of a stack skips its jobs, and so does that of the project's part of a stack. */
 async function withoutJobs(api: Api, subjects: readonly StackOrService[]) {
   if (subjects[0]?.kind === 'stack') return subjects
-  const states = await readStates(api, await servicesIn(api, subjects))
+  const states = await readStates(api, await expandToServices(api, subjects))
   const jobs = states.filter(({ state }) => state === 'complete' || state === 'scheduled')
   return subjects.filter(({ name }) => !jobs.some(({ serviceName }) => serviceName === name))
 }

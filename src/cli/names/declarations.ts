@@ -1,21 +1,21 @@
 // Looks names up in the project's Compose files. Their loader is large, so the rest of `names` imports it on demand.
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
+import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { NoComposeFile } from '../compose/locate.js'
-import { declarationOf } from '../compose/project.js'
+import { findDeclaration } from '../compose/project.js'
 import { projectHere, readHere } from './here.js'
 
-/** Returns the entry of this folder's project. @throws {ComposeError} if a mistake in its files may hide one. */
+/** Returns the entry of this directory's project. @throws {ComposeError} if a mistake in its files may hide one. */
 export function declarationHere(section: 'services' | 'volumes', key: string) {
   // A mistake in `.env` must neither hide the project's names nor block full ones.
   const variables = projectHere() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
-  return readHere((source) => declarationOf(source, section, key), NoComposeFile, variables)
+  return readHere((source) => findDeclaration(source, section, key), NoComposeFile, variables)
 }
 
-/** @throws {Error} if the name of another stack is also that of a service in this folder's project. */
+/** @throws {Error} if the name of another stack is also that of a service in this directory's project. */
 export function mustMeanStack(name: string): void {
   const here = projectHere()?.stack
   if (here !== undefined && here !== name && declarationHere('services', name) !== undefined)
     throw new Error(
-      `${name} can mean stack ${name} or service ${serviceNameOf(here, name)}: write the service's full name, or leave this folder`,
+      `${name} can mean stack ${name} or service ${toServiceName(here, name)}: write the service's full name, or leave this directory`,
     )
 }

@@ -4,19 +4,19 @@ import type { Environment } from '../../compose/model.js'
 import { ComposeError } from '../../compose/positions.js'
 import { projectFlags } from '../compose/flags.js'
 import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate.js'
-import { projectNameOf } from '../compose/project-name.js'
+import { resolveProjectName } from '../compose/project-name.js'
 import type { CurrentProject } from './resolve.js'
 
 /** Returns the Compose project of this command, if it has a readable one or a name for it. */
 export function projectHere(): CurrentProject | undefined {
-  const folders = { workingDirectory: process.cwd(), home: homedir() }
+  const directories = { workingDirectory: process.cwd(), home: homedir() }
   const found = readHere((source) => ({
-    stack: source.name ?? projectNameOf(source),
+    stack: source.name ?? resolveProjectName(source),
     directory: source.directory ?? dirname(source.files[0] ?? ''),
-    ...folders,
+    ...directories,
   }))
   const stack = projectFlags.projectName ?? (process.env['COMPOSE_PROJECT_NAME'] || undefined)
-  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...folders })
+  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...directories })
 }
 
 /** @param ignored the errors that count as having no project. */
@@ -31,7 +31,7 @@ export function readHere<T>(
   try {
     return read(source ?? locateHere(variables))
   } catch (error) {
-    // A full name must work in any folder, also in that of another user.
+    // A full name must work in any directory, also in that of another user.
     if (error instanceof ignored || (error as NodeJS.ErrnoException).code === 'EACCES') return undefined
     throw error
   }
@@ -39,7 +39,7 @@ export function readHere<T>(
 
 /** Returns the stack that a command without a name means. @throws {Error} outside a readable Compose project. */
 export function stackHere(): string {
-  const stack = projectHere()?.stack ?? readHere(projectNameOf, NoComposeFile)
-  if (stack === undefined) throw new Error('this folder has no Compose project: name a service or a stack')
+  const stack = projectHere()?.stack ?? readHere(resolveProjectName, NoComposeFile)
+  if (stack === undefined) throw new Error('this directory has no Compose project: name a service or a stack')
   return stack
 }

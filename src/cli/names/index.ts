@@ -4,12 +4,20 @@ import { nearest } from '../../model/text/nearest.js'
 import { containerNameLabel } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { escapedLine } from '../../model/text/printable.js'
-import { getStackName, stackFilter } from '../../model/stacks/stack.js'
+import { getStackName, buildStackFilter } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
-import { findDeclaration, resolveProjectName } from '../compose/project.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
-import { dataNamed, didYouMean, resolveName, listNamedObjects, unknownName, UnknownName, type KnownService, type NamedObject } from './resolve.js'
-import type { AnswerOf } from '../../routes/schema/index.js'
+import {
+  dataNamed,
+  didYouMean,
+  resolveName,
+  listNamedObjects,
+  unknownName,
+  UnknownName,
+  type KnownService,
+  type NamedObject,
+} from './resolve.js'
+import type { RouteResponse } from '../../routes/schema/index.js'
 import type { ListFilters } from '../../model/filters.js'
 import { projectHere, stackHere } from './here.js'
 
@@ -30,32 +38,35 @@ export async function listServices(api: Api, filters?: ListFilters) {
 
 export type ListedService = ReturnType<typeof toListedService>
 
-function toListedService({ ID, Spec, Endpoint }: AnswerOf<'GET /services/{id}'>) {
+function toListedService({ ID, Spec, Endpoint }: RouteResponse<'GET /services/{id}'>) {
   return { id: ID, name: Spec.Name ?? '', spec: Spec, endpoint: Endpoint }
 }
 
 /** Lists the services of a stack, including its one-off tasks. */
 export async function listStackServices(api: Api, stack: string): Promise<readonly ListedService[]> {
-  const services = await listServices(api, stackFilter(stack))
+  const services = await listServices(api, buildStackFilter(stack))
   // For an empty name, the filter matches every stack.
-  return services.filter((service) => stackOf(service) === stack)
+  return services.filter((service) => getStackName(service) === stack)
 }
 
 /** Lists the services with these full names, as far as they exist. */
-export async function listNamedServices(api: Api, names: readonly string[]): Promise<readonly ListedService[]> {
+export async function listNamedServices(
+  api: Api,
+  names: readonly string[],
+): Promise<readonly ListedService[]> {
   if (names.length === 0) return []
   // The filter matches prefixes.
   return (await listServices(api, { name: names })).filter(({ name }) => names.includes(name))
 }
 
-/** Lists the services of this folder's project. */
+/** Lists the services of this directory's project. */
 async function listProjectServices(api: Api): Promise<readonly ListedService[]> {
   const stack = projectHere()?.stack
   return stack === undefined ? [] : listStackServices(api, stack)
 }
 
 /**
- * Reads enough services to resolve a name: first those of this folder's project, and then the stack and the service
+ * Reads enough services to resolve a name: first those of this directory's project, and then the stack and the service
  * with that name. Only for other names, such as a volume or a typo, does it read the whole swarm.
  */
 async function listCandidates(
@@ -64,7 +75,7 @@ async function listCandidates(
   preferred: StackOrService['kind'],
 ): Promise<readonly ListedService[]> {
   const findKind = (services: readonly ListedService[]) =>
-    resolveName(namedObjectsIn(services), wanted, projectHere(), preferred)?.kind
+    resolveName(listNamedObjects(services), wanted, projectHere(), preferred)?.kind
   const own = await listProjectServices(api)
   if (findKind(own) === preferred) return own
 
@@ -132,10 +143,11 @@ export async function findServiceToEnter(api: Api, wanted: string): Promise<stri
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
   const [services, stack] = [await listCandidates(api, wanted, 'service'), projectHere()?.stack]
   const isOwn = (service: KnownService) =>
-    stack !== undefined && getStackName(service) === stack && service.spec.Name === toServiceName(stack, wanted)
+    stack !== undefined &&
+    getStackName(service) === stack &&
+    service.spec.Name === toServiceName(stack, wanted)
   // The files are read last, because that takes longer than the rest of `skep exec`.
-  if (services.some(isOwn) || !(await isDeclaredService(wanted)))
-    return lookUp(services, wanted, 'service')
+  if (services.some(isOwn) || !(await isDeclaredService(wanted))) return lookUp(services, wanted, 'service')
   throw new NotDeployed(
     `service ${wanted} of project ${stackHere()} is not deployed: see 'skep ps'. If its stack has another name, add -p`,
   )
@@ -171,7 +183,8 @@ export async function expandToServices(api: Api, subjects: readonly StackOrServi
 /** Returns the full name of a stack or a service, for a route that takes both. '' stays, and means the whole swarm. */
 export async function findScope(api: Api, wanted: string): Promise<string> {
   // The list needs a leader, but `skep status` must work without one.
-  const services = wanted === '' ? undefined : await tolerating([500, 503], listCandidates(api, wanted, 'stack'))
+  const services =
+    wanted === '' ? undefined : await tolerating([500, 503], listCandidates(api, wanted, 'stack'))
   if (services === undefined) return wanted
   const found = lookUp(services, wanted, 'stack')
   return found.kind === 'data' ? onlyOne(wanted, found.services) : found.name
@@ -234,7 +247,9 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
 export type ShortPath = (name: string) => string
 
 export async function shortPaths(api: Api): Promise<ShortPath> {
-  const directories = listNamedObjects(await listProjectServices(api)).filter(({ name }) => name.startsWith('/'))
+  const directories = listNamedObjects(await listProjectServices(api)).filter(({ name }) =>
+    name.startsWith('/'),
+  )
   return (path) => directories.find(({ name }) => name === path)?.short ?? path
 }
 
@@ -248,4 +263,3 @@ function onlyOne(wanted: string, names: readonly string[]): string {
   if (name !== undefined && others.length === 0) return name
   throw new Error(`${wanted} stands for ${names.join(', ')}: name one of them`)
 }
-

@@ -4,10 +4,16 @@ import { listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
 import { formatAge } from '../times.js'
 import { hostOption, repeated, tableFormatOption } from '../flags.js'
-import { findDeployed, listNamedServices, listServices, listStackServices, projectHere } from '../names/index.js'
+import {
+  findDeployed,
+  listNamedServices,
+  listServices,
+  listStackServices,
+  projectHere,
+} from '../names/index.js'
 import { readStates } from '../status/states.js'
 import { table } from '../table.js'
-import { lastContainers, replicaRows, statusInCompose, type Facts, type Row } from './rows.js'
+import { lastContainers, replicaRows, statusInCompose, type RowSources, type Row } from './rows.js'
 import { connect } from '../target.js'
 
 const statuses = ['created', 'running', 'restarting', 'exited', 'dead', 'paused', 'removing']
@@ -103,7 +109,7 @@ export async function readRows(api: Api, names: readonly string[], all: boolean)
   return replicaRows({ ...facts, nodes }, all)
 }
 
-async function readServices(api: Api, names: readonly string[]): Promise<Omit<Facts, 'nodes'>> {
+async function readServices(api: Api, names: readonly string[]): Promise<Omit<RowSources, 'nodes'>> {
   const stack = names.length === 0 ? projectHere()?.stack : undefined
   if (names.length === 0 && stack === undefined) {
     const [services, status, tasks] = await Promise.all([
@@ -115,9 +121,7 @@ async function readServices(api: Api, names: readonly string[]): Promise<Omit<Fa
   }
   const named = (await Promise.all(names.map((name) => findDeployed(api, name)))).flat()
   const services =
-    stack !== undefined
-      ? await listStackServices(api, stack)
-      : await listNamedServices(api, named)
+    stack !== undefined ? await listStackServices(api, stack) : await listNamedServices(api, named)
   if (services.length === 0) return { services, states: [], tasks: [] }
   const [states, tasks] = await Promise.all([
     readStates(api, services),

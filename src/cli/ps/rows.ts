@@ -8,7 +8,7 @@ import type { SwarmState, TaskResponse } from '../../routes/schema/types.js'
 import { byText } from '../../env/order.js'
 import type { ListedService } from '../names/index.js'
 
-export interface Facts {
+export interface RowSources {
   /** The services to list. */
   readonly states: SwarmState['services']
   readonly services: readonly ListedService[]
@@ -43,7 +43,10 @@ export interface Row {
 }
 
 /** Returns the rows of `skep ps`, sorted by name, and the newest task of a replica first. Pure. */
-export function replicaRows({ states, services, nodes, tasks }: Facts, withHistory: boolean): readonly Row[] {
+export function replicaRows(
+  { states, services, nodes, tasks }: RowSources,
+  withHistory: boolean,
+): readonly Row[] {
   const nodeById = new Map(nodes.map((node) => [node.ID, node]))
   const serviceById = new Map(services.map((service) => [service.id, service]))
   const tasksOf = groupBy(newestFirst(tasks), ({ ServiceID }) => ServiceID)

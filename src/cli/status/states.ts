@@ -1,5 +1,5 @@
 import { tolerating } from '../../client/daemon-client.js'
-import { stackOf } from '../../model/stacks/stack.js'
+import { getStackName } from '../../model/stacks/stack.js'
 import { call, type Api } from '../../routes/call.js'
 import type { SwarmState } from '../../routes/schema/types.js'
 import type { ListedService } from '../names/index.js'
@@ -17,7 +17,7 @@ export async function readStates(
   services: readonly ListedService[],
 ): Promise<SwarmState['services']> {
   const ids = new Set(services.map(({ id }) => id))
-  const names = new Set(services.map((service) => stackOf(service) || service.id))
+  const names = new Set(services.map((service) => getStackName(service) || service.id))
   const states = await Promise.all([...names].map((name) => readNamedStates(api, name)))
   return states.flat().filter(({ serviceId }) => ids.has(serviceId))
 }

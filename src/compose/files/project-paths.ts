@@ -3,7 +3,7 @@ import { repositoryOfImage } from '../../model/images/image-reference.js'
 import { parseProjectPaths, projectPathsLabel } from '../../model/volumes/service-data.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { standardNames, type Project } from '../project.js'
-import { overlap, sourceOf, type ProjectBind } from './binds.js'
+import { overlap, resolveBindSource, type ProjectBind } from './binds.js'
 import type { BindFacts, DeployedService } from './facts.js'
 import type { NodeBind } from './on-node.js'
 
@@ -40,8 +40,10 @@ export function listPossibleNodePaths(
   const paths = sources.filter((source) => source.startsWith('/'))
   const nodePaths = new Set<string>()
   for (const { spec } of deployed) {
-    for (const [name, nodePath] of Object.entries(parseProjectPaths(spec.Labels?.[projectPathsLabel]) ?? {})) {
-      const anchor = { source: sourceOf(project, name), nodePath }
+    for (const [name, nodePath] of Object.entries(
+      parseProjectPaths(spec.Labels?.[projectPathsLabel]) ?? {},
+    )) {
+      const anchor = { source: resolveBindSource(project, name), nodePath }
       for (const path of paths) nodePaths.add(toNodePath(path, anchor))
     }
   }

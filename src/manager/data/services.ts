@@ -1,10 +1,27 @@
 import { isNamedAfter } from '../../model/access/access.js'
-import { getDataId, isSameData, listSpecMounts, buildReplicaIdentity, parseServiceName, parseSlot, getMountTarget, overlaps, parseVolumeName } from '../../model/volumes/local-volumes.js'
+import {
+  getDataId,
+  isSameData,
+  listSpecMounts,
+  buildReplicaIdentity,
+  parseServiceName,
+  parseSlot,
+  getMountTarget,
+  overlaps,
+  parseVolumeName,
+} from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { earlierReleases } from '../../model/services/releases.js'
-import { mountAt, mountName, mountLocation, protectedMounts, type ServiceData, type StoredData } from '../../model/volumes/service-data.js'
+import {
+  mountAt,
+  mountName,
+  mountLocation,
+  protectedMounts,
+  type ServiceData,
+  type StoredData,
+} from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'

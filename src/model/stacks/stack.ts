@@ -13,7 +13,7 @@ export function getStackName({ spec }: Labelled): string | undefined {
 }
 
 /** Returns the filters with which Docker's lists select the objects of a stack. */
-export function stackFilter(stack: string): { readonly label: readonly string[] } {
+export function buildStackFilter(stack: string): { readonly label: readonly string[] } {
   return { label: [`${stackLabel}=${stack}`] }
 }
 

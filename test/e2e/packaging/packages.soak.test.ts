@@ -82,8 +82,11 @@ skep status`)
     assert.equal(session.match(/1 of 1 services healthy/g)?.length, 2)
   })
 
-  test("every user reads the compiled code in the installation, and only root can write it", async () => {
-    assert.match(await asAdmin('NODE_DEBUG_NATIVE=COMPILE_CACHE skep ps 2>&1'), /skep-inspect\.js was accepted/)
+  test('every user reads the compiled code in the installation, and only root can write it', async () => {
+    assert.match(
+      await asAdmin('NODE_DEBUG_NATIVE=COMPILE_CACHE skep ps 2>&1'),
+      /skep-inspect\.js was accepted/,
+    )
     const cache = '/usr/lib/skep/compile-cache'
     assert.equal(await debian.run(`find ${cache} -printf '%m %u\\n' | sort -u`), '644 root\n755 root\n')
   })

@@ -42,7 +42,9 @@ export interface ProjectCommand {
 export const projectCommands: readonly ProjectCommand[] = [
   { name: 'deploy, no change', line: 'deploy' },
   { name: 'deploy, one variable', line: 'deploy', isRelease: true },
-  ...['ps', 'ps web', 'logs', 'logs web', 'status shop', 'history', 'explain web', 'port web 80'].map(toCommand),
+  ...['ps', 'ps web', 'logs', 'logs web', 'status shop', 'history', 'explain web', 'port web 80'].map(
+    toCommand,
+  ),
   { name: 'exec', line: 'exec web true', error: /simulated/ },
   ...['run worker true', 'rollback', 'scale worker=2', 'restart', 'stop', 'start'].map(toCommand),
   { name: 'down', line: 'down --volumes --yes' },
@@ -88,7 +90,7 @@ export class StacksLab {
   /** Adds copies of the project until the swarm has `count` stacks, and waits until all have converged. */
   async growTo(count: number): Promise<void> {
     const api = new DaemonClient(findEndpoint({ DOCKER_HOST: this.#skepd.host }))
-    const { deployments } = await call(api, 'GET /skep/v1/stacks/{id}/history', { id: 'shop' })
+    const { deployments } = await call(api, 'GET /skep/v1/stacks/{id}/specs', { id: 'shop' })
     const template = JSON.stringify(deployments[0]?.stack)
     const numbers = Array.from({ length: count - this.#stacks }, (_, index) => this.#stacks + index)
     const copies = mapLimit(numbers, 4, async (number) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findContainers } from '../../../src/cli/exec/container.js'
+import { fakeServices } from '../../lib/api/fake-services.js'
 import { replyTo } from '../../lib/api/replies.js'
 
 const task = (ID: string, State: string, Slot?: number) => ({
@@ -16,7 +17,6 @@ const task = (ID: string, State: string, Slot?: number) => ({
 function find(name: string, choice: Parameters<typeof findContainers>[2], tasks = [task('t', 'running', 1)]) {
   const Spec = { Name: 'web', Labels: { 'skep.container-name': 'site' } }
   const replies = new Map<string, unknown>([
-    ['/services', replyTo('GET /services', [{ Spec }])],
     [
       '/skep/v1/service-data',
       replyTo('GET /skep/v1/service-data', {
@@ -24,8 +24,8 @@ function find(name: string, choice: Parameters<typeof findContainers>[2], tasks 
       }),
     ],
   ])
-  const json = (_: string, path: string) => Promise.resolve(replies.get(path) ?? replyTo('GET /tasks', tasks))
-  return findContainers({ json }, name, choice).then(String)
+  const api = fakeServices([{ Spec }], (path) => replies.get(path) ?? replyTo('GET /tasks', tasks))
+  return findContainers(api, name, choice).then(String)
 }
 
 test('an unknown service is refused', async () => {

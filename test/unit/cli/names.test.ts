@@ -10,7 +10,7 @@ import {
 } from '../../../src/cli/names/resolve.js'
 import { DaemonError } from '../../../src/client/daemon-client.js'
 import { stackLabel } from '../../../src/model/stacks/stack.js'
-import { replyTo } from '../../lib/api/replies.js'
+import { fakeServices } from '../../lib/api/fake-services.js'
 
 const inStack = (stack: string, key: string, ...sources: string[]) => ({
   Name: `${stack}_${key}`,
@@ -78,7 +78,7 @@ test('the nearest names are suggested, but never guessed', () => {
 
 test('an ID works, and the daemon judges every name while there is no leader', async () => {
   const listed = specs.map((Spec, at) => ({ ID: `db${at}w3y2mm`, Spec }))
-  const api = { json: () => Promise.resolve(replyTo('GET /services', listed)) }
+  const api = fakeServices(listed)
   assert.equal(await findService(api, 'db1w3y'), 'shop_web')
   await assert.rejects(findService(api, 'db1'), /no such/)
   await assert.rejects(findService(api, 'shop'), /shop stands for shop_a-b, .*: name one/)

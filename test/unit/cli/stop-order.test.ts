@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dependentsFirst } from '../../../src/cli/lifecycle/order.js'
+import { fakeServices } from '../../lib/api/fake-services.js'
 import { replyTo } from '../../lib/api/replies.js'
 
 test('a service comes before one that it needs through a third, and a stack comes last', async () => {
@@ -11,11 +12,10 @@ test('a service comes before one that it needs through a third, and a stack come
     { serviceName: 'api', dependsOn: 'db' },
     { serviceName: 'web', dependsOn: 'api' },
   ]
-  const json = async (_: string, path: string) =>
-    path === '/services'
-      ? replyTo('GET /services', services)
-      : replyTo('GET /skep/v1/stacks/{id}/specs', { deployments: [{ stack: { dependencies } }] })
-  const sorted = await dependentsFirst({ json }, [
+  const api = fakeServices(services, () =>
+    replyTo('GET /skep/v1/stacks/{id}/specs', { deployments: [{ stack: { dependencies } }] }),
+  )
+  const sorted = await dependentsFirst(api, [
     { kind: 'stack', name: 'shop' },
     { kind: 'service', name: 'db' },
     { kind: 'service', name: 'web' },

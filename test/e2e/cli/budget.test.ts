@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream'
+import { test } from 'node:test'
+import { Skepd } from '../../lib/cluster/skepd.js'
+import { projectCommands, StacksLab, type ProjectCommand } from '../../lib/labs/stacks-lab.js'
+
+/** What one command has asked of skepd. */
+interface Cost {
+  /** Such as `GET /services`. */
+  readonly requests: string[]
+  /** The size of the responses. */
+  bytes: number
+}
+
+const stacks = 25
+/** Timing decides how often a command asks for progress, and how many reports it gets. */
+const progressRequest = /\/watch\b|[?&]wait=true|\/attach\b|\/wait\b/
+/** IDs and times differ in length. Listing only the names of the other stacks' services would exceed this. */
+const marginBytes = 1500
+
+test('no command on one project asks for more among many stacks', async (t) => {
+  const skepd = await Skepd.start()
+  t.after(() => skepd.stop())
+  const addresses = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
+  await skepd.request('POST', '/swarm/init', { body: addresses })
+  const lab = await StacksLab.deploy(skepd)
+
+  const alone = new Map<ProjectCommand, Cost>()
+  for (const command of projectCommands) alone.set(command, await measure(skepd, lab, command))
+  await lab.growTo(stacks)
+
+  for (const [command, budget] of alone) {
+    const { requests, bytes } = await measure(skepd, lab, command)
+    await t.test(command.name, (step) => {
+      const text = `${requests.length} requests and ${bytes} bytes, and alone ${budget.requests.length} and ${budget.bytes}`
+      const details = `${text}:\n${requests.join('\n')}`
+      assert.ok(requests.length > 0 && requests.length <= budget.requests.length, details)
+      assert.ok(bytes <= budget.bytes + marginBytes, details)
+      step.diagnostic(text)
+    })
+  }
+})
+
+/** Runs a command through a proxy that counts its requests, except those for progress. */
+async function measure(skepd: Skepd, lab: StacksLab, command: ProjectCommand): Promise<Cost> {
+  const cost: Cost = { requests: [], bytes: 0 }
+  const proxy = createServer({ allowHalfOpen: true }, (client) => {
+    const daemon = connect({ path: skepd.socketPath, allowHalfOpen: true })
+    let isCounted = false
+    client.on('data', (chunk) => {
+      const [request] = /^[A-Z]+ \S+(?= HTTP\/)/.exec(chunk.toString()) ?? []
+      if (request === undefined) return
+      isCounted = !progressRequest.test(request)
+      if (isCounted) cost.requests.push(request)
+    })
+    daemon.on('data', ({ length }) => {
+      if (isCounted) cost.bytes += length
+    })
+    // A command that has its result drops its connections.
+    pipeline(client, daemon, client, () => daemon.destroy())
+  })
+  const path = join(skepd.dir, 'proxy.sock')
+  await once(proxy.listen(path), 'listening')
+  try {
+    await lab.run(command, `unix://${path}`)
+    return cost
+  } finally {
+    proxy.close()
+  }
+}
