@@ -20,11 +20,13 @@ const records = [stackImageLabel, pinnedLabel, projectPathsLabel, shippedFilesLa
 
 /** Formats a service's history as a table, with a line for each change. */
 export function historyText({ revisions }: Pick<History, 'revisions'>, nowMs?: number): string {
-  const rows = revisions.flatMap(({ revision, current, setAt, cause, changes }) => {
-    const [first = '', ...more] = changes === null ? [''] : changeTexts(changes)
-    const number = `${revision}${current ? ' (now)' : ''}`
-    return [[number, formatAge(setAt, nowMs), cause ?? '', first], ...more.map((text) => ['', '', '', text])]
-  })
+  const rows: string[][] = []
+  for (const { revision, current, setAt, cause, changes } of revisions) {
+    const [first = '', ...more] = changeTexts(changes ?? [])
+    const title = current ? `${revision} (now)` : String(revision)
+    rows.push([title, formatAge(setAt, nowMs), cause ?? '', first])
+    for (const text of more) rows.push(['', '', '', text])
+  }
   return table([['REVISION', 'SINCE', 'CAUSE', 'CHANGES'], ...rows]).join('\n')
 }
 

@@ -93,7 +93,8 @@ export function printUnwrapped(text: string): void {
 /** Sends to stderr what `action` prints, for a command whose stdout belongs to a container. */
 export async function withStdoutOnStderr(action: () => Promise<void>): Promise<void> {
   const { stdout, stderr } = process
-  const [write, exact] = [stdout.write.bind(stdout), exactWrites.get(stdout)]
+  const write = stdout.write.bind(stdout)
+  const exact = exactWrites.get(stdout)
   if (!stderr.isTTY) usePlainOutput()
   stdout.write = stderr.write.bind(stderr)
   exactWrites.set(stdout, exactWrites.get(stderr))
@@ -105,7 +106,7 @@ export async function withStdoutOnStderr(action: () => Promise<void>): Promise<v
   }
 }
 
-/** Returns a view of the stream that writes every byte as it is. The architecture test lists the files that may. */
+/** Returns a view of the stream that writes every byte as it is. The architecture test lists its callers. */
 export function unescaped<T extends Output>(stream: T): T {
   const write = exactWrites.get(stream)
   return write === undefined ? stream : (Object.create(stream, { write: { value: write } }) as T)
@@ -121,9 +122,15 @@ export function redraw(
   rows: readonly (readonly Span[])[] = [],
 ): void {
   const hasColours = isLive(terminal) && !process.env['NO_COLOR']
-  const paint = ({ text, style }: Span) =>
-    hasColours && style ? `\x1b[${styles[style]}m${escapedLines(text)}\x1b[m` : escapedLines(text)
-  unescaped(terminal).write(erasing(part) + rows.map((row) => `${row.map(paint).join('')}\n`).join(''))
+  let output = erasing(part)
+  for (const row of rows) {
+    for (const { text, style } of row) {
+      const escaped = escapedLines(text)
+      output += hasColours && style ? `\x1b[${styles[style]}m${escaped}\x1b[m` : escaped
+    }
+    output += '\n'
+  }
+  unescaped(terminal).write(output)
 }
 
 function erasing(part: 'screen' | number): string {

@@ -10,7 +10,7 @@ export interface ProgressLine {
   readonly isDone?: boolean
 }
 
-/** How long each picture of a spinner stays. */
+/** How long a spinner shows each frame. */
 export const frameMs = 100
 const frames = '⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏'
 
@@ -54,10 +54,11 @@ export class ProgressView {
     const changed = lines.filter(({ text }, at) => !isDeepStrictEqual(text, this.#lines[at]?.text))
     const hasShrunk = this.isLive && lines.length < this.#lines.length
     this.#lines = lines
-    if (changed.length > 0 || hasShrunk) this.#draw(this.isLive ? this.#fitted() : changed.map(toSpans))
+    if (changed.length === 0 && !hasShrunk) return
+    this.#draw(this.isLive ? this.#fitted() : changed.map(toSpans))
   }
 
-  /** Leaves lines on a terminal, wrapped to its width. Otherwise, the next output erases them. */
+  /** Leaves lines on a terminal, wrapped to its width. Without this call, the next output erases them. */
   keep(lines = this.#lines): void {
     const width = getTerminalWidth(this.#output) ?? Infinity
     if (this.isLive) this.#draw(lines.flatMap((line) => wrapSpans(toSpans(line), width)))
@@ -67,12 +68,14 @@ export class ProgressView {
 
   /** Cuts the lines to the screen, because the cursor cannot return over rows that have wrapped or scrolled away. */
   #fitted(): readonly (readonly Span[])[] {
-    const [width, height] = [(this.#output.columns || 80) - 1, (this.#output.rows || 24) - 1]
-    const open = this.#lines.filter(({ isDone }) => !isDone).slice(0, height - 1)
-    const rest = { text: `and ${this.#lines.length - open.length} more` }
-    return (this.#lines.length <= height ? this.#lines : [...open, rest]).map((line) =>
-      cut(toSpans(line), width),
-    )
+    const width = (this.#output.columns || 80) - 1
+    const height = (this.#output.rows || 24) - 1
+    let lines = this.#lines
+    if (lines.length > height) {
+      const open = lines.filter(({ isDone }) => !isDone).slice(0, height - 1)
+      lines = [...open, { text: `and ${lines.length - open.length} more` }]
+    }
+    return lines.map((line) => cut(toSpans(line), width))
   }
 
   #draw(rows: readonly (readonly Span[])[]): void {

@@ -88,7 +88,7 @@ export function breakLine(line: string, width: number, plainPrefix = '  '): read
 
 /** Like `breakLine`, but returns the text of each row. */
 export function wrapLine(line: string, width: number, plainPrefix?: string): readonly string[] {
-  // `adviceLines` indents a command like this, whatever its program.
+  // `formatRemedy` indents a command like this, whatever its program.
   if (/^ {6}\S/.test(line) && !isSentence(line)) return [line]
   return breakLine(line, width, plainPrefix).map(({ prefix, start, end }) => prefix + line.slice(start, end))
 }

@@ -40,9 +40,10 @@ export async function readImageVolumes(
   )
   const getEntry = async (spec: ServiceSpec) => {
     const found = await tryRead(getImageReference(spec))
+    if ('paths' in found) return [spec.Name, found] as const
     // If this fails too, the user gets the first reason.
-    const paths = 'failure' in found && (await readRunningVolumes(api, spec).catch(() => undefined))
-    return [spec.Name, paths ? { paths } : found] as const
+    const paths = await readRunningVolumes(api, spec).catch(() => undefined)
+    return [spec.Name, paths === undefined ? found : { paths }] as const
   }
   return new Map(await Promise.all(services.filter(keepsVolumes).map(getEntry)))
 }
@@ -61,7 +62,7 @@ export async function findAnonymousData(
     .map(({ spec }) => spec)
     .filter((spec) => !isJob(spec) && keptTargets(spec).length === 0)
     .filter(({ Name }) => services.some((spec) => spec.Name === Name && keepsVolumes(spec)))
-  // The tag of a built image already names the new build.
+  // Built images are skipped, because their tag already points to the new build.
   const volumes = await readImageVolumes(
     context,
     started.filter(({ Labels }) => !usesLocalImage(Labels)),
@@ -110,8 +111,9 @@ export async function keepVolumes(
   const atRisk = anonymous.filter(
     (target) => !isAwaited && isData(target) && !leaveData.includes(mountName(spec, target)),
   )
-  // If the old image could not be read, the new one shows best where the tasks have data.
-  const unnamed = anonymous.length > 0 || before === undefined || keptBefore.length > 0 ? atRisk : targets
+  // If nothing is known about the old image's volumes, assume that it has those of the new image.
+  const areOldVolumesUnknown = before !== undefined && anonymous.length === 0 && keptBefore.length === 0
+  const unnamed = areOldVolumesUnknown ? targets : atRisk
   if (unnamed.length > 0 && (await isUnchanged())) {
     // This deployment would otherwise leave the running tasks alone. Switching them to named volumes would replace them
     // and lose the data in their anonymous volumes, so only warn.
@@ -191,19 +193,18 @@ export function afterRemoval(
   )
   const dropped = old.filter(({ target }) => !hasNewMount && mountAt(spec, target) === undefined)
   const reused = old.filter(({ target }) => keptTargets(spec).includes(target))
-  return {
-    leaveData: dropped.map(({ target }) => mountName(spec, target)),
-    warnings: [
-      ...dropped.map(
-        ({ target }) =>
-          `${spec.Name}: ${target} is no longer a volume. Its old files stay on their node: see 'skep volume ls'`,
-      ),
-      ...reused.map(
-        (data) =>
-          `${spec.Name}: ${data.target} gets its files from before the removal, and not those of the image. If they are not data, add ${scratchLabel(spec, [data]) ?? 'skep.scratch'} to deploy.labels`,
-      ),
-    ],
+  const warnings: string[] = []
+  for (const { target } of dropped)
+    warnings.push(
+      `${spec.Name}: ${target} is no longer a volume. Its old files stay on their node: see 'skep volume ls'`,
+    )
+  for (const data of reused) {
+    const label = scratchLabel(spec, [data]) ?? 'skep.scratch'
+    warnings.push(
+      `${spec.Name}: ${data.target} gets its files from before the removal, and not those of the image. If they are not data, add ${label} to deploy.labels`,
+    )
   }
+  return { leaveData: dropped.map(({ target }) => mountName(spec, target)), warnings }
 }
 
 /**

@@ -42,13 +42,18 @@ was changed. The values of environment variables are not shown. Without a name, 
 
 /** Formats a stack's history as a table, with one line per service change. */
 function stackHistoryText({ deployments }: StackHistory): string {
-  const rows = deployments.flatMap(({ number, current, status, setAt, author, message, changes }) => {
-    // Omit the object type column, because every row of the history is a service.
-    const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
-    const [first = [], ...more] = message === undefined ? lines : [['message:', message], ...lines]
-    const verdict = status === 'converged' || status === 'untracked' ? '' : ` ${status}`
-    const title = `${number}${current ? ' (now)' : ''}${verdict}`
-    return [[title, formatAge(setAt), author ?? '', ...first], ...more.map((line) => ['', '', '', ...line])]
-  })
+  const rows: string[][] = []
+  for (const { number, current, status, setAt, author, message, changes } of deployments) {
+    let title = current ? `${number} (now)` : String(number)
+    if (status !== 'converged' && status !== 'untracked') title += ` ${status}`
+
+    const details = message === undefined ? [] : [['message:', message]]
+    // The object's kind is left out, because the history has only services.
+    for (const [sign = '', , name = '', what = ''] of changeRows(changes))
+      details.push([`${sign} ${name}`, what])
+    const [first = [], ...more] = details
+    rows.push([title, formatAge(setAt), author ?? '', ...first])
+    for (const cells of more) rows.push(['', '', '', ...cells])
+  }
   return table([['DEPLOYMENT', 'SINCE', 'BY', 'CHANGES'], ...rows]).join('\n')
 }

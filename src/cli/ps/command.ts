@@ -46,32 +46,32 @@ directory, it lists the whole swarm.`,
     const found = await readRows(api, names, all || wanted.includes('exited'))
     const isWanted = (row: Row) => wanted.length === 0 || wanted.includes(statusInCompose(row))
     if (isForScript) {
-      const stack = projectHere()?.stack
+      const showsOneOffs = all && !services
       const containers = lastContainers(found).filter(
-        (row) => isWanted(row) && (!row.isOneOff || (all && !services)),
+        (row) => isWanted(row) && (showsOneOffs || !row.isOneOff),
       )
+      const stack = projectHere()?.stack
       const texts = containers.map(async (row) => {
         if (quiet) return row.containerId
-        return services ? withoutPrefix(row.service, stack) : JSON.stringify(await composeJson(api, row))
+        if (services) return withoutPrefix(row.service, stack)
+        return JSON.stringify(await composeJson(api, row))
       })
       for (const line of new Set(await Promise.all(texts))) console.log(line)
       return
     }
-    const rows = (!all && wanted.includes('exited') ? lastContainers(found) : found).filter(isWanted)
-    const lines = table([
-      ['NAME', 'IMAGE', 'NODE', 'STATUS', 'SINCE', 'PORTS', rows.some(({ error }) => error) ? 'ERROR' : ''],
-      ...rows.map(({ name, image, node = '-', status: word, since, ports, error = '' }) => [
-        name,
-        image,
-        node,
-        word,
-        formatAge(since),
-        ports.join(', '),
-        error,
-      ]),
-    ])
-    console.log(lines.join('\n'))
+    // For `--status exited`, `found` includes earlier tasks, which only `--all` shows.
+    const rows = !all && wanted.includes('exited') ? lastContainers(found) : found
+    console.log(formatRows(rows.filter(isWanted)))
   })
+
+function formatRows(rows: readonly Row[]): string {
+  const header = ['NAME', 'IMAGE', 'NODE', 'STATUS', 'SINCE', 'PORTS']
+  if (rows.some(({ error }) => error)) header.push('ERROR')
+  const cells = [header]
+  for (const { name, image, node = '-', status, since, ports, error = '' } of rows)
+    cells.push([name, image, node, status, formatAge(since), ports.join(', '), error])
+  return table(cells).join('\n')
+}
 
 const withoutPrefix = (name: string, stack?: string) =>
   name.startsWith(`${stack}_`) ? name.slice(`${stack}_`.length) : name

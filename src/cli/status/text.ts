@@ -88,7 +88,7 @@ export const warningLine = ({ text }: Pick<Warning, 'text'>): string => `warning
 
 /**
  * Formats each problem as a blank line, its text, the problems that it blocks, and its remedies.
- * @param briefFor the services whose problems show only the next step, because their own status has the alternatives.
+ * @param briefFor the services whose problems show only the first remedy. `skep status SERVICE` lists the others.
  */
 export function problemLines(
   problems: readonly Problem[],
@@ -138,8 +138,11 @@ function lastChangeText(
   nowMs: number,
 ): string {
   const [first, ...more] = changeTexts(changes ?? [])
-  const what = first === undefined ? '' : `: ${first}${more.length === 0 ? '' : ` and ${more.length} more`}`
-  return `${ownValue(verbs, cause) ?? 'updated'} ${formatAge(setAt, nowMs).toLowerCase()}, revision ${revision}${what}`
+  const verb = ownValue(verbs, cause) ?? 'updated'
+  let text = `${verb} ${formatAge(setAt, nowMs).toLowerCase()}, revision ${revision}`
+  if (first !== undefined) text += `: ${first}`
+  if (more.length > 0) text += ` and ${more.length} more`
+  return text
 }
 
 /** Formats the table of cron jobs. Returns no lines if there are none. */
