@@ -39,9 +39,10 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
     const sinceMs = since ? parseTime(since) : env.nowMs() - 60_000
     if (sinceMs === undefined) throw badRequest('since must be a time, such as 2027-01-31T09:30:00Z')
     const { view, wholeView, clock } = await access.manager()
+
     const { gapsSince, readTraffic } = await import('./manager/traffic.js')
     const ids = selectServices(view, name).map(({ id }) => id)
-    // Both times are rounded down, and the reading at `since` must stay out.
+    // Both times are rounded down. Subtracting 1 ms excludes the sample that was taken at `since`.
     const lastMs = env.nowMs() - sinceMs - 1
     const gaps = gapsSince(wholeView, clock.nowMs() - lastMs)
     const { sites, warnings: failures } = await readTraffic(
@@ -50,6 +51,7 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
       ids,
       lastMs,
     )
+
     const warnings = [...failures, ...gaps]
     const { requests, errors, longestWaitMs } = sumVisits([...sites.values()])
     const until = formatTime(env.nowMs())
@@ -57,7 +59,7 @@ export function siteRoutes(app: FastifyInstance, { env }: RouteContext): void {
   })
 }
 
-/** The route that tries a site on demand. It needs neither DNS nor a certificate. */
+/** Serves the route that probes a site on demand. It needs neither DNS nor a certificate. */
 export function probeRoute(app: FastifyInstance): void {
   serve(app, probeOperation, async ({ access, params, query }, reply) => {
     const { view, wholeView } = await access.manager()

@@ -10,9 +10,9 @@ import { OutageWatch, pollMs } from './outage.js'
 import { mustWork, probe, recordResponses, listUrls, type ProbeResponse } from './probe.js'
 import { readTraffic } from './traffic.js'
 
-/** The gaps between the probes of a route that has never worked. They grow with the age of its newest task. */
+/** The interval between probes of a route that has never worked. It grows with the age of the site's newest task. */
 const learning = { firstMs: 1000, maxMs: 600_000, fractionOfAge: 1 / 2 }
-/** A node takes only a few probes at once, and deployments need some. */
+/** A node accepts only a few probes at once, so this loop leaves some for deployments. */
 const probesAtOnce = 4
 
 /**
@@ -22,7 +22,8 @@ const probesAtOnce = 4
 export function outageLoop(getCallee: CalleeOf): LoopFactory {
   return ({ store, newQueue, readEach }) => {
     const { view, clock } = store
-    const [polls, sites] = [newQueue(), newQueue()]
+    const polls = newQueue()
+    const sites = newQueue()
     /** By service ID. */
     const watches = new Map<string, OutageWatch>()
     const isProven = (service: Service) => listUrls(service).every((url) => mustWork(service, url))
@@ -35,30 +36,40 @@ export function outageLoop(getCallee: CalleeOf): LoopFactory {
 
     async function poll(): Promise<void> {
       if (watches.size > 0) polls.addAfter(wholeCluster, pollMs)
-      for (const [id, lastMinute] of (await readTraffic(view, getCallee, [...watches.keys()])).sites) {
+      const traffic = await readTraffic(view, getCallee, [...watches.keys()])
+      for (const [id, lastMinute] of traffic.sites) {
         const service = view.services.get(id)
-        if (service !== undefined && watches.get(id)?.record(lastMinute, service)) sites.add(id)
+        if (service === undefined) continue
+        const needsProbe = watches.get(id)?.record(lastMinute, service)
+        if (needsProbe) sites.add(id)
       }
     }
 
     async function examine(id: string, signal: AbortSignal): Promise<void> {
-      const [service, watch] = [view.services.get(id), watches.get(id)]
+      const service = view.services.get(id)
       if (service === undefined) return
+      const watch = watches.get(id)
       const tasks = view.tasks.by('service', id)
+      // A service that is no longer a site, or has no live task, has no outage.
       if (watch === undefined || !tasks.some(isLive))
         return store.update((tx) => recordResponses(tx, service, [], undefined))
+
       const newest = newestTask(tasks.filter(servesAsDesired))
-      // Probes would count for or against a canary.
+      // During an update, probes would distort the request counts by which a canary is judged.
       if (newest === undefined || isUpdating(service)) return watch.restart()
+
+      // Probe the routes of the running release. A waiting update may add routes that no task serves yet.
       const responses: ProbeResponse[] = []
-      // An update that is held back may have routes that no task serves yet.
       for (const route of parseRoutes(getRelease(service, newest).spec.Labels))
         responses.push(await probe(view, getCallee, service, route, 1))
       signal.throwIfAborted()
       const outage = watch.judge(service, responses, clock.nowMs())
       await store.update((tx) => recordResponses(tx, service, responses, outage))
-      const gapMs = learning.firstMs + (clock.nowMs() - statusTimeMs(newest)) * learning.fractionOfAge
-      if (!isProven(view.services.get(id) ?? service)) sites.addAfter(id, Math.min(gapMs, learning.maxMs))
+
+      if (isProven(view.services.get(id) ?? service)) return
+      const ageMs = clock.nowMs() - statusTimeMs(newest)
+      const intervalMs = learning.firstMs + ageMs * learning.fractionOfAge
+      sites.addAfter(id, Math.min(intervalMs, learning.maxMs))
     }
 
     readEach('services', view.services.by('http', 'site'), track)
@@ -70,7 +81,8 @@ export function outageLoop(getCallee: CalleeOf): LoopFactory {
           else if (watches.delete(id)) sites.add(id)
         } else if (table === 'tasks' && after !== undefined && watches.has(after.serviceId ?? '')) {
           const service = view.services.get(after.serviceId)
-          if (service && servesAsDesired(after) && !(before && servesAsDesired(before))) track(service)
+          const wasServing = before !== undefined && servesAsDesired(before)
+          if (service !== undefined && servesAsDesired(after) && !wasServing) track(service)
         }
       },
       tick() {

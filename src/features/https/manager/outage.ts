@@ -1,4 +1,4 @@
-// Decides whether a site is out of order. Pure.
+// Decides whether a site has an outage, from its request counts and from probes. Does no I/O.
 import { problemId } from '../../../manager/problems/problem.js'
 import type { Service } from '../../../model/objects.js'
 import type { SiteOutage } from '../../../model/services/sites.js'
@@ -14,11 +14,10 @@ export const warmUpMs = 180_000
 const healingMs = 2.5 * pollMs
 /** The fewest requests per minute that count as visitors of a route. Fewer may be a passing crawler. */
 const minRequests = 10
-/**
- * The number of polls in the baseline of normal traffic, and of newer polls that it skips because the outage may have
- * begun in them.
- */
-const [usualPolls, mixedPolls] = [4, 4]
+/** The number of polls that show a site's normal traffic. */
+const baselinePolls = 4
+/** The baseline leaves out this many of the newest polls, because the outage may have begun in them. */
+const skippedPolls = 4
 
 const isUnavailable = (response: { readonly status?: number } | undefined): boolean =>
   response?.status === 503
@@ -55,11 +54,12 @@ export class OutageWatch {
   record(lastMinute: Visits, { workingUrls = [], outage }: Service): boolean {
     this.#lastMinute = lastMinute
     if (!this.#mostlyFails()) {
-      this.#earlier = [...this.#earlier, lastMinute].slice(-(usualPolls + mixedPolls))
+      this.#earlier = [...this.#earlier, lastMinute].slice(-(baselinePolls + skippedPolls))
       this.restart()
     }
-    const isSuspect = this.#mostlyFails() && (workingUrls.length > 0 || lastMinute.errors >= minRequests)
-    return isSuspect || outage !== undefined
+    if (outage !== undefined) return true
+    const hasWorked = workingUrls.length > 0
+    return this.#mostlyFails() && (hasWorked || lastMinute.errors >= minRequests)
   }
 
   /** Restarts the grace period before an outage is declared. */
@@ -70,25 +70,40 @@ export class OutageWatch {
   /** Evaluates the probes, one per route. @returns the outage to store in the service, if any. */
   judge(service: Service, responses: readonly ProbeResponse[], nowMs: number): SiteOutage | undefined {
     const { outage } = service
-    this.#failedProbes = responses.filter(
-      (response) => isError(response) && mustWork(service, response.url),
-    ).length
+    const errors = responses.filter(isError)
+    const regressions = errors.filter(({ url }) => mustWork(service, url))
+    this.#failedProbes = regressions.length
+
+    // A route that has never worked counts only if the site has visitors.
     const isFailing = this.#mostlyFails()
     const hasVisitors = isFailing && this.#lastMinute.errors >= minRequests * responses.length
-    const error = responses.find(
-      (response) => isError(response) && (hasVisitors || mustWork(service, response.url)),
-    )
-    // A new leader does not know the usual traffic.
-    const failsVisitors = isFailing && (outage ? outage.response === undefined : this.#hasLostSuccesses())
-    if (error === undefined && !failsVisitors) {
-      if (isFailing && nowMs - this.#failedAtMs < healingMs) return outage
+    const error = hasVisitors ? errors[0] : regressions[0]
+
+    if (error === undefined && !this.#failsVisitors(outage)) {
+      const isHealing = isFailing && nowMs - this.#failedAtMs < healingMs
+      if (isHealing) return outage
       this.restart()
-      return responses.some(({ status }) => status === undefined) ? outage : undefined
+      // Only a response from every route ends an outage.
+      const isIncomplete = responses.some(({ status }) => status === undefined)
+      return isIncomplete ? outage : undefined
     }
+
     this.#failedAtMs = nowMs
-    this.#sinceMs = covers(outage, error) || !isFailing ? undefined : (this.#sinceMs ?? nowMs)
-    const hasLasted = nowMs - (this.#sinceMs ?? nowMs) >= (isUnavailable(error) ? warmUpMs : graceMs)
-    return hasLasted ? newOutage(nowMs, error) : outage
+    if (covers(outage, error) || !isFailing) {
+      this.restart()
+      return outage
+    }
+    this.#sinceMs ??= nowMs
+    const limitMs = isUnavailable(error) ? warmUpMs : graceMs
+    return nowMs - this.#sinceMs >= limitMs ? newOutage(nowMs, error) : outage
+  }
+
+  /** Whether the request counts alone show an outage, although the probes succeed. */
+  #failsVisitors(outage: SiteOutage | undefined): boolean {
+    if (!this.#mostlyFails()) return false
+    // A new leader has no baseline, so it trusts a stored outage that was found from the counts.
+    if (outage !== undefined) return outage.response === undefined
+    return this.#hasLostSuccesses()
   }
 
   /** The last probes count too, because a broken site may get no second visitor. */
@@ -96,12 +111,14 @@ export class OutageWatch {
     return this.#lastMinute.errors + this.#failedProbes > successes(this.#lastMinute)
   }
 
+  /** Whether errors have replaced most successful requests, compared with each poll of the baseline. */
   #hasLostSuccesses(): boolean {
-    const [now, usual] = [this.#lastMinute, this.#earlier.slice(0, -mixedPolls)]
-    const isReplaced = (then: Visits) => {
-      const half = successes(then) / 2
-      return half >= minRequests && successes(now) < half && now.errors - then.errors > half
-    }
-    return usual.length === usualPolls && usual.every(isReplaced)
+    const now = this.#lastMinute
+    const baseline = this.#earlier.slice(0, -skippedPolls)
+    if (baseline.length !== baselinePolls) return false
+    return baseline.every((before) => {
+      const half = successes(before) / 2
+      return half >= minRequests && successes(now) < half && now.errors - before.errors > half
+    })
   }
 }

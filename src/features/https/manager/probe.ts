@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../../model/errors.js'
-import { getHostname, type Service } from '../../../model/objects.js'
+import { getHostname, type Node, type Service } from '../../../model/objects.js'
 import { liveReleases } from '../../../model/services/releases.js'
 import { isSimulatedNode } from '../../../model/cluster/simulated-nodes.js'
 import { parseRoutes, formatSiteUrl, type SiteOutage, type UrlPrefix } from '../../../model/services/sites.js'
@@ -20,8 +20,9 @@ export const works = (result: ProxyResponse): boolean =>
   result.status !== undefined && result.fault === undefined && !isError(result)
 
 /**
- * Sends a request through several proxies, and returns the worst answer. One node's answer is enough.
- * @param maxProxies a swarm may have a proxy on every node.
+ * Sends a request through several proxies, and returns the worst response. Nodes that cannot be asked are ignored,
+ * unless none can.
+ * @param maxProxies limits the requests, because a swarm may have a proxy on every node.
  */
 export async function probe(
   view: View,
@@ -30,25 +31,29 @@ export async function probe(
   { host, path }: UrlPrefix,
   maxProxies = 3,
 ): Promise<ProbeResponse> {
-  const taskIds = view.tasks.by('service', id).flatMap((task) => (runsAsDesired(task) ? task.id : []))
-  let silence = 'no proxy is running on a node that is ready'
-  const asked = proxyNodes(view)
-    .slice(0, maxProxies)
-    .map(async (node): Promise<ProxyResponse | readonly []> => {
-      // A simulated node has no network, and its tasks succeed at everything.
-      if (isSimulatedNode(node)) return {}
-      const proxy = `the proxy on ${getHostname(node)}`
-      try {
-        const { fault, status } = await getCallee(node.id).call(probeCall, { host, path, taskIds })
-        return { ...(status && { status }), ...(fault && { fault: failureText(`${proxy} ${fault}`) }) }
-      } catch (error) {
-        silence = failureText(`cannot ask ${proxy}: ${errorText(error)}`)
-        return []
-      }
-    })
-  const results = (await Promise.all(asked)).flat()
-  const worst = results.find(({ fault }) => fault) ?? results.find(isError) ?? results[0]
-  return { ...(worst ?? { fault: silence }), url: formatSiteUrl({ host, path }, spec.Labels) }
+  const tasks = view.tasks.by('service', id).filter(runsAsDesired)
+  const taskIds = tasks.map((task) => task.id)
+  const url = formatSiteUrl({ host, path }, spec.Labels)
+  let lastError = 'no proxy is running on a node that is ready'
+
+  async function ask(node: Node): Promise<ProxyResponse | undefined> {
+    // A simulated node has no network, and its tasks succeed at everything.
+    if (isSimulatedNode(node)) return {}
+    const proxy = `the proxy on ${getHostname(node)}`
+    try {
+      const { fault, status } = await getCallee(node.id).call(probeCall, { host, path, taskIds })
+      return { ...(status && { status }), ...(fault && { fault: failureText(`${proxy} ${fault}`) }) }
+    } catch (error) {
+      lastError = failureText(`cannot ask ${proxy}: ${errorText(error)}`)
+      return undefined
+    }
+  }
+
+  const results = await Promise.all(proxyNodes(view).slice(0, maxProxies).map(ask))
+  const responses = results.filter((response) => response !== undefined)
+  if (responses.length === 0) return { fault: lastError, url }
+  const worst = responses.find(({ fault }) => fault) ?? responses.find(isError) ?? responses[0]
+  return { ...worst, url }
 }
 
 /** Lists the URLs of all releases that a site may run. */
@@ -57,7 +62,7 @@ export function listUrls(service: Service): readonly string[] {
   return [...new Set(routes.map((route) => formatSiteUrl(route, service.spec.Labels)))]
 }
 
-/** Whether a 5xx from this URL counts as a fault. Some healthy applications always answer their root with 5xx. */
+/** Whether a 5xx from this URL counts as a fault. Some healthy applications always respond to `/` with 5xx. */
 export const mustWork = ({ workingUrls = [], outage }: Service, url: string): boolean =>
   workingUrls.includes(url) || outage?.response?.url === url
 
@@ -70,12 +75,15 @@ export function recordResponses(
 ): void {
   const service = tx.services.get(probed.id)
   if (service?.specVersion !== probed.specVersion) return
+
   const { id, workingUrls: known = [] } = service
   const proven = new Set([...known, ...responses.filter(works).map(({ url }) => url)])
   const workingUrls = listUrls(service).filter((url) => proven.has(url))
   if (!isDeepStrictEqual(workingUrls, known)) tx.update('services', id, { workingUrls })
+
   const errorResponses = responses.filter(isError).map(({ url, status = 0 }) => ({ url, status }))
   if (!isDeepStrictEqual(errorResponses, service.errorResponses ?? []))
     tx.update('services', id, { errorResponses })
+
   if (outage !== probed.outage) tx.update('services', id, { outage })
 }

@@ -33,7 +33,7 @@ export function proxyTasks(view: View): readonly Task[] {
 
 export const hasServingProxy = (view: View): boolean => proxyTasks(view).some(servesAsDesired)
 
-/** Lists the proxies that may serve an old file: their node has no session, or they have not loaded the newest one. */
+/** Lists the proxies that may have old routes: their node is not ready, or they have not loaded the newest ones. */
 export function laggingProxies(view: View): readonly Task[] {
   return proxyTasks(view)
     .filter(servesAsDesired)
@@ -42,10 +42,12 @@ export function laggingProxies(view: View): readonly Task[] {
 
 /** Lists the nodes that are ready, and on which a proxy serves. */
 export function proxyNodes(view: View): readonly Node[] {
-  const nodes = proxyTasks(view)
-    .filter(servesAsDesired)
-    .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
-  return [...new Set(nodes)].filter(({ status }) => status.state === 'ready')
+  const nodes = new Set<Node>()
+  for (const task of proxyTasks(view).filter(servesAsDesired)) {
+    const node = view.nodes.get(task.nodeId)
+    if (node?.status.state === 'ready') nodes.add(node)
+  }
+  return [...nodes]
 }
 
 /**
@@ -53,20 +55,27 @@ export function proxyNodes(view: View): readonly Node[] {
  * them.
  */
 function listPrefixes(view: View, service: Service): readonly UrlPrefix[] {
-  const [prefixes = [], ...earlier] = specsInUse(view, service).map(({ Labels }) => sitePrefixes(Labels))
-  const isFree = (prefix: UrlPrefix, at: number, all: readonly UrlPrefix[]) =>
-    all.findIndex((other) => isSamePrefix(other, prefix)) === at &&
-    ![service, ...view.services.by('http', 'site')].some(({ spec }) =>
-      sitePrefixes(spec.Labels).some((other) => isSamePrefix(other, prefix)),
-    )
-  return [...prefixes, ...earlier.flat().filter(isFree)]
+  const [current = [], ...earlier] = specsInUse(view, service).map(({ Labels }) => sitePrefixes(Labels))
+  const inherited: UrlPrefix[] = []
+  for (const prefix of earlier.flat()) {
+    if (inherited.some((other) => isSamePrefix(other, prefix))) continue
+    const sites = [service, ...view.services.by('http', 'site')]
+    if (!sites.some((site) => claimsPrefix(site, prefix))) inherited.push(prefix)
+  }
+  return [...current, ...inherited]
 }
 
-/** Lists the names of a site whose certificates the leader orders. */
-export const orderedHosts = (view: View, service: Service): readonly string[] =>
-  specsInUse(view, service).flatMap(({ Labels }) =>
-    parseTls(Labels).mode === 'auto' ? sitePrefixes(Labels).map(({ host }) => host) : [],
-  )
+function claimsPrefix(site: Service, prefix: UrlPrefix): boolean {
+  return sitePrefixes(site.spec.Labels).some((other) => isSamePrefix(other, prefix))
+}
+
+/** Lists the host names of a site for which the leader orders certificates. */
+export function orderedHosts(view: View, service: Service): readonly string[] {
+  return specsInUse(view, service)
+    .filter(({ Labels }) => parseTls(Labels).mode === 'auto')
+    .flatMap(({ Labels }) => sitePrefixes(Labels))
+    .map(({ host }) => host)
+}
 
 function summarizeService({ id, spec: { Name, Labels } }: Service) {
   return { serviceId: id, name: Name, prefixes: sitePrefixes(Labels), tls: parseTls(Labels).mode }
@@ -90,34 +99,43 @@ function servedSite(view: View, service: Service, nodes: readonly NodeAddress[])
 /** Returns a hash for each access rule of a site. It changes with the rule's value and with the site's routes. */
 export function protectionsOf(view: View, service: Service): ReadonlyMap<AccessRule, string> {
   const values = { allow: getAllowList(view, service), auth: siteUsers(view, service) }
-  const prefixes = parseRoutes(service.spec.Labels).map(({ host, path }) => host + path)
-  const hashOf = (rule: AccessRule) =>
-    createHash('sha256')
-      .update(JSON.stringify([prefixes.sort(), values[rule]]))
-      .digest('base64')
-      .slice(0, 12)
-  return new Map(
-    accessRuleKinds.filter((rule) => values[rule] !== undefined).map((rule) => [rule, hashOf(rule)]),
-  )
+  const routes = parseRoutes(service.spec.Labels).map(({ host, path }) => host + path)
+  routes.sort()
+
+  const hashes = new Map<AccessRule, string>()
+  for (const rule of accessRuleKinds) {
+    if (values[rule] === undefined) continue
+    const content = JSON.stringify([routes, values[rule]])
+    hashes.set(rule, createHash('sha256').update(content).digest('base64').slice(0, 12))
+  }
+  return hashes
 }
 
 /** Returns the routes and certificates for the nodes with a proxy. */
 export function collectSites(view: View, tryKey = noBoundary): Sites {
-  const [sites, nodes] = [view.services.by('http', 'site'), nodeAddresses(view)]
-  const pairs = sites.flatMap(
-    (service) => tryKey(service.id, () => listSiteCertificates(view, service)) ?? [],
-  )
+  const nodes = nodeAddresses(view)
+  const services: ServedSite[] = []
+  const protections: string[] = []
+  const certificates = new Set<ChainAndKey>()
+
+  for (const service of view.services.by('http', 'site')) {
+    const ownCertificates = tryKey(service.id, () => listSiteCertificates(view, service)) ?? []
+    for (const certificate of ownCertificates) certificates.add(certificate)
+
+    // A site whose settings cannot be computed is closed, so that it is never served without its access rules.
+    const site = tryKey(service.id, () => servedSite(view, service, nodes))
+    services.push(site ?? closedSite(summarizeService(service)))
+
+    const hashes = tryKey(service.id, () => protectionsOf(view, service))
+    if (hashes !== undefined) protections.push(...hashes.values())
+  }
+
   const accountKeyPem = getCluster(view)?.acmeKeyPem
   return {
-    services: sites.map(
-      (service) =>
-        tryKey(service.id, () => servedSite(view, service, nodes)) ?? closedSite(summarizeService(service)),
-    ),
+    services,
     trusted: withoutNodes(trustedSubnets(view), nodes),
-    protections: sites
-      .flatMap((service) => tryKey(service.id, () => [...protectionsOf(view, service).values()]) ?? [])
-      .slice(0, maxProtections),
-    certificates: [...new Set(pairs)].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
+    protections: protections.slice(0, maxProtections),
+    certificates: [...certificates].map(({ chainPem, keyPem }) => ({ chainPem, keyPem })),
     thumbprint: accountKeyPem === undefined ? '' : thumbprintOf(accountKeyPem),
   }
 }
@@ -128,16 +146,16 @@ export function collectSites(view: View, tryKey = noBoundary): Sites {
  */
 function listSiteCertificates(view: View, service: Service): readonly ChainAndKey[] {
   const hosts = new Set(sitePrefixes(service.spec.Labels).map(({ host }) => host))
-  const hasOwnName = listPrefixes(view, service).some(({ host }) => !hosts.has(host))
-  return (hasOwnName ? liveReleases(service) : [service]).flatMap(({ spec }) =>
-    listSpecCertificates(view, spec),
-  )
+  const servesOldHost = listPrefixes(view, service).some(({ host }) => !hosts.has(host))
+  const releases = servesOldHost ? liveReleases(service) : [service]
+  return releases.flatMap(({ spec }) => listSpecCertificates(view, spec))
 }
 
 function listSpecCertificates(view: View, { Labels }: Service['spec']): readonly ChainAndKey[] {
   const tls = parseTls(Labels)
   if (tls.mode === 'auto')
     return sitePrefixes(Labels).flatMap(({ host }) => view.certificates.get(host)?.issued ?? [])
-  const own = tls.mode === 'secret' && certificateInSecret(view, tls.secret)
-  return typeof own === 'object' ? [own] : []
+  if (tls.mode !== 'secret') return []
+  const certificate = certificateInSecret(view, tls.secret)
+  return typeof certificate === 'object' ? [certificate] : []
 }
