@@ -25,35 +25,54 @@ export interface FailoverPlan extends DataPlan {
 
 export const delayText = (delayMs: number): string => formatDuration(delayMs * nanosPerMs)
 
-/** Lists the plans by the age of their backups. So of replicas that share data, the one with the newest fails over. */
+/**
+ * Lists the replicas that can fail over, newest backup first. If several replicas share data, the first one restores
+ * it.
+ */
 export function failoverPlans(view: View, tryKey = skipFailing): readonly FailoverPlan[] {
-  const savedAtMs = ({ id }: FailoverPlan) => view.backups.get(id)?.last?.snapshot?.clusterMs ?? 0
-  const extend = (plan: BackupPlan): FailoverPlan | readonly [] => {
-    if (plan.kind !== 'data' || plan.rules.failoverMs === undefined) return []
-    const [first] = plan.copies
-    const { Replicas = Infinity } = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated ?? {}
-    if (first === undefined || (parseSlot(plan.id) ?? 0) > Replicas) return []
-    const { nodeId } = first
-    return { ...plan, delayMs: plan.rules.failoverMs, nodeId, hostname: hostnameOfCopy(view, first) }
+  const plans: FailoverPlan[] = []
+  for (const backupPlan of backupPlans(view, tryKey)) {
+    const plan = tryKey(backupPlan.id, () => toFailoverPlan(view, backupPlan))
+    if (plan !== undefined) plans.push(plan)
   }
-  const plans = backupPlans(view, tryKey).flatMap((plan) => tryKey(plan.id, () => extend(plan)) ?? [])
+  const savedAtMs = ({ id }: FailoverPlan) => view.backups.get(id)?.last?.snapshot?.clusterMs ?? 0
   return plans.toSorted((a, b) => savedAtMs(b) - savedAtMs(a))
 }
 
-/** Returns an obstacle if a replica that shares this data also has other data. A restore would move it away from that. */
+function toFailoverPlan(view: View, plan: BackupPlan): FailoverPlan | undefined {
+  if (plan.kind !== 'data' || plan.rules.failoverMs === undefined) return undefined
+  const [copy] = plan.copies
+  if (copy === undefined) return undefined
+
+  // The data of a replica stays after its service is scaled down, but nothing needs it.
+  const replicas = serviceOfReplica(view, plan.id)?.spec.Mode?.Replicated?.Replicas ?? Infinity
+  if ((parseSlot(plan.id) ?? 0) > replicas) return undefined
+  return {
+    ...plan,
+    delayMs: plan.rules.failoverMs,
+    nodeId: copy.nodeId,
+    hostname: hostnameOfCopy(view, copy),
+  }
+}
+
+/** Returns an obstacle if a replica shares this data and also has other data, which a restore would leave behind. */
 function sharedDataObstacle(view: View, { copies, nodeId }: FailoverPlan): string | undefined {
+  const isRestored = (copy: LocalVolume) => copies.some(({ id }) => id === copy.id)
   const isShared = (copy: LocalVolume) =>
-    copy.nodeId === nodeId && copies.some((own) => own.id === copy.id || overlaps(own, copy))
-  const left = view.localVolumes
+    copy.nodeId === nodeId && (isRestored(copy) || copies.some((own) => overlaps(own, copy)))
+
+  const replicas = view.localVolumes
     .list()
     .filter(isShared)
-    .flatMap(({ users }) => users.filter((replica) => serviceOfReplica(view, replica)))
-    .flatMap((replica) =>
-      view.localVolumes.by('replica', replica).filter((copy) => mayMount(view, replica, copy)),
-    )
-    .find((copy) => !copies.some((own) => own.id === copy.id))
-  // That service may belong to another stack, so this names neither it nor its data.
-  return left && 'another service shares its data, and has a data mount that this one lacks'
+    .flatMap(({ users }) => users)
+  for (const replica of replicas) {
+    if (serviceOfReplica(view, replica) === undefined) continue
+    const mounted = view.localVolumes.by('replica', replica).filter((copy) => mayMount(view, replica, copy))
+    // That service may belong to another stack, so the text names neither it nor its data.
+    if (!mounted.every(isRestored))
+      return 'another service shares its data, and has a data mount that this one lacks'
+  }
+  return undefined
 }
 
 /** Lists the other nodes that could take a replica, as far as the store shows. */
@@ -80,19 +99,21 @@ export function lackOfBackup(view: View, plan: FailoverPlan, lostAtMs: number): 
     return 'the swarm is being rebuilt'
   if (view.backups.get(plan.id)?.last?.snapshot?.subject !== getBackupSubject(plan))
     return 'it has no backup of its present data in this mode yet'
-  return hasMissedBackups(view, plan, lostAtMs)
-    ? `it has missed ${maxMissedRuns} or more backups in a row`
-    : undefined
+  if (hasMissedBackups(view, plan, lostAtMs)) return `it has missed ${maxMissedRuns} or more backups in a row`
+  return undefined
 }
 
 /** Says why the rest of the swarm could not take a replica. */
 function lackOfNodes(view: View, plan: FailoverPlan): string | undefined {
   const { unfitNodes = {} } = view.backups.get(plan.id) ?? {}
   const faults = failoverCandidates(view, plan).map(({ id }) => ownValue(unfitNodes, id))
-  if (!faults.includes(undefined)) return faults[0] ?? 'no other node can take it'
+  const hasFitNode = faults.includes(undefined)
+  if (!hasFitNode) return faults[0] ?? 'no other node can take it'
+
   const managers = view.nodes.unsorted().filter(({ role }) => role === 'manager')
-  const left = managers.filter(({ id, status }) => id !== plan.nodeId && status.state !== 'down')
-  if (2 * left.length > managers.length || !managers.some(({ id }) => id === plan.nodeId)) return undefined
+  if (!managers.some(({ id }) => id === plan.nodeId)) return undefined
+  const survivors = managers.filter(({ id, status }) => id !== plan.nodeId && status.state !== 'down')
+  if (2 * survivors.length > managers.length) return undefined
   return `without ${plan.hostname}, too few managers would be left to elect a leader`
 }
 
@@ -115,7 +136,7 @@ export function whyNotReady(view: View, plan: FailoverPlan, nowMs: number): stri
   return whyNoFailover(view, plan, nowMs) ?? lackOfLease(plan)
 }
 
-/** Says why a replica must not leave its node, which is down. The loop also asks the host itself. */
+/** Says why a replica must not leave its node, which is down. The failover loop also probes the host. */
 export function findFailoverObstacle(
   view: View,
   plan: FailoverPlan,
@@ -125,16 +146,17 @@ export function findFailoverObstacle(
   if (status.wasAnnounced)
     return `${hostname} has reported its own stop, so it probably still has the newest data`
   if (spec.Availability === 'drain') return `${hostname} is drained`
-  if (
-    copies
-      .flatMap((copy) => listRestoreAttempts(view, copy))
-      .some(({ state, failover }) => failover && state === 'cancelled')
-  )
+
+  const attempts = copies.flatMap((copy) => listRestoreAttempts(view, copy))
+  if (attempts.some(({ state, failover }) => failover && state === 'cancelled'))
     return 'its restore was cancelled'
-  const [noLease, earlier] = [lackOfLease(plan), view.backups.get(id)?.unready?.reason]
-  return (
-    sharedDataObstacle(view, plan) ??
-    lackOfBackup(view, plan, status.sinceMs ?? Infinity) ??
-    (noLease && earlier ? `it was not ready when ${hostname} went down (${earlier})` : noLease)
-  )
+
+  const dataObstacle = sharedDataObstacle(view, plan) ?? lackOfBackup(view, plan, status.sinceMs ?? Infinity)
+  if (dataObstacle !== undefined) return dataObstacle
+
+  // If the replica had no lease because it was not ready, that reason tells the user more.
+  const noLease = lackOfLease(plan)
+  const unreadyReason = view.backups.get(id)?.unready?.reason
+  if (noLease && unreadyReason) return `it was not ready when ${hostname} went down (${unreadyReason})`
+  return noLease
 }

@@ -1,4 +1,4 @@
-// A backup lacks the work of the jobs that finished after it, such as a migration.
+// Restoring a backup undoes the work of jobs that finished after it, such as a migration. They must run again.
 import type { ControlPart } from '../../../manager/control/context.js'
 import { addService } from '../../../manager/control/services/create.js'
 import { deleteService } from '../../../manager/control/services/remove.js'
@@ -10,12 +10,7 @@ import { createdClusterMs, type Service, type Task, type VolumeRestore } from '.
 import { oneOffLabel, oneOffSpec } from '../../../model/services/one-off.js'
 import { getFallbackRelease } from '../../../model/services/releases.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import {
-  hasCompleted,
-  isActiveTask,
-  isMarkedForRemoval,
-  newestTask,
-} from '../../../model/tasks/task-predicates.js'
+import { hasCompleted, isActiveTask, isMarkedForRemoval, newestTask } from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 
 type Snapshot = VolumeRestore['snapshot']
@@ -25,10 +20,12 @@ const suffix = 'after-restore'
 /** Lists the services of a replica's stack, or only its own if it has none. */
 export function stackAround(view: View, replica: string): readonly Service[] {
   const owner = serviceOfReplica(view, replica)
-  const stack = owner && getStackName(owner)
-  return stack ? view.services.by('stack', stack) : [owner ?? []].flat()
+  if (owner === undefined) return []
+  const stack = getStackName(owner)
+  return stack ? view.services.by('stack', stack) : [owner]
 }
 
+/** Whether a task ended after a snapshot was taken. Compares wall clocks if the snapshot has no cluster time. */
 export function endedAfter(task: Task, { atMs, clusterMs }: Snapshot): boolean {
   return clusterMs === undefined ? task.status.timestampMs >= atMs : statusTimeMs(task) >= clusterMs
 }
@@ -36,9 +33,12 @@ export function endedAfter(task: Task, { atMs, clusterMs }: Snapshot): boolean {
 /** Returns each slot's newest active task, or else its newest task. */
 export function lastTasks(view: View, service: Service): readonly Task[] {
   if (service.isStopped) return []
-  return listSlots(view, service)
-    .flatMap((tasks) => newestTask(tasks.filter(isActiveTask)) ?? newestTask(tasks) ?? [])
-    .filter((task) => !isMarkedForRemoval(task))
+  const last: Task[] = []
+  for (const tasks of listSlots(view, service)) {
+    const task = newestTask(tasks.filter(isActiveTask)) ?? newestTask(tasks)
+    if (task !== undefined && !isMarkedForRemoval(task)) last.push(task)
+  }
+  return last
 }
 
 /** Lists the jobs that a replica's stack waits for, and that have finished after a snapshot. */
@@ -66,8 +66,8 @@ export function findRerunJob(view: View, job: Service): Service | undefined {
 }
 
 export function removeRerunJob(tx: Tx, job: Service): void {
-  const rerunJob = findRerunJob(tx, job)
-  if (rerunJob !== undefined) deleteService(tx, rerunJob.id)
+  const oneOff = findRerunJob(tx, job)
+  if (oneOff !== undefined) deleteService(tx, oneOff.id)
 }
 
 /**
@@ -79,29 +79,41 @@ export function rerun(tx: Tx, job: Service, newId: string, parts: readonly Contr
   const { id, jobStatus } = job
   const tasks = lastTasks(tx, job)
   removeRerunJob(tx, job)
+
   const isUnproven = (task: Task) => !hasCompleted(task) || isTaskDirty(job, task, tx.nodes.get(task.nodeId))
-  // After a rollback, the job's own release is the one that the restored data needs.
-  if (job.isComplete) tx.update('services', id, { isComplete: undefined })
-  if (!job.isComplete && tasks.some(isUnproven)) {
-    const success = newestTask(tx.tasks.by('service', id).filter(hasCompleted))
-    const { spec, registryAuth = '' } = success
-      ? {
-          ...success,
-          spec: { ...job.spec, Labels: success.serviceAnnotations.labels, TaskTemplate: success.spec },
-        }
-      : (job.good ?? job)
-    const rerunJob = {
-      id: newId,
-      registryAuth,
-      spec: oneOffSpec({ id, spec }, { suffix, slot: 1, changes: {} }),
-    }
-    // The checks come before the write, because the caller commits the transaction after a refusal too.
-    for (const part of parts) part.admitService?.(tx, { ...job, ...rerunJob }, undefined)
-    addService(tx, rerunJob)
-  } else if (jobStatus === undefined)
+  if (job.isComplete) {
+    // After a rollback, the job's own release is the one that the restored data needs.
+    tx.update('services', id, { isComplete: undefined })
+  } else if (tasks.some(isUnproven)) {
+    addRerunJob(tx, job, newId, parts)
+    return
+  }
+
+  if (jobStatus === undefined) {
+    // A service that is not in a job mode has no iterations, so its tasks are retried.
     for (const task of tasks) tx.update('tasks', task.id, { requested: { retry: true } })
-  else
-    tx.update('services', id, {
-      jobStatus: { iteration: jobStatus.iteration + 1, lastExecutionMs: tx.nowMs },
-    })
+  } else {
+    const iteration = jobStatus.iteration + 1
+    tx.update('services', id, { jobStatus: { iteration, lastExecutionMs: tx.nowMs } })
+  }
+}
+
+function addRerunJob(tx: Tx, job: Service, newId: string, parts: readonly ControlPart[]): void {
+  const { spec, registryAuth = '' } = findWorkingRelease(tx, job)
+  const oneOff = {
+    id: newId,
+    registryAuth,
+    spec: oneOffSpec({ id: job.id, spec }, { suffix, slot: 1, changes: {} }),
+  }
+  // The checks come before the write, because the caller commits the transaction after a refusal too.
+  for (const part of parts) part.admitService?.(tx, { ...job, ...oneOff }, undefined)
+  addService(tx, oneOff)
+}
+
+/** Returns the release of a job's last successful task, or else its last good release. */
+function findWorkingRelease(view: View, job: Service): Pick<Service, 'spec' | 'registryAuth'> {
+  const success = newestTask(view.tasks.by('service', job.id).filter(hasCompleted))
+  if (success === undefined) return job.good ?? job
+  const spec = { ...job.spec, Labels: success.serviceAnnotations.labels, TaskTemplate: success.spec }
+  return { ...success, spec }
 }
