@@ -13,7 +13,7 @@ export type LabelValue<Name extends LabelName> =
 export const labelDefinitions: ReadonlyMap<string, LabelDefinition> = new Map(Object.entries(labelTable))
 
 export function listLabelNames(scope: LabelScope): readonly string[] {
-  return [...labelDefinitions].flatMap(([name, { of }]) => (of.includes(scope) ? name : []))
+  return [...labelDefinitions].filter(([, { of }]) => of.includes(scope)).map(([name]) => name)
 }
 
 /** Parses a label, or its default. @throws {SwarmError} InvalidArgument if it is malformed. */
@@ -26,10 +26,8 @@ export function readLabel<Name extends LabelName>(labels: Labels, name: Name): L
 /** Like `readLabel`, but treats a malformed value as not set. Use it where one bad service must not stop the others. */
 export function readValidLabel<Name extends LabelName>(labels: Labels, name: Name): LabelValue<Name> {
   const text = labels?.[name]
-  return (
-    ((text === undefined ? undefined : labelTable[name].value.parse(text)) as LabelValue<Name>) ??
-    readLabel({}, name)
-  )
+  const value = text === undefined ? undefined : labelTable[name].value.parse(text)
+  return (value as LabelValue<Name>) ?? readLabel({}, name)
 }
 
 /**
@@ -40,14 +38,16 @@ export function checkLabels(scope: LabelScope, labels: Labels): void {
   for (const [name, text] of Object.entries(labels ?? {})) {
     if (!name.startsWith('skep.')) continue
     const definition = labelDefinitions.get(name)
-    if (definition?.of.includes(scope) === true) parse(name, definition, text, scope)
-    else throw badLabel(name, explainRefusal(name, scope, definition?.of[0]), scope)
+    if (!definition?.of.includes(scope))
+      throw badLabel(name, explainRefusal(name, scope, definition?.of[0]), scope)
+    parse(name, definition, text, scope)
   }
 }
 
 /** Creates the error for a label that an object cannot have, or not with this value. */
 export function badLabel(name: string, message: string, scope?: LabelScope): SwarmError {
-  const field = `${scope === 'container' ? 'TaskTemplate.ContainerSpec.' : ''}Labels[${name}]`
+  const parent = scope === 'container' ? 'TaskTemplate.ContainerSpec.' : ''
+  const field = `${parent}Labels[${name}]`
   return new SwarmError('InvalidArgument', message, { details: { field } })
 }
 
@@ -76,8 +76,8 @@ const whereToSet = {
 function explainRefusal(name: string, scope: LabelScope, rightScope: LabelScope | undefined): string {
   if (rightScope !== undefined)
     return `${name} is a label of ${owners[rightScope]}: ${whereToSet[rightScope]}`
-  const ending = (label: string) => label.slice('skep.'.length)
-  const [closest] = nearest(ending(name), [...labelDefinitions.keys()].map(ending))
+  const stripPrefix = (label: string) => label.slice('skep.'.length)
+  const [closest] = nearest(stripPrefix(name), [...labelDefinitions.keys()].map(stripPrefix))
   const hint = closest === undefined ? '' : ` Did you mean skep.${closest}?`
   const page = scope === 'container' ? 'simulated' : 'labels'
   return `unknown label ${name}.${hint} docs/reference/${page}.md lists the labels of ${owners[scope]}`

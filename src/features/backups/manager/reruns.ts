@@ -10,7 +10,12 @@ import { createdClusterMs, type Service, type Task, type VolumeRestore } from '.
 import { oneOffLabel, oneOffSpec } from '../../../model/services/one-off.js'
 import { getFallbackRelease } from '../../../model/services/releases.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { hasCompleted, isActiveTask, isMarkedForRemoval, newestTask } from '../../../model/tasks/task-predicates.js'
+import {
+  hasCompleted,
+  isActiveTask,
+  isMarkedForRemoval,
+  newestTask,
+} from '../../../model/tasks/task-predicates.js'
 import type { Tx, View } from '../../../store/store.js'
 
 type Snapshot = VolumeRestore['snapshot']

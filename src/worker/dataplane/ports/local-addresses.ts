@@ -25,12 +25,14 @@ export function localAddresses(interfaces: Interfaces, publishAddrs: readonly st
     if (publishAddrs.length === 0 || publishAddrs.includes(device)) return true
     return subnets.some((subnet) => isSubnetWithin(subnet, address))
   }
-  const listed = Object.entries(interfaces).flatMap(([device, infos = []]) =>
-    infos.map(({ address }) => address).filter((address) => isSelected(device, address)),
-  )
-  // Also include any 127.x.x.x address that the caller asked for. All of 127.0.0.0/8 is local, but the loopback
-  // interface normally lists only 127.0.0.1.
-  return [...new Set([...listed, ...publishAddrs.filter((entry) => /^127(\.\d+){3}$/.test(entry))])]
+
+  const selected = new Set<string>()
+  for (const [device, infos = []] of Object.entries(interfaces)) {
+    for (const { address } of infos) if (isSelected(device, address)) selected.add(address)
+  }
+  // All of 127.0.0.0/8 is local, but the loopback interface normally lists only 127.0.0.1.
+  for (const entry of publishAddrs) if (/^127(\.\d+){3}$/.test(entry)) selected.add(entry)
+  return [...selected]
 }
 
 /** Whether one of this host's addresses is among these addresses, subnets and interface names. */
@@ -49,14 +51,15 @@ export function includesAddress(
 
 /** Whether an entry of `publishAddrs` is one IPv4 address, and none of Skep's own. */
 export function isSingleIpv4(entry: string): boolean {
-  const subnet = isIPv4(entry) && entry !== '0.0.0.0' ? parseAddressOrSubnet(entry) : undefined
+  if (!isIPv4(entry) || entry === '0.0.0.0') return false
+  const subnet = parseAddressOrSubnet(entry)
   return subnet !== undefined && findReservedSubnet(subnet) === undefined
 }
 
 /** Matches loopback and the engines' bridges. No packet leaves the host through them, and bridges change often. */
 const innerDevice = /^(lo|docker0|br-[\da-f]{12}|(cni-)?podman\d+)$/
 
-/** Returns the addresses that this host may give to a container's connection. */
+/** Returns the source addresses that a container's outgoing connection can get when this host masquerades it. */
 export function sourceAddresses(): readonly string[] {
   const outer = Object.entries(networkInterfaces()).filter(([device]) => !innerDevice.test(device))
   return localAddresses(Object.fromEntries(outer), [])

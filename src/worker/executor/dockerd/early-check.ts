@@ -1,4 +1,5 @@
-// An engine runs a container's first health check only after a whole interval. Until then, the task would not serve.
+// An engine runs a container's first health check only after a whole interval. Skep runs it earlier, so that the task
+// serves as soon as it is ready.
 import type { ContainerInspect } from '../../../client/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { nanosPerMs } from '../../../model/text/duration.js'
@@ -13,7 +14,7 @@ const pollsPerPause = 5
 const startIntervalMs = 5000
 /** A `StartInterval` from this length on also delays the first check. Users set it for checks that must not run early. */
 const delayingIntervalMs = 1000
-/** Most programs fail their check for a moment, and each report is a write of the managers. */
+/** Failures are reported only from this age on. Most containers fail at first, and each report is a Raft write. */
 const firstReportMs = 2000
 const maxOutputLength = 1000
 /** Matches checks such as `curl -f localhost || kill 1`, which would end a container that is only starting. */
@@ -27,7 +28,7 @@ export interface EarlyCheck {
   mayBeReady(): boolean
   /** Runs a command in the container, and resolves with its exit code. */
   exec(command: readonly string[], onOutput: (text: string) => void): Promise<number>
-  /** Gets the end of a failed run's output, ever more rarely. */
+  /** Receives the end of a failed run's output. The time between calls doubles. */
   onFailure?(output: string): void
 }
 
@@ -39,27 +40,38 @@ export interface EarlyCheck {
  */
 export async function passesEarly(env: Env, check: EarlyCheck, signal: AbortSignal): Promise<boolean> {
   const { container } = check
-  const [plan, command] = [planCheck(container, undefined), getProbeCommand(container)]
+  const plan = planCheck(container, undefined)
+  const command = getProbeCommand(container)
   if (plan === undefined || killsContainer.test(command.join(' ')) || isRoutedByEngine(container))
     return false
-  const ownPauseMs = (check.startInterval || container.Config.Healthcheck?.StartInterval || 0) / nanosPerMs
+
+  const startInterval = check.startInterval || container.Config.Healthcheck?.StartInterval || 0
+  const userPauseMs = startInterval / nanosPerMs
   const beganMs = env.monotonicMs()
-  const pauseMs = () => ownPauseMs || pause.firstMs + pause.fractionOfAge * (env.monotonicMs() - beganMs)
-  await sleep(env, ownPauseMs < delayingIntervalMs ? 0 : ownPauseMs, signal)
+  const getAgeMs = () => env.monotonicMs() - beganMs
+  const getPauseMs = () => userPauseMs || pause.firstMs + pause.fractionOfAge * getAgeMs()
+  await sleep(env, userPauseMs < delayingIntervalMs ? 0 : userPauseMs, signal)
+
   let reportAfterMs = firstReportMs
-  while (pauseMs() < plan.intervalMs) {
-    const [mayBeReady, lateMs] = [check.mayBeReady(), env.monotonicMs() + plan.timeoutMs]
-    if (mayBeReady) {
-      let output = ''
-      const exitCode = await check.exec(command, (text) => (output = (output + text).slice(-maxOutputLength)))
-      if (exitCode === 0 && env.monotonicMs() <= lateMs) return true
-      const ageMs = env.monotonicMs() - beganMs
-      if (ageMs >= reportAfterMs) {
-        check.onFailure?.(output)
-        reportAfterMs = 2 * ageMs
-      }
+  while (getPauseMs() < plan.intervalMs) {
+    if (!check.mayBeReady()) {
+      await sleep(env, getPauseMs() / pollsPerPause, signal)
+      continue
     }
-    await sleep(env, mayBeReady ? pauseMs() : pauseMs() / pollsPerPause, signal)
+
+    const deadlineMs = env.monotonicMs() + plan.timeoutMs
+    let output = ''
+    const exitCode = await check.exec(command, (text) => {
+      output = (output + text).slice(-maxOutputLength)
+    })
+    if (exitCode === 0 && env.monotonicMs() <= deadlineMs) return true
+
+    const ageMs = getAgeMs()
+    if (ageMs >= reportAfterMs) {
+      check.onFailure?.(output)
+      reportAfterMs = 2 * ageMs
+    }
+    await sleep(env, getPauseMs(), signal)
   }
   return false
 }
@@ -67,12 +79,12 @@ export async function passesEarly(env: Env, check: EarlyCheck, signal: AbortSign
 /** Returns how long it takes until Docker first checks a container, up to `maxPassedEarlyMs` after its start. */
 export function untilFirstCheckMs(container: ContainerInspect, nowMs: number): number {
   const { intervalMs = 0, startPeriodMs = 0, startedMs = 0 } = planCheck(container, undefined) ?? {}
-  const ownMs = (container.Config.Healthcheck?.StartInterval ?? 0) / nanosPerMs
-  const firstMs = Math.min(
-    intervalMs,
-    startPeriodMs > 0 ? Math.min(ownMs || Infinity, startIntervalMs) : maxPassedEarlyMs,
-  )
-  return Math.round(Math.max(0, firstMs - Math.max(0, nowMs - startedMs)))
+  const userIntervalMs = (container.Config.Healthcheck?.StartInterval ?? 0) / nanosPerMs
+  // During a start period, Docker checks at the start interval.
+  const limitMs = startPeriodMs > 0 ? Math.min(userIntervalMs || Infinity, startIntervalMs) : maxPassedEarlyMs
+  const firstCheckMs = Math.min(intervalMs, limitMs)
+  const ageMs = Math.max(0, nowMs - startedMs)
+  return Math.round(Math.max(0, firstCheckMs - ageMs))
 }
 
 /** Behaviour: moby daemon/health.go, cmdProbe. Podman also stores commands without a kind. */
