@@ -28,7 +28,7 @@ export class SystemCallError extends Error {
   }
 }
 
-type Arguments = readonly (number | bigint | string | NodeJS.TypedArray)[]
+type Arguments = readonly (number | bigint | string | NodeJS.TypedArray | readonly (string | null)[])[]
 
 function lookUp(result: string, name: string, parameters: string) {
   let found: ReturnType<ReturnType<typeof koffi.load>['func']> | undefined

@@ -1,5 +1,7 @@
-import { execFile, type ExecFileException } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { errorText } from '../../../model/errors.js'
+import { runProcess } from '../../../env/posix-spawn.js'
 
 /** Runs external programs, such as `nft`. Tests substitute a fake. */
 export interface CommandRunner {
@@ -43,7 +45,6 @@ export class HostCommandRunner implements CommandRunner {
     try {
       return await execute(command, args, input)
     } catch (error) {
-      // `execFile` throws some errors at once, such as a lack of memory.
       throw error instanceof CommandError ? error : new CommandError(command, errorText(error), undefined, '')
     } finally {
       const next = this.#waiting.shift()
@@ -53,30 +54,21 @@ export class HostCommandRunner implements CommandRunner {
   }
 }
 
-function execute(command: string, args: readonly string[], input: string): Promise<string> {
+async function execute(command: string, args: readonly string[], input: string): Promise<string> {
+  const line = [command, ...args].join(' ')
   const PATH = [process.env['PATH'], directories].filter((part) => part !== undefined).join(':')
+  const path = findExecutable(command, PATH)
+  if (path === undefined) throw new CommandError(line, 'not found', undefined, '', true)
   const env = { ...process.env, PATH, LC_ALL: 'C' }
-  const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
-  return new Promise((resolve, reject) => {
-    const child = execFile(command, args, options, (error, stdout, stderr) => {
-      if (error === null) resolve(stdout)
-      else reject(toFailure([command, ...args].join(' '), error, stderr))
-    })
-    child.on('exit', (_, signal) => {
-      if (signal === null) return
-      // Closes the pipes, because children of the killed program may survive and keep them open.
-      child.stdout?.destroy()
-      child.stderr?.destroy()
-    })
-    // Ignores write errors: if the program exits without reading its input, its exit code reports the problem.
-    child.stdin?.on('error', () => undefined).end(input)
-  })
+  const result = await runProcess(path, [command, ...args], { env, input, timeoutMs })
+  if ('signal' in result) throw new CommandError(line, `killed by ${result.signal}`, undefined, '')
+  if (result.code !== 0) throw new CommandError(line, `exit code ${result.code}`, result.code, result.stderr)
+  return result.stdout
 }
 
-function toFailure(command: string, { code, signal, message }: ExecFileException, stderr: string) {
-  if (typeof code === 'number') return new CommandError(command, `exit code ${code}`, code, stderr)
-  if (code === 'ENOENT') return new CommandError(command, 'not found', undefined, stderr, true)
-  return new CommandError(command, signal ? `killed by ${signal}` : message, undefined, stderr)
+function findExecutable(command: string, PATH: string): string | undefined {
+  const candidates = command.includes('/') ? [command] : PATH.split(':').map((dir) => join(dir, command))
+  return candidates.find((path) => existsSync(path))
 }
 
 /** Returns a program's first error as one line, joined with the faulty input that `nft` prints below it. */

@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict'
-import childProcess, { execFileSync } from 'node:child_process'
-import { EventEmitter } from 'node:events'
-import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs'
+import { closeSync, existsSync, mkdtempSync, openSync, rmSync, readdirSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { execFileSync } from 'node:child_process'
 import { HostCommandRunner, CommandError } from '../../../../src/worker/dataplane/apply/command-runner.js'
-import { shareBuiltinMocks } from './builtin-mocks.js'
 
 test('a killed program causes no delay, even if its children keep running', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'skep-programs-'))
@@ -54,27 +52,30 @@ test('a program gets the C locale and the system directories in its PATH', async
   assert.ok(output.startsWith(`C ${process.env['PATH']}:/usr/local/sbin:`), output)
 })
 
-test('at most eight programs run at once', async (t) => {
-  let [running, most] = [0, 0]
-  t.mock.method(
-    childProcess,
-    'execFile',
-    (...[, , , done]: [string, string[], object, (error: null) => void]) => {
-      most = Math.max(most, ++running)
-      setImmediate(() => {
-        running--
-        done(null)
-      })
-      return new EventEmitter()
-    },
-  )
-  shareBuiltinMocks(t)
+test('at most eight programs run at once', async () => {
+  const children = () => readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8').split(' ').length
   const runner = new HostCommandRunner()
+  const others = children()
   for (let round = 0; round < 2; round++) {
-    most = 0
-    await Promise.all(Array.from({ length: 20 }, () => runner.run('true', [])))
-    assert.equal(most, 8)
+    // A program that has exited stays a child until the next turn of the event loop.
+    const runs = Array.from({ length: 20 }, () => runner.run('true', []))
+    assert.equal(children() - others, 8)
+    await Promise.all(runs)
   }
+  assert.equal(children(), others)
+})
+
+test('a program leaves no descriptor open, however it ends', async () => {
+  const runner = new HostCommandRunner()
+  await runner.run('true', [])
+  const before = readdirSync('/proc/self/fd').length
+  await Promise.allSettled([
+    runner.run('cat', [], 'text'),
+    runner.run('false', [], 'x'.repeat(1_000_000)),
+    runner.run('sh', ['-c', 'kill $$']),
+    runner.run('/dev/null', []),
+  ])
+  assert.ok(readdirSync('/proc/self/fd').length <= before)
 })
 
 test('running out of file descriptors fails only the call that starts the program', async () => {
