@@ -1,4 +1,5 @@
-import { readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { readFileSync } from 'node:fs'
+import { rename, rm, writeFile } from 'node:fs/promises'
 import Type, { type TSchema, type TUnsafe } from 'typebox'
 import type { Env } from '../../env/env.js'
 import { systemFiles } from '../../env/system-files.js'
@@ -26,11 +27,7 @@ export class BootFile<T> {
 
   /** Returns undefined if the file is missing, damaged, unreadable or from an earlier boot. */
   async read(): Promise<T | undefined> {
-    const boot = await bootId()
-    return readSavedState(this.#env, this.#path, this.#shape, (path) => {
-      const content = systemFiles.read(path)
-      return content?.startsWith(boot) === true ? content.slice(boot.length) : undefined
-    })
+    return readSavedState(this.#env, this.#path, this.#shape, readBootText)
   }
 
   /** Saves the state. Resolves when the file contains this state or a later one. */
@@ -46,12 +43,24 @@ export class BootFile<T> {
 
   async #save(): Promise<void> {
     if (this.#state === undefined) return rm(this.#path, { force: true })
-    const text = JSON.stringify(this.#state)
-    const temporary = `${this.#path}.new`
-    await writeFile(temporary, `${await bootId()}\n${text}`, { mode: 0o600 })
-    await rename(temporary, this.#path)
+    await writeBootText(this.#path, JSON.stringify(this.#state))
   }
 }
 
-let boot: string | undefined
-const bootId = async () => (boot ??= (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim())
+/** Returns the text after a file's first line. Undefined if the file is missing or from an earlier boot. */
+export function readBootText(path: string): string | undefined {
+  const content = systemFiles.read(path)
+  if (content === undefined) return undefined
+  const firstLine = `${readBootId()}\n`
+  return content.startsWith(firstLine) ? content.slice(firstLine.length) : undefined
+}
+
+/** Replaces a file with the boot ID and `text`, in one step. */
+export async function writeBootText(path: string, text: string): Promise<void> {
+  const temporary = `${path}.new`
+  await writeFile(temporary, `${readBootId()}\n${text}`, { mode: 0o600 })
+  await rename(temporary, path)
+}
+
+let bootId: string | undefined
+const readBootId = () => (bootId ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim())

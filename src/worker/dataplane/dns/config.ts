@@ -1,4 +1,3 @@
-import Type from 'typebox'
 import { groupBy } from '../../../env/group-by.js'
 import type {
   DataPathEndpoint,
@@ -54,21 +53,6 @@ export interface DnsInput {
   /** IDs of local tasks to add to DNS before the managers learn that they started. See `DataPath.announce`. */
   readonly announced: ReadonlySet<string>
 }
-
-const Texts = Type.Array(Type.String())
-
-/** The members without which a saved `DnsConfig` cannot be served. */
-export const DnsConfigSchema = Type.Object({
-  zones: Type.Array(
-    Type.Object({
-      networkId: Type.String(),
-      name: Type.String(),
-      endpoints: Type.Array(Type.Object({ id: Type.String(), names: Texts, addresses: Texts })),
-      services: Type.Array(Type.Object({ id: Type.String(), names: Texts, virtualIps: Texts })),
-    }),
-  ),
-  sandboxes: Type.Array(Type.Object({ path: Type.String() })),
-})
 
 export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
 

@@ -1,10 +1,10 @@
 import { resolve } from 'node:path'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { BootFile } from '../boot-file.js'
 import { Coalescer } from '../coalescer.js'
-import { changesNothing, diffDns } from './change.js'
-import { DnsConfigSchema, emptyDnsConfig, planDns, type DnsConfig, type DnsInput } from './config.js'
+import { changesNothing, diffDns, type DnsChange } from './change.js'
+import { planDns, type DnsConfig, type DnsInput } from './config.js'
+import { DnsJournal } from './journal.js'
 import { findMonitors, MonitorProcess, retireMonitor } from './monitor-process.js'
 
 const retryMs = 2000
@@ -14,7 +14,7 @@ export class DnsSupervisor {
   readonly #env: Env
   readonly #path: string
   /** Gives a restarted skepd the names before it hears from a manager. */
-  readonly #file: BootFile<DnsConfig>
+  readonly #journal: DnsJournal
   readonly #work = new Coalescer(() => this.#sync())
   #input: DnsInput | undefined
   /** The configuration that the DNS processes currently serve. */
@@ -27,7 +27,7 @@ export class DnsSupervisor {
   constructor(env: Env, stateDir: string) {
     this.#env = env
     this.#path = resolve(stateDir, 'dns.json')
-    this.#file = new BootFile(env, this.#path, DnsConfigSchema)
+    this.#journal = new DnsJournal(env, this.#path)
   }
 
   /** Warnings for operators, one sentence each. */
@@ -57,7 +57,7 @@ export class DnsSupervisor {
       this.#release()
       this.#config = undefined
       for (const pid of await findMonitors(this.#path)) retireMonitor(pid, this.#path)
-      await this.#file.remove()
+      await this.#journal.remove()
     })
   }
 
@@ -70,8 +70,8 @@ export class DnsSupervisor {
   }
 
   /** Only logs a failure, because a full disk must not block DNS updates. */
-  async #store(config: DnsConfig): Promise<void> {
-    await this.#file.write(config).catch((error: unknown) => {
+  async #store(config: DnsConfig, change?: DnsChange): Promise<void> {
+    await this.#journal.save(config, change).catch((error: unknown) => {
       this.#env.log.warn({ err: error }, 'dns: cannot store the names; retrying with the next change')
     })
   }
@@ -99,12 +99,12 @@ export class DnsSupervisor {
   }
 
   async #apply(input: DnsInput): Promise<void> {
-    this.#config ??= (await this.#file.read()) ?? emptyDnsConfig
+    this.#config ??= this.#journal.read()
     const config = planDns(input, this.#config)
     const change = diffDns(this.#config, config)
     this.#config = config
     if (!changesNothing(change)) {
-      void this.#store(config)
+      void this.#store(config, change)
       await this.#monitor?.change(change)
     }
     const isNeeded = input.networks.size > 0 || config.sandboxes.length > 0

@@ -1,21 +1,16 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, appendFileSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
-import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import { changesNothing, diffDns, DnsState } from '../../../../../src/worker/dataplane/dns/change.js'
-import {
-  DnsConfigSchema,
-  emptyDnsConfig,
-  planDns,
-  type DnsConfig,
-} from '../../../../../src/worker/dataplane/dns/config.js'
+import { emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
 import { eventually } from '../../../../lib/eventually.js'
 import { endpoint, networkTable, networkTables, service } from '../../../../lib/fakes/network-tables.js'
 import { seededRandom, SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
+import { DnsJournal } from '../../../../../src/worker/dataplane/dns/journal.js'
 
 /** Returns the DNS configuration of a host with these containers, spread round robin over the networks. */
 function hostWith(numbers: readonly number[], networkCount: number, version = ''): DnsConfig {
@@ -75,15 +70,37 @@ function newFile(t: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const path = join(directory, 'dns.json')
-  return { path, file: new BootFile<DnsConfig>(new SimulatedEnv(), path, DnsConfigSchema) }
+  return { path, file: new DnsJournal(new SimulatedEnv(), path) }
 }
+
+test(
+  'a change adds only its own size to the file, which has the last configuration and stays bounded',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const { path, file } = newFile(t)
+    const [fewer, more] = [hostWith(upTo(99), 2), hostWith(upTo(100), 2)]
+    await file.save(fewer)
+    const { ino, size } = statSync(path)
+    await file.save(more, diffDns(fewer, more))
+    assert.equal(statSync(path).ino, ino)
+    const addedBytes = statSync(path).size - size
+    assert.ok(addedBytes < size / 20, `${addedBytes} of ${size} bytes`)
+    for (let round = 0; round < 150; round++) {
+      void file.save(fewer, diffDns(more, fewer))
+      await file.save(more, diffDns(fewer, more))
+    }
+    assert.ok(statSync(path).size < size + 201 * addedBytes)
+    appendFileSync(path, '{"zones":{"put":[{"netw')
+    assert.deepEqual(withoutOrder(file.read()), withoutOrder(JSON.parse(JSON.stringify(more)) as DnsConfig))
+  },
+)
 
 test(
   'a file that cannot be written fails no container, and a stop repairs it',
   { skip: process.platform !== 'linux' },
   async (t) => {
     const { path, file } = newFile(t)
-    await file.write(hostWith([1, 2], 2))
+    await file.save(hostWith([1, 2], 2))
     const warn = t.mock.method(silentLog, 'warn')
     const supervisor = new DnsSupervisor(new SimulatedEnv(), dirname(path))
     mkdirSync(`${path}.new`)
@@ -92,7 +109,7 @@ test(
     assert.equal(supervisor.problem('/ns/1'), undefined)
     rmSync(`${path}.new`, { recursive: true })
     await supervisor.close()
-    assert.deepEqual(await file.read(), emptyDnsConfig)
+    assert.deepEqual(file.read(), emptyDnsConfig)
   },
 )
 

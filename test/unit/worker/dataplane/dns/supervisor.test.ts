@@ -7,14 +7,8 @@ import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { silentLog } from '../../../../../src/env/log.js'
-import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
 import type { DnsChange } from '../../../../../src/worker/dataplane/dns/change.js'
-import {
-  DnsConfigSchema,
-  emptyDnsConfig,
-  type DnsConfig,
-  type DnsInput,
-} from '../../../../../src/worker/dataplane/dns/config.js'
+import { emptyDnsConfig, type DnsInput } from '../../../../../src/worker/dataplane/dns/config.js'
 import { MonitorProcess, retireMonitor } from '../../../../../src/worker/dataplane/dns/monitor-process.js'
 import type { MonitorRequest } from '../../../../../src/worker/dataplane/dns/protocol.js'
 import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
@@ -22,6 +16,7 @@ import { eventually } from '../../../../lib/eventually.js'
 import { networkTable, networkTables } from '../../../../lib/fakes/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/fakes/simulated-env.js'
 import { shareBuiltinMocks } from '../builtin-mocks.js'
+import { DnsJournal } from '../../../../../src/worker/dataplane/dns/journal.js'
 
 const table = networkTable({ id: 'net' })
 const inputWith = (...sandboxes: string[]): DnsInput => ({
@@ -78,24 +73,24 @@ test('the DNS server starts with the first network, and each change is sent and 
     [start.mock.callCount(), changes.map(({ sandboxes }) => sandboxes.put.length)],
     [1, [1, 1]],
   )
-  const file = new BootFile<DnsConfig>(new SimulatedEnv(), join(directory, 'dns.json'), DnsConfigSchema)
-  await eventually('both containers in the file', async () => (await file.read())?.sandboxes.length === 2)
+  const file = new DnsJournal(new SimulatedEnv(), join(directory, 'dns.json'))
+  await eventually('both containers in the file', () => file.read().sandboxes.length === 2)
   assert.equal(statSync(join(directory, 'dns.json')).mode & 0o777, 0o600)
   await supervisor.remove()
   assert.deepEqual([monitor.release.mock.callCount(), readdirSync(directory)], [1, []])
 })
 
-for (const damage of ['{"zones":[{"netw', '{}', '{"zones":[null],"sandboxes":[]}'])
+for (const damage of ['{"zones":[{"netw', '{}', '{"zones":{"put":[null]},"sandboxes":[]}'])
   test(`DNS works although dns.json holds ${damage}, and the file is replaced`, async (t) => {
     const { env, directory, start, supervisor } = aSupervisor(t)
     const path = join(directory, 'dns.json')
-    const file = new BootFile<DnsConfig>(env, path, DnsConfigSchema)
-    await file.write({ zones: [], sandboxes: [] })
+    const file = new DnsJournal(env, path)
+    await file.save(emptyDnsConfig)
     writeFileSync(path, readFileSync(path, 'utf8').replace(/\n.*/, `\n${damage}`))
     await supervisor.update(inputWith('a'))
     assert.deepEqual([supervisor.warnings, start.mock.callCount()], [[], 1])
     await supervisor.close()
-    assert.equal((await file.read())?.sandboxes.length, 1)
+    assert.equal(file.read().sandboxes.length, 1)
   })
 
 test('a DNS server that cannot start is reported and retried, and a dead one is replaced', async (t) => {
