@@ -20,7 +20,7 @@ import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probePeer } from './peers/probe.js'
 import { ingressTable } from './plan/mesh.js'
-import { hostListeners, listenersInTheWay } from './ports/host-listeners.js'
+import { hostListeners, listenersInTheWay, mayListenOn } from './ports/host-listeners.js'
 
 /** This host cannot carry traffic between nodes, so its networks stay local to it. */
 class NoDataPathError extends Error {
@@ -111,7 +111,8 @@ export class NodeNetwork {
         processName: 'skepd',
         isContainer: true,
       }))
-    return listenersInTheWay(wanted, [...(await hostListeners(hostKernel)), ...held], networkInterfaces())
+    const listeners = (await mayListenOn(hostKernel, wanted)) ? await hostListeners(hostKernel) : []
+    return listenersInTheWay(wanted, [...listeners, ...held], networkInterfaces())
   }
 
   /** Applies the network state that the managers sent. Resolves when it is in effect. */

@@ -37,6 +37,19 @@ export async function hostListeners(runner: Pick<CommandRunner, 'run'>): Promise
     .filter(({ processName }) => processName !== proxyTitle)
 }
 
+/**
+ * Whether any socket of the host listens on one of these port numbers. This is much cheaper than `hostListeners`, for
+ * which `ss` reads every descriptor of every process.
+ * @throws if `ss` fails.
+ */
+export async function mayListenOn(
+  runner: Pick<CommandRunner, 'run'>,
+  ports: readonly Pick<WantedPort, 'port'>[],
+): Promise<boolean> {
+  const sockets = await runner.run('ss', ['-Hln', '--tcp', '--udp', '--sctp'])
+  return ports.some(({ port }) => sockets.includes(`:${port} `))
+}
+
 /** Whether a process is in a nested PID namespace, in which case `NSpid` lists several IDs. */
 const isInContainer = (pid: string) => /^NSpid:\t\d+\t/m.test(systemFiles.read(`/proc/${pid}/status`) ?? '')
 
