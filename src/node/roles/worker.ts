@@ -11,6 +11,7 @@ import { CallServer, handle, type Handler } from '../../wire/rpc/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
 import type { NewWorkerPart, PartHost, WorkerContext, WorkerPart } from '../../worker/agent/part.js'
 import { DataInspector } from '../../worker/data/inspector.js'
+import { ContainerCache } from '../../worker/engine/container-cache.js'
 import { NodeVolumes } from '../../worker/transfer/volumes/node-volumes.js'
 import { defaultClusterPort, parseHostPort } from '../cluster-port/addresses.js'
 import type { Host } from '../host/host.js'
@@ -34,6 +35,7 @@ export class WorkerRole {
   readonly #env: IoEnv
   readonly #membership: Membership
   readonly #options: WorkerRoleOptions
+  readonly #containers: ContainerCache
   readonly #inspector: DataInspector
   readonly #stopping = new AbortController()
   readonly #closed = new AbortController()
@@ -57,7 +59,8 @@ export class WorkerRole {
       requireUnused: (...args) => this.agent.requireUnused(...args),
     }
     this.parts = options.parts.map((newPart) => newPart(context))
-    this.#inspector = new DataInspector(env, options.engine, membership.nodeId)
+    this.#containers = new ContainerCache(env, options.engine, this.#closed.signal)
+    this.#inspector = new DataInspector(env, options.engine, this.#containers, membership.nodeId)
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,
       inspector: this.#inspector,
@@ -119,7 +122,7 @@ export class WorkerRole {
   /** Returns the server of all calls that managers may make to this node. */
   #callServer(): CallServer {
     const { engine, examine, findTakenPorts, onVolumeRemoved, managerHandlers = [] } = this.#options
-    const volumes = new NodeVolumes(this.#env, engine)
+    const volumes = new NodeVolumes(this.#env, engine, this.#containers)
     return new CallServer(this.#env, [
       ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
         .handlers,

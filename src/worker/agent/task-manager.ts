@@ -90,6 +90,8 @@ export class TaskManager {
   #retries = 0
   #lastMemoryBytes: number | undefined
   #isPaused = false
+  /** True once the current `wait` step has seen the container run. The engine's events end that step. */
+  #isSeenRunning = false
   #closed = false
   readonly #statusChange = new Condition()
   #isAttached = false
@@ -354,7 +356,7 @@ export class TaskManager {
       // A task that was prepared while its predecessor had its cluster volumes has no container yet.
       if (step.action === 'start' && this.#task.assignment?.volumes !== undefined)
         await controller?.prepare(signal)
-      if (step.action === 'wait') await controller?.wait(signal, (isPaused) => this.#reportPause(isPaused))
+      if (step.action === 'wait') await this.#wait(signal)
       else if (step.action === 'start')
         await controller?.start(
           signal,
@@ -375,6 +377,17 @@ export class TaskManager {
     if (step.action === 'shutdown' && this.#stopReason !== undefined)
       await this.#fail(new TaskError(this.#stopReason))
     else await this.#reach(step)
+  }
+
+  async #wait(signal: AbortSignal): Promise<void> {
+    try {
+      await this.#controller?.wait(signal, (isPaused) => {
+        this.#isSeenRunning = true
+        this.#reportPause(isPaused)
+      })
+    } finally {
+      this.#isSeenRunning = false
+    }
   }
 
   async #awaitClient(signal: AbortSignal): Promise<void> {
@@ -422,7 +435,8 @@ export class TaskManager {
       })
     checker.watch({
       status: () => this.#status,
-      isRunning: async () => ((await this.#controller?.containerStatus())?.pid ?? 0) > 0,
+      isRunning: async () =>
+        this.#isSeenRunning || ((await this.#controller?.containerStatus())?.pid ?? 0) > 0,
       report: (data) => this.#amend({ data }, this.#status.timestampMs),
     })
   }

@@ -5,22 +5,8 @@ import type { Env } from '../../env/env.js'
 import { mismatchText, findBlockingDifference, writerText } from '../../model/volumes/data-check.js'
 import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
 import { errorText } from '../../model/errors.js'
-import {
-  listTaskMounts,
-  volumeKey,
-  expandVolumeName,
-  type LocalMount,
-} from '../../model/volumes/local-volumes.js'
-import {
-  taskName,
-  type DataFault,
-  type DataReport,
-  type ExpectedData,
-  type MountFiles,
-  type MountMarker,
-  type TaskData,
-  type TaskReport,
-} from '../../model/objects.js'
+import { listTaskMounts, volumeKey, expandVolumeName, type LocalMount, type VolumeName } from '../../model/volumes/local-volumes.js'
+import { taskName, type DataFault, type DataReport, type ExpectedData, type MountFiles, type MountMarker, type TaskData, type TaskReport } from '../../model/objects.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from './inspector.js'
@@ -39,7 +25,7 @@ export class DataError extends TaskError {
 
 export type Inspector = Pick<
   DataInspector,
-  'inspect' | 'fingerprint' | 'isBlank' | 'createDirectory' | 'mark' | 'renew'
+  'inspect' | 'updateWriters' | 'fingerprint' | 'isBlank' | 'createDirectory' | 'mark' | 'renew'
 >
 
 /**
@@ -152,7 +138,7 @@ export class DataChecker {
   /**
    * Renews the markers from time to time, and looks for other writers and changed files, until `stop`. Call it again
    * after `update`.
-   * @param task.isRunning must ask the engine: after a restore from a snapshot, the stored status still says RUNNING.
+   * @param task.isRunning must come from the engine: after a restore of a snapshot, the stored status says RUNNING.
    */
   watch(task: {
     status(): TaskReport
@@ -166,7 +152,7 @@ export class DataChecker {
     const beganMs = this.#env.monotonicMs()
     const renew = async () => {
       if (!(await task.isRunning())) return
-      const found = await this.#inspect(new AbortController().signal)
+      const found = await this.#inspectWhileRunning(task.status())
       const { markers: known = [] } = task.status().data ?? {}
       // A directory with a marker stays the one that the container has mounted, even if its path now leads elsewhere.
       const hasMarker = (at: number) => known.some(({ index }) => index === this.#mounts[at]?.index)
@@ -280,13 +266,20 @@ export class DataChecker {
   }
 
   #inspect(signal: AbortSignal): Promise<readonly InspectedData[]> {
-    return this.#step(
-      signal,
-      this.#inspector.inspect(
-        this.#mounts.map((mount) => expandVolumeName(mount, this.#node)),
-        this.#hasEnded,
-      ),
-    )
+    return this.#step(signal, this.#inspector.inspect(this.#names(), this.#hasEnded))
+  }
+
+  /** Once all data has its marker, only the writers can change, because a running container keeps its mounts. */
+  #inspectWhileRunning(status: TaskReport): Promise<readonly InspectedData[]> {
+    const { markers = [], localMounts } = status.data ?? {}
+    const lacksMarker = ({ index }: { readonly index: number }) =>
+      localMounts?.includes(index) !== false && !markers.some((marker) => marker.index === index)
+    if (this.#used.length > 0 && this.#task.data?.expected?.some(lacksMarker) !== true) return this.#inspector.updateWriters(this.#names(), this.#used, this.#hasEnded)
+    return this.#inspect(new AbortController().signal)
+  }
+
+  #names(): readonly VolumeName[] {
+    return this.#mounts.map((mount) => expandVolumeName(mount, this.#node))
   }
 
   #check(found: readonly InspectedData[], { isPrepared }: { readonly isPrepared: boolean }): void {

@@ -22,10 +22,11 @@ import type { DataMarker } from '../../model/objects.js'
 import { handle, type Handler } from '../../wire/rpc/index.js'
 import { volumeCalls } from '../../wire/calls/volume-calls.js'
 import { EngineApi } from '../engine/api.js'
+import type { ContainerCache } from '../engine/container-cache.js'
 import { boundPath, followPath, withExactFile } from '../engine/host-paths.js'
 import type { HostEngine } from '../engine/index.js'
-import type { EngineVolume } from '../../client/responses.js'
-import { EngineVolumes, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
+import type { ContainerSummary, EngineVolume } from '../../client/responses.js'
+import { EngineVolumes, toVolumeUsers, type VolumeUser } from '../transfer/volumes/engine-volumes.js'
 import { fingerprintFiles } from './fingerprint.js'
 import { readMarker, writeMarker, type StoredMarker } from './marker-attribute.js'
 import { isUnwritten } from './written-files.js'
@@ -42,6 +43,9 @@ export interface InspectedData extends DataFacts {
   readonly medium?: 'share' | 'unmounted share' | 'memory'
 }
 
+/** For more names, one listing of all volumes costs the engine less than a request for each. */
+const maxVolumeLookups = 8
+
 /** Looks at the volumes and host paths of this node, and writes markers on those that tasks use. */
 export class DataInspector {
   readonly handlers: readonly Handler[] = [
@@ -56,15 +60,17 @@ export class DataInspector {
   readonly #env: Env
   readonly #api: EngineApi
   readonly #volumes: EngineVolumes
+  readonly #containers: ContainerCache
   readonly #isSimulated: boolean
   readonly #nodeId: string
   /** The last marker that is being written onto each directory. Tasks that share a directory must take turns. */
   readonly #markerWrites = new Map<string, Promise<unknown>>()
 
-  constructor(env: Env, engine: HostEngine, nodeId: string) {
+  constructor(env: Env, engine: HostEngine, containers: ContainerCache, nodeId: string) {
     this.#env = env
     this.#api = new EngineApi(engine)
     this.#volumes = new EngineVolumes(engine)
+    this.#containers = containers
     this.#isSimulated = engine.kind === 'simulated'
     this.#nodeId = nodeId
   }
@@ -79,26 +85,60 @@ export class DataInspector {
     names: readonly VolumeName[],
     hasEnded: (taskId: string) => boolean = () => false,
   ): Promise<readonly InspectedData[]> {
-    const volumes = names.some(({ type }) => type === 'volume') ? await this.#volumes.list() : []
-    const mayBeInUse = names.some(
-      ({ type, source }) => type === 'bind' || volumes.some(({ Name }) => Name === source),
-    )
-    const others = (mayBeInUse ? await this.#volumes.users() : []).filter(
-      ({ isRunning, nodeId, taskId }) =>
-        isRunning && (nodeId !== this.#nodeId || (taskId !== undefined && hasEnded(taskId))),
-    )
+    const volumes = await this.#findVolumes(names)
     const [mountInfo, fstab] = this.#isSimulated ? [] : [await readMountInfo(), await readFstab()]
     const inspected: InspectedData[] = []
     for (const { type, source } of names) {
       const volume = volumes.find(({ Name }) => Name === source)
-      const data =
-        type === 'bind'
-          ? await inspectPath(source, mountInfo, fstab)
-          : await inspectVolume(volume, mountInfo, fstab)
-      const writers = await findWriters(others, source, data, mountInfo)
-      inspected.push({ ...data, ...(writers[0] !== undefined && { writer: writers[0], writers }) })
+      if (type === 'bind') inspected.push(await inspectPath(source, mountInfo, fstab))
+      else inspected.push(await inspectVolume(volume, mountInfo, fstab))
     }
-    return inspected
+    const mayBeInUse = volumes.length > 0 || names.some(({ type }) => type === 'bind')
+    return mayBeInUse ? this.updateWriters(names, inspected, hasEnded) : inspected
+  }
+
+  /**
+   * Returns earlier results of `inspect` with their current writers. It asks the engine only if a container has changed
+   * since the last call, or if there is a writer.
+   */
+  async updateWriters(
+    names: readonly VolumeName[],
+    inspected: readonly InspectedData[],
+    hasEnded: (taskId: string) => boolean,
+  ): Promise<readonly InspectedData[]> {
+    const cached = await this.#addWriters(names, inspected, await this.#containers.list(), hasEnded)
+    if (cached.every(({ writer }) => writer === undefined)) return cached
+    // The cache may not know yet that the writer has exited.
+    return this.#addWriters(names, inspected, await this.#containers.reload(), hasEnded)
+  }
+
+  async #addWriters(
+    names: readonly VolumeName[],
+    inspected: readonly InspectedData[],
+    containers: readonly ContainerSummary[],
+    hasEnded: (taskId: string) => boolean,
+  ): Promise<readonly InspectedData[]> {
+    const others = toVolumeUsers(containers).filter(
+      ({ isRunning, nodeId, taskId }) =>
+        isRunning && (nodeId !== this.#nodeId || (taskId !== undefined && hasEnded(taskId))),
+    )
+    const needsMountInfo = !this.#isSimulated && others.some(({ writable }) => writable.length > 0)
+    const mountInfo = needsMountInfo ? await readMountInfo() : undefined
+    const updated: InspectedData[] = []
+    for (const [at, { writer: _writer, writers: _writers, ...data }] of inspected.entries()) {
+      const writers = await findWriters(others, names[at]?.source ?? '', data, mountInfo)
+      const [writer] = writers
+      updated.push(writer === undefined ? data : { ...data, writer, writers })
+    }
+    return updated
+  }
+
+  /** Returns at least the existing volumes among `names`. */
+  async #findVolumes(names: readonly VolumeName[]): Promise<readonly EngineVolume[]> {
+    const wanted = names.filter(({ type }) => type === 'volume')
+    if (wanted.length > maxVolumeLookups) return this.#volumes.list()
+    const found = await Promise.all(wanted.map(({ source }) => this.#volumes.find(source)))
+    return found.filter((volume) => volume !== undefined)
   }
 
   /** Returns the facts that the leader may learn. */

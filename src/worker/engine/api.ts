@@ -71,6 +71,11 @@ export class EngineApi extends DockerClient {
     return this.read(containersShape, 'GET', `/containers/json?all=1${filter}`)
   }
 
+  /** Lists those of these containers that exist. `ids` must not be empty. */
+  listContainersById(ids: readonly string[]): Promise<readonly ContainerSummary[]> {
+    return this.read(containersShape, 'GET', `/containers/json?all=1&${filtersQuery({ id: ids })}`)
+  }
+
   /** @returns the container's ID. */
   async createContainer(name: string, json: ContainerCreateBody, signal: AbortSignal): Promise<string> {
     const path = `/containers/create?name=${encodeURIComponent(name)}`

@@ -39,7 +39,7 @@ async function backUp(t: TestContext) {
   const engine = new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))
   const host = { env, engine, swarmDirectory: '', archiveState: () => assert.fail() }
   const backups = new NodeBackups(host, (_repository, _needs, _signal, work) => work(run))
-  const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine)))
+  const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine, { list: async () => [] })))
   const volumes = [{ type: 'volume', source: 'data', path: disk.path('data') }] as const
   const { id } = await node.call(backupCalls.save, {
     job: 'db.1',

@@ -1,9 +1,11 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { memoize } from '../../../env/memoize.js'
+import { filtersQuery } from '../../../model/filters.js'
 import { EngineApi } from '../../engine/api.js'
 import type { HostIds } from '../../engine/interface.js'
 import { tolerating } from '../../../client/client.js'
-import { infoShape, volumesShape, type EngineVolume } from '../../../client/responses.js'
+import { infoShape, volumesShape, type ContainerSummary, type EngineVolume } from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 
 export interface VolumeUser {
@@ -26,6 +28,24 @@ const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 're
 export const nearestExisting = (path: string): string =>
   existsSync(path) ? path : nearestExisting(dirname(path))
 
+/** Describes what these containers mount. Leaves out the containers of backups. */
+export function toVolumeUsers(containers: readonly ContainerSummary[]): readonly VolumeUser[] {
+  return containers.filter(({ Labels }) => Labels?.[helperLabel] === undefined).map((container) => toVolumeUser(container))
+}
+
+/** Cached, because `ContainerCache` returns the same objects for each task that asks. */
+const toVolumeUser = memoize((container: ContainerSummary): VolumeUser => ({
+  // A container that is linked to another one also has names such as `/web/db`.
+  name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
+  taskId: container.Labels?.['com.docker.swarm.task.id'],
+  nodeId: container.Labels?.['com.docker.swarm.node.id'],
+  isRunning: !stoppedStates.has(container.State ?? ''),
+  volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
+  writable: (container.Mounts ?? [])
+    .filter(({ RW }) => RW !== false)
+    .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
+}))
+
 /** The engine's volumes, as the data rule and moves need them. Methods throw as those of `EngineApi` do. */
 export class EngineVolumes {
   readonly #api: EngineApi
@@ -38,9 +58,12 @@ export class EngineVolumes {
     return (await this.#api.read(volumesShape, 'GET', '/volumes')).Volumes ?? []
   }
 
-  /** Finds a volume by its exact name. Searches the list, because Podman's `GET /volumes/NAME` also matches a prefix. */
+  /** Finds a volume by its exact name. Searches a list, because Podman's `GET /volumes/NAME` also matches a prefix. */
   async find(name: string): Promise<EngineVolume | undefined> {
-    return (await this.list()).find(({ Name }) => Name === name)
+    // Podman refuses a filter that is no valid regular expression.
+    const filter = this.#api.engine.kind === 'podman' ? '' : `?${filtersQuery({ name: [name] })}`
+    const { Volumes } = await this.#api.read(volumesShape, 'GET', `/volumes${filter}`)
+    return Volumes?.find(({ Name }) => Name === name)
   }
 
   /** Creates the volume unless it exists. */
@@ -78,20 +101,7 @@ export class EngineVolumes {
   }
 
   async users(): Promise<readonly VolumeUser[]> {
-    const containers = (await this.#api.listContainers()).filter(
-      ({ Labels }) => Labels?.[helperLabel] === undefined,
-    )
-    // A container that is linked to another one also has names such as `/web/db`.
-    return containers.map((container) => ({
-      name: container.Names?.map((name) => name.slice(1)).find((name) => !name.includes('/')) ?? container.Id,
-      taskId: container.Labels?.['com.docker.swarm.task.id'],
-      nodeId: container.Labels?.['com.docker.swarm.node.id'],
-      isRunning: !stoppedStates.has(container.State ?? ''),
-      volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
-      writable: (container.Mounts ?? [])
-        .filter(({ RW }) => RW !== false)
-        .flatMap(({ Name, Source }) => [Name || [], Source || []].flat()),
-    }))
+    return toVolumeUsers(await this.#api.listContainers())
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import type { EngineVolume } from '../../../client/responses.js'
+import type { ContainerCache } from '../../engine/container-cache.js'
 import type { HostEngine } from '../../engine/index.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { inTime, withDeadline } from '../../../env/deadline.js'
@@ -10,6 +11,7 @@ import { argv, inline } from '../../../model/text/shell.js'
 import { byteText } from '../../../model/text/units.js'
 import { setAsideName } from '../../../model/volumes/volume-move.js'
 import { handle, handleStream, type CallContext, type Handler } from '../../../wire/rpc/index.js'
+import { toVolumeUsers } from './engine-volumes.js'
 import { SimulatedPaths, stagingPath, VolumesAndPaths } from './volumes-and-paths.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/calls/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
@@ -34,6 +36,7 @@ const getSetAsideName = ({ moveId, name }: Copy) => setAsideName(name, moveId)
 export class NodeVolumes {
   readonly #env: Env
   readonly #volumes: VolumesAndPaths
+  readonly #containers: Pick<ContainerCache, 'list'>
   readonly #files: VolumeFiles
   /** The most recent RPC for each staging volume (the temporary copy made during a move), by volume name. */
   readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
@@ -55,8 +58,9 @@ export class NodeVolumes {
     handle(volumeCalls.cleanUp, (args, context) => this.#alone(args, context, () => this.#cleanUp(args))),
   ]
 
-  constructor(env: Env, engine: HostEngine) {
+  constructor(env: Env, engine: HostEngine, containers: Pick<ContainerCache, 'list'>) {
     this.#env = env
+    this.#containers = containers
     this.#volumes = engine.kind === 'simulated' ? new SimulatedPaths(engine) : new VolumesAndPaths(engine)
     this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles
   }
@@ -103,7 +107,8 @@ export class NodeVolumes {
   }
 
   async #list(dataPaths: readonly string[], skipSizes: boolean): Promise<NodeVolume[]> {
-    const [named, users] = await Promise.all([this.#volumes.list(), this.#volumes.users()])
+    const [named, containers] = await Promise.all([this.#volumes.list(), this.#containers.list()])
+    const standalone = toVolumeUsers(containers).filter(({ taskId }) => taskId === undefined)
     const setAside = await Promise.all(dataPaths.map((path) => this.#volumes.setAsideFrom(path)))
     const volumes = [...named, ...setAside.flat()]
     const paths = skipSizes ? [] : volumes.filter(isPlainVolume).map(({ Mountpoint }) => Mountpoint)
@@ -120,8 +125,8 @@ export class NodeVolumes {
         ...(Options && !isPlainVolume({ Driver, Options }) && { options: Options }),
         ...(sizeBytes !== undefined && { sizeBytes }),
         ...(stackName !== undefined && { stackName }),
-        containers: users
-          .filter((user) => user.taskId === undefined && user.volumes.includes(Name))
+        containers: standalone
+          .filter((user) => user.volumes.includes(Name))
           .map(({ name }) => name),
       }
     })

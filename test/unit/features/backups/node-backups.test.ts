@@ -31,7 +31,7 @@ test("the errors of skep.backup.before go to the node's log, and not to the lead
     swarmDirectory: '',
     archiveState: () => assert.fail(),
   })
-  const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine)))
+  const node = calleeServing('node', backups.calls(new NodeVolumes(env, engine, { list: async () => [] })))
   await assert.rejects(node.call(backupCalls.prepare, { containerId: 'db', command: 'dump' }), {
     message: /ended with code 3: see skepd's log on its node$/,
   })
@@ -51,7 +51,7 @@ test('a command that floods its output must wait', async (t) => {
 })
 
 test('a restore ends before it fills the disk, whatever size its snapshot claims', async (t) => {
-  const volumes = new NodeVolumes(env, newEngine())
+  const volumes = new NodeVolumes(env, newEngine(), { list: async () => [] })
   const copy = { moveId: 'm1', name: 'data' }
   const args = { ...copy, labels: {}, replace: false, size: { bytes: 0, inodes: 0 } }
   await calleeServing('node', volumes.handlers).call(volumeCalls.checkTarget, args)

@@ -30,6 +30,7 @@ function setUp(data: InspectedData, fields: Partial<AssignedTask> = {}, ofDb: Be
       disk.asked = names.map(({ source }) => source).join()
       return Promise.resolve([{ isLocal: false, exists: true }, disk.data])
     },
+    updateWriters: () => Promise.resolve([{ isLocal: false, exists: true }, disk.data]),
     async createDirectory() {
       disk.data = { isLocal: true, exists: true, hasFiles: false }
     },

@@ -6,6 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { findFileSystemType, isMountPoint } from '../../../../src/env/mount-table.js'
 import { keepsLocalData, parseVolumeName } from '../../../../src/model/volumes/local-volumes.js'
 import { DataInspector, inspectPath } from '../../../../src/worker/data/inspector.js'
+import { ContainerCache } from '../../../../src/worker/engine/container-cache.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { FakeEngine } from '../../routes/fake-backend.js'
 
@@ -15,14 +16,13 @@ function setUp(t: TestContext) {
   t.after(() => rmSync(directory, { recursive: true }))
   const engine = { Volumes: [] as object[], containers: [] as object[] }
   const call = ({ path }: { readonly path: string }) => {
-    const body = Buffer.from(JSON.stringify(path === '/volumes' ? engine : engine.containers))
+    const body = Buffer.from(JSON.stringify(path.startsWith('/volumes') ? engine : engine.containers))
     return Promise.resolve({ status: 200, headers: {}, body })
   }
-  const inspector = new DataInspector(
-    new SimulatedEnv(),
-    Object.assign(new FakeEngine(), { kind: 'docker', call } as const),
-    'thisnode',
-  )
+  const env = new SimulatedEnv()
+  const host = Object.assign(new FakeEngine(), { kind: 'docker', call } as const)
+  // A closed cache lists the containers each time.
+  const inspector = new DataInspector(env, host, new ContainerCache(env, host, AbortSignal.abort()), 'thisnode')
   return {
     directory,
     engine,

@@ -41,6 +41,7 @@ export class DirectoryNode {
             body: Buffer.from(JSON.stringify(this.#respond(request))),
           }),
       }),
+      { list: async () => [] },
     )
     const inspect = handle(volumeCalls.inspect, (names) =>
       names.map(({ source }) => ({ isLocal: true, exists: this.hostPaths.includes(source) })),
@@ -85,7 +86,7 @@ export class DirectoryNode {
     const describe = (Name: string) => ({ Name, Driver: 'local', Mountpoint: this.path(Name) })
     if (path === '/info') return { SecurityOptions: this.securityOptions }
     if (path.startsWith('/containers')) return this.containers
-    if (path === '/volumes') return { Volumes: this.names().map(describe) }
+    if (/^\/volumes($|\?)/.test(path)) return { Volumes: this.names().map(describe) }
     if (path === '/volumes/create') {
       const { Name } = body as { Name: string }
       this.beforeChange()
