@@ -142,7 +142,7 @@ async function awaitTasks(
         .some((task) =>
           blocksSuccessor({ ...task, desiredState: TaskState.Remove }, (id) => view.nodes.get(id)),
         )
-      return { outcome: isBusy ? 'running' : 'converged' } as const
+      return { stackName: stack, outcome: isBusy ? 'running' : 'converged' } as const
     },
   )
   if (outcome === 'running') throw unfinished(stack, 'its tasks are still stopping')

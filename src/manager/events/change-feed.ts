@@ -61,6 +61,10 @@ export class ChangeFeed {
   readonly committed = new Condition()
   readonly #store: Pick<Store, 'view' | 'appliedIndex' | 'watch'>
   readonly #listeners = new Set<(changed: Changed) => void>()
+  /** The version of the last commit that changed no stack, but for example a node. */
+  #generalVersion = 0
+  /** The version of each stack's last change, if that is after `#generalVersion`. */
+  readonly #versionByStack = new Map<string, number>()
   #removals: Changed[] = []
   /** All removals after this version are remembered. */
   #knownSince: number
@@ -69,6 +73,7 @@ export class ChangeFeed {
     this.#store = store
     this.#knownSince = store.appliedIndex
     store.watch(({ index, changes }) => {
+      const stacks = new Set<string>()
       for (const { table, before, after } of changes.filter(isWatched)) {
         const written = toVisibleChanges(table, after, index)
         // A service that gets another label leaves its stack.
@@ -76,9 +81,12 @@ export class ChangeFeed {
           (old) => !written.some(({ id, stack }) => id === old.id && stack === old.stack),
         )
         this.#removals.push(...removed)
-        for (const listener of this.#listeners)
-          for (const changed of [...removed, ...written]) listener(changed)
+        for (const changed of [...removed, ...written]) {
+          if (changed.stack !== undefined) stacks.add(changed.stack)
+          for (const listener of this.#listeners) listener(changed)
+        }
       }
+      this.#noteCommit(index, stacks)
       if (this.#removals.length > keptRemovals + forgetStep) this.#forget()
       this.committed.notify()
     })
@@ -86,6 +94,14 @@ export class ChangeFeed {
 
   get version(): number {
     return this.#store.appliedIndex
+  }
+
+  /**
+   * Returns the version of the last commit that concerns a stack: one that changed its services, tasks or deployments,
+   * or those of no stack at all.
+   */
+  getStackVersion(stack: string): number {
+    return this.#versionByStack.get(stack) ?? this.#generalVersion
   }
 
   get view(): View {
@@ -114,6 +130,13 @@ export class ChangeFeed {
   listen(listener: (changed: Changed) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
+  }
+
+  #noteCommit(version: number, stacks: ReadonlySet<string>): void {
+    for (const stack of stacks) this.#versionByStack.set(stack, version)
+    if (stacks.size > 0) return
+    this.#generalVersion = version
+    this.#versionByStack.clear()
   }
 
   #forget(): void {

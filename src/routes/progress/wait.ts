@@ -7,7 +7,7 @@ import { keepAlive } from '../http/response.js'
 import { defaultTimeoutSeconds } from '../schema/deployments.js'
 import type { DeploymentProgress, ProgressReport } from '../schema/progress.js'
 
-/** The outcome also changes as time passes, without any commit. */
+/** The outcome also changes as time passes, and with a change of a node that shares a commit with another stack. */
 const recheckMs = 500
 /** A request rests for a multiple of the time that its last reading took, so that a busy swarm cannot keep it reading. */
 const rest = { factor: 8, maxMs: 250 }
@@ -20,7 +20,10 @@ export interface WaitingRequest {
   readonly response?: ServerResponse | undefined
 }
 
-type Reading = Pick<ProgressReport, 'outcome'> | Pick<DeploymentProgress, 'status' | 'stack'>
+type Reading = (Pick<ProgressReport, 'outcome'> | Pick<DeploymentProgress, 'status' | 'stack'>) & {
+  /** If set, the commits of other stacks cause no new reading. */
+  readonly stackName?: string
+}
 
 function isRunning(reading: Reading): boolean {
   if ('outcome' in reading) return reading.outcome === 'running'
@@ -29,7 +32,7 @@ function isRunning(reading: Reading): boolean {
 }
 
 /**
- * Reads the swarm after each commit, until the outcome is not `running`, or the request's time is up. It waits
+ * Reads the swarm after each commit that concerns the request, until the outcome is not `running`, or the request's time is up. It waits
  * through elections.
  * @returns the last reading, which is the first unless the request has `wait`.
  * @throws {SwarmError} what `read` throws; Unknown if there is no leader at the end; Unavailable if the server closes.
@@ -47,7 +50,7 @@ export async function awaitOutcome<T extends Reading>(
       const lacksLeader = hasCode(error, 'Unknown') || hasCode(error, 'DeadlineExceeded')
       if (!lacksLeader || isLate()) throw error
     })
-    const [version, beganMs] = [manager?.changes.version, env.monotonicMs()]
+    const [version, beganMs] = [manager?.changes.version ?? 0, env.monotonicMs()]
     const reading = manager && (await read(manager))
     if (reading && (!isRunning(reading) || isLate())) return reading
     // A request that has read nothing yet may still need the status of an error.
@@ -56,8 +59,13 @@ export async function awaitOutcome<T extends Reading>(
       silent = undefined
     }
     await sleep(env, manager ? Math.min(rest.factor * (env.monotonicMs() - beganMs), rest.maxMs) : rest.maxMs)
-    if (manager && manager.changes.version === version)
-      await manager.changes.committed.next(env, Math.min(recheckMs, endMs - env.monotonicMs()), closing)
+    if (manager === undefined) continue
+    const { changes } = manager
+    const stack = reading?.stackName
+    const hasChanged = () => (stack === undefined ? changes.version : changes.getStackVersion(stack)) > version
+    const recheckAtMs = Math.min(env.monotonicMs() + recheckMs, endMs)
+    while (!hasChanged() && !closing.aborted && env.monotonicMs() < recheckAtMs)
+      await changes.committed.next(env, recheckAtMs - env.monotonicMs(), closing)
   }
   throw new SwarmError('Unavailable', 'this manager is stopping: send the request again, to any manager')
 }
