@@ -4,6 +4,8 @@ import { join } from 'node:path'
 import { after, before, suite, test, type TestContext } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { groupBy } from '../../../src/env/group-by.js'
+import { libc } from '../../../src/env/libc.js'
+import { addTo } from '../../../src/env/maps.js'
 import { skep } from '../../lib/clients/skep-cli.js'
 import { EngineProxy } from '../../lib/engines/engine-proxy.js'
 import { eventually } from '../../lib/eventually.js'
@@ -22,6 +24,11 @@ interface Work {
   readonly requests?: readonly string[]
 }
 
+/** Work with the bytes of the engine's responses, by call. */
+interface MeasuredWork extends Work {
+  readonly engineBytes: ReadonlyMap<string, number>
+}
+
 interface ServiceResponse {
   readonly Endpoint: { readonly VirtualIPs: readonly { readonly Addr: string }[] }
 }
@@ -36,8 +43,9 @@ type Budget = { readonly [Kind in keyof Work]: number }
 const budgets = {
   start: { programs: 4, engineCalls: 10 },
   stop: { programs: 4, engineCalls: 6 },
-  // An idle node runs programs only if the data plane's full comparison falls within the minute.
-  idleMinute: { programs: 20, engineCalls: 28 },
+  // An idle node runs programs only if the data plane's full comparison falls within the minute. All its engine calls
+  // are periodic ones.
+  idleMinute: { programs: 20, engineCalls: 26 },
   // The first deployment of `project` makes 20 requests, runs 24 programs and makes 85 engine calls. The margin covers
   // a slow machine, on which fewer changes share a call of `nft`, and markers are renewed meanwhile.
   deployment: { requests: 26, programs: 32, engineCalls: 104 },
@@ -72,26 +80,38 @@ const project = {
   volumes: { data: {} },
 }
 
+/**
+ * The only responses that grow with the host, and how often a project's life may read them whole. A new network must
+ * not overlap any other, and a deployment looks for volumes that Compose has left.
+ */
+const wholeListings = new Map([
+  ['GET /networks', 12],
+  ['GET /volumes', 3],
+])
+
 /** Periodic work adds to some rounds, so the test uses the cheapest round. */
 const rounds = 3
 /** Periodic engine calls. They are not counted, because on a slow machine they occur in every round. */
-const periodicCall = /^GET \/(_ping|info|version|plugins)$/
+const periodicCall = /^GET \/(_ping|info|version|plugins|images\/json)$/
 
 suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounting') }, () => {
   let hosts: Hosts
   let host: Host
   let accounting: ProcessAccounting
+  let engine: EngineProxy
   let skepd: Skepd
   let client: TrafficClient
   const starts: Work[] = []
   const stops: Work[] = []
 
   before(async () => {
-    hosts = await Hosts.create([{ engine: 'docker', args: ['--debug'] }])
+    hosts = await Hosts.create([{ engine: 'docker' }])
     host = hosts.host(1)
     await host.startEngine()
     accounting = await ProcessAccounting.start(host)
-    skepd = await Skepd.start({ engine: `unix://${host.socketPath}`, wrap: accounting.wrap })
+    // skepd refuses an engine whose socket is in another network namespace.
+    engine = await libc.inNamespace(`/proc/${host.initPid}/ns/net`, () => EngineProxy.start(host.socketPath))
+    skepd = await Skepd.start({ engine: engine.host, wrap: accounting.wrap })
     await call('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address })
     await call('POST', '/networks/create', { Name: 'app', Driver: 'overlay' })
     await run('first')
@@ -107,6 +127,7 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     await client.stop()
     await skepd.kill()
     await skepd.stop()
+    await engine.stop()
     await hosts.stop()
   })
 
@@ -118,10 +139,6 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     assertWithin(t, budgets.stop, cheapest(stops))
   })
 
-  test('in an idle minute stays within its budget', async (t) => {
-    assertWithin(t, budgets.idleMinute, await workOf(() => setTimeout(60_000)))
-  })
-
   test('for a deployment stays within its budget', async (t) => {
     assertWithin(t, budgets.deployment, await deploy(t))
   })
@@ -130,11 +147,73 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     assertWithin(t, budgets.unchanged, await deploy(t))
   })
 
+  test('for a project is the same on a full host', async (t) => {
+    const alone = await workOf(() => deployAndRemove('first'))
+    await fillHost()
+    const amongMany = await workOf(() => deployAndRemove('second'))
+    const { programs, engineCalls } = cheapest([alone])
+    const budget = { programs: programs.length + 10, engineCalls: engineCalls.length + 15 }
+    assertWithin(t, budget, cheapest([amongMany]))
+    for (const [call, bytes] of amongMany.engineBytes) {
+      if (periodicCall.test(call)) continue
+      const aloneBytes = alone.engineBytes.get(call) ?? 0
+      const listings = wholeListings.get(call)
+      const allowed = listings === undefined ? 1.3 * aloneBytes + 10_000 : listings * (await countBytes(call))
+      const text = `${call}: ${bytes} bytes, and ${aloneBytes} alone. The budget is ${Math.round(allowed)}`
+      assert.ok(bytes <= allowed, text)
+      t.diagnostic(text)
+    }
+  })
+
+  test('in an idle minute of a full host asks the engine about no container, network or volume', async (t) => {
+    const work = await workOf(() => setTimeout(60_000))
+    assertWithin(t, budgets.idleMinute, work)
+    assert.deepEqual(cheapest([work]).engineCalls, [])
+  })
+
+  async function countBytes(call: string): Promise<number> {
+    return (await host.request('GET', call.slice('GET '.length))).text.length
+  }
+
+  /** Adds containers, volumes and networks of others, and then services with data. */
+  async function fillHost(): Promise<void> {
+    const create = async (path: string, body: object) => {
+      const { status, text } = await host.request('POST', path, { body })
+      assert.equal(status, 201, text)
+    }
+    for (let count = 0; count < 40; count++)
+      await create('/containers/create', { Image: 'whoami', HostConfig: { Binds: [`other${count}:/data`] } })
+    const names = ['a', 'b', 'c', 'd']
+    const services = names.map((name) => [name, { ...server, volumes: [`${name}:/data`], networks: [name] }])
+    const declared = Object.fromEntries(names.map((name) => [name, {}]))
+    const others = { services: Object.fromEntries(services) as object, volumes: declared, networks: declared }
+    await runSkep('deploy', '--file', writeProject(others), 'others')
+  }
+
+  async function deployAndRemove(name: string): Promise<void> {
+    const services = { ...project.services, web: { ...project.services.web, ports: ['8001:80'] } }
+    const removals = () => engine.calls.filter((made) => made.startsWith('DELETE /networks/')).length
+    const earlier = removals()
+    await runSkep('deploy', '--file', writeProject({ ...project, services }), name)
+    await runSkep('down', '--yes', name)
+    await eventually(`the removal of the network of ${name}`, () => removals() > earlier)
+  }
+
+  function writeProject(content: object): string {
+    const file = join(host.dir, 'compose.yaml')
+    writeFileSync(file, JSON.stringify(content))
+    return file
+  }
+
+  async function runSkep(...args: string[]): Promise<void> {
+    const { code, stderr } = await skep({ skepd }, args)
+    assert.equal(code, 0, stderr)
+  }
+
   async function deploy(t: TestContext): Promise<Work> {
     const proxy = await EngineProxy.start(skepd.socketPath)
     t.after(() => proxy.stop())
-    const file = join(host.dir, 'compose.yaml')
-    writeFileSync(file, JSON.stringify(project))
+    const file = writeProject(project)
     const work = await workOf(async () => {
       const { code, stderr } = await skep({ skepd: proxy }, ['deploy', '--file', file, 'shop'])
       assert.equal(code, 0, stderr)
@@ -171,29 +250,28 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
 
   /** Stops a task, and waits until its container is removed. */
   async function stop(name: string): Promise<void> {
-    const removals = () => engineCalls().filter((made) => made === 'DELETE /containers/ID').length
+    const removals = () => engine.calls.filter((made) => made.startsWith('DELETE /containers/')).length
     const earlier = removals()
     await call('DELETE', `/services/${name}`)
     await eventually(`the removal of ${name}`, () => removals() > earlier)
   }
 
-  /** Reads the engine calls from dockerd's log, whose format changed in version 28. */
-  function engineCalls(): readonly string[] {
-    const lines = host
-      .log()
-      .matchAll(/(?:Calling|handling) ([A-Z]+) (?:request.*request-url="?)?(\/[^\s?"]*)/g)
-    return Array.from(lines, ([, method, path = '']) => {
-      const general = path.replace(/^\/v[\d.]+/, '').replace(/^(\/containers)\/(?!create|json)[^/]+/, '$1/ID')
-      return `${method} ${general}`
-    })
-  }
-
-  async function workOf(action: () => Promise<void>): Promise<Work> {
-    const [programs, calls] = [accounting.ended().length, engineCalls().length]
+  async function workOf(action: () => Promise<void>): Promise<MeasuredWork> {
+    const [programs, calls] = [accounting.ended().length, engine.calls.length]
+    engine.responseBytes.clear()
     await action()
-    return { programs: accounting.ended().slice(programs), engineCalls: engineCalls().slice(calls) }
+    const engineBytes = new Map<string, number>()
+    for (const [made, bytes] of engine.responseBytes) addTo(engineBytes, withoutIds(made), bytes)
+    return {
+      programs: accounting.ended().slice(programs),
+      engineCalls: engine.calls.slice(calls).map(withoutIds),
+      engineBytes,
+    }
   }
 })
+
+const withoutIds = (call: string) =>
+  call.replace(/^(\w+ \/(containers|exec|networks))\/(?!create|json)[^/]+/, '$1/ID')
 
 function cheapest(works: readonly Work[]): Work {
   const shortest = (lists: readonly (readonly string[])[]) =>

@@ -8,6 +8,7 @@ import {
 } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { addTo } from '../../../src/env/maps.js'
 
 interface Trap {
   readonly call: RegExp
@@ -29,6 +30,8 @@ export class EngineProxy {
   hanging: RegExp | undefined
   /** The calls so far, in order, such as `GET /containers/web.1.x/json`. */
   readonly calls: string[] = []
+  /** The bytes of the responses' bodies so far, by call. */
+  readonly responseBytes = new Map<string, number>()
   readonly #target: string
   readonly #dir: string
   readonly #server: Server
@@ -98,6 +101,7 @@ export class EngineProxy {
       }
       response.writeHead(incoming.statusCode ?? 502, incoming.headers)
       response.flushHeaders()
+      incoming.on('data', (chunk: Buffer) => addTo(this.responseBytes, call, chunk.length))
       incoming.pipe(response)
     })
     response.once('close', () => outgoing.destroy())
