@@ -62,7 +62,8 @@ export async function awaitOutcome<T extends Reading>(
     if (manager === undefined) continue
     const { changes } = manager
     const stack = reading?.stackName
-    const hasChanged = () => (stack === undefined ? changes.version : changes.getStackVersion(stack)) > version
+    const hasChanged = () =>
+      (stack === undefined ? changes.version : changes.getStackVersion(stack)) > version
     const recheckAtMs = Math.min(env.monotonicMs() + recheckMs, endMs)
     while (!hasChanged() && !closing.aborted && env.monotonicMs() < recheckAtMs)
       await changes.committed.next(env, recheckAtMs - env.monotonicMs(), closing)

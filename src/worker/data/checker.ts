@@ -5,8 +5,23 @@ import type { Env } from '../../env/env.js'
 import { mismatchText, findBlockingDifference, writerText } from '../../model/volumes/data-check.js'
 import { isDatabaseDirectory } from '../../model/volumes/database-directories.js'
 import { errorText } from '../../model/errors.js'
-import { listTaskMounts, volumeKey, expandVolumeName, type LocalMount, type VolumeName } from '../../model/volumes/local-volumes.js'
-import { taskName, type DataFault, type DataReport, type ExpectedData, type MountFiles, type MountMarker, type TaskData, type TaskReport } from '../../model/objects.js'
+import {
+  listTaskMounts,
+  volumeKey,
+  expandVolumeName,
+  type LocalMount,
+  type VolumeName,
+} from '../../model/volumes/local-volumes.js'
+import {
+  taskName,
+  type DataFault,
+  type DataReport,
+  type ExpectedData,
+  type MountFiles,
+  type MountMarker,
+  type TaskData,
+  type TaskReport,
+} from '../../model/objects.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { TaskError, type AssignedTask, type Dependencies } from '../executor/interface.js'
 import type { DataInspector, InspectedData } from './inspector.js'
@@ -274,7 +289,8 @@ export class DataChecker {
     const { markers = [], localMounts } = status.data ?? {}
     const lacksMarker = ({ index }: { readonly index: number }) =>
       localMounts?.includes(index) !== false && !markers.some((marker) => marker.index === index)
-    if (this.#used.length > 0 && this.#task.data?.expected?.some(lacksMarker) !== true) return this.#inspector.updateWriters(this.#names(), this.#used, this.#hasEnded)
+    if (this.#used.length > 0 && this.#task.data?.expected?.some(lacksMarker) !== true)
+      return this.#inspector.updateWriters(this.#names(), this.#used, this.#hasEnded)
     return this.#inspect(new AbortController().signal)
   }
 

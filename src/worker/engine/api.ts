@@ -65,15 +65,10 @@ export class EngineApi extends DockerClient {
     return ref === '' ? undefined : tolerating([404], this.inspectContainer(ref))
   }
 
-  /** Lists running and stopped containers. @param label an optional filter, `key` or `key=value`. */
-  listContainers(label?: string): Promise<readonly ContainerSummary[]> {
-    const filter = label === undefined ? '' : `&${filtersQuery({ label: [label] })}`
-    return this.read(containersShape, 'GET', `/containers/json?all=1${filter}`)
-  }
-
-  /** Lists those of these containers that exist. `ids` must not be empty. */
-  listContainersById(ids: readonly string[]): Promise<readonly ContainerSummary[]> {
-    return this.read(containersShape, 'GET', `/containers/json?all=1&${filtersQuery({ id: ids })}`)
+  /** Lists running and stopped containers. @param filters those of `docker ps`. */
+  listContainers(filters?: ListFilters): Promise<readonly ContainerSummary[]> {
+    const query = filters === undefined ? '' : `&${filtersQuery(filters)}`
+    return this.read(containersShape, 'GET', `/containers/json?all=1${query}`)
   }
 
   /** @returns the container's ID. */

@@ -107,7 +107,7 @@ export class ContainerCache {
     const covered = changedIds.length
     if (covered === 0) return
     const ids = [...new Set(changedIds)]
-    const listed = await this.#api.listContainersById(ids)
+    const listed = await this.#api.listContainers({ id: ids })
     for (const id of ids) containers.delete(id)
     for (const container of listed) containers.set(container.Id, container)
     changedIds.splice(0, covered)

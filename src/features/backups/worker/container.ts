@@ -91,7 +91,7 @@ export function resticContainers({ env, engine }: PartHost): ResticSandbox {
       ...toEnvironment(repository),
     ]
     owner ??= newId(env)
-    for (const { Id, Labels } of await api.listContainers(helperLabel))
+    for (const { Id, Labels } of await api.listContainers({ label: [helperLabel] }))
       if (Labels?.[helperLabel] !== owner) await remove(Id, true)
     if ((await api.findImage(image, signal)) === undefined) {
       await api.pullImage(image, undefined, signal).catch((cause: unknown) => {

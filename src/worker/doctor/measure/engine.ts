@@ -32,7 +32,7 @@ export async function leftovers(
   nodeId: string | undefined,
 ): Promise<ReadonlyMap<string, number>> {
   const counts = new Map<string, number>()
-  for (const { Labels } of await new EngineApi(engine).listContainers(nodeIdLabel)) {
+  for (const { Labels } of await new EngineApi(engine).listContainers({ label: [nodeIdLabel] })) {
     const owner = Labels?.[nodeIdLabel]
     if (owner !== undefined && owner !== nodeId) counts.set(owner, (counts.get(owner) ?? 0) + 1)
   }

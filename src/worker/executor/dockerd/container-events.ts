@@ -2,10 +2,29 @@ import { backoffMs } from '../../../env/backoff.js'
 import type { ReceivedEvent } from '../../../client/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { deleteFrom, getOrInsert } from '../../../env/maps.js'
+import type { ListFilters } from '../../../model/filters.js'
 import { taskIdLabel } from '../container-config.js'
 import type { EngineApi } from '../../engine/api.js'
 
 const reconnectBackoff = { firstMs: 100, maxMs: 5000 }
+
+/**
+ * The events of dockerd that can change a container's state. Each run of a health check sends three others, which would
+ * keep a full host from ever being idle.
+ */
+const stateChanges = [
+  'start',
+  'restart',
+  'kill',
+  'oom',
+  'die',
+  'stop',
+  'pause',
+  'unpause',
+  'health_status',
+  'rename',
+  'destroy',
+]
 
 /** @param diedWith the exit code, if the event reports that the container exited. */
 export type ContainerListener = (diedWith?: number) => void
@@ -90,11 +109,13 @@ export class ContainerEvents {
     let failures = 0
     for (;;) {
       try {
-        const events = await this.#api.events({ type: ['container'] }, signal)
+        // An engine that starts after skepd has its kind only from its first response on.
+        await this.#api.ping(signal)
+        const events = await this.#api.events(this.#filters(), signal)
         failures = 0
         // The stream is now open. Catch up on the changes that happened while it was not.
         this.#notifyAll()
-        for (const { State, Labels } of await this.#api.listContainers(taskIdLabel))
+        for (const { State, Labels } of await this.#api.listContainers({ label: [taskIdLabel] }))
           if (State === 'running') this.#notifyRunning(Labels)
         for await (const event of events) this.#onEvent(event)
       } catch (error) {
@@ -107,10 +128,14 @@ export class ContainerEvents {
     }
   }
 
+  /** Podman has other names for its events, so it sends all. */
+  #filters(): ListFilters {
+    if (this.#api.engine.kind === 'docker') return { type: ['container'], event: stateChanges }
+    return { type: ['container'] }
+  }
+
   #onEvent({ id, Action, Actor }: ReceivedEvent): void {
     this.#received++
-    // Ignore exec events: each health check causes three, and none changes the container's state.
-    if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
     const containerId = Actor?.ID ?? id ?? ''
     if (Action === 'kill' || Action === 'stop') this.#ends.set(containerId, 'signal')
     if (Action === 'die' && !this.#ends.has(containerId)) this.#ends.set(containerId, 'exit')

@@ -683,7 +683,7 @@ export class DockerController implements Controller {
   async #inspect(signal?: AbortSignal): Promise<ContainerInspect | undefined> {
     const named = await this.#inspectNamed(signal)
     if (named !== undefined) return named
-    const [renamed] = await this.#host.api.listContainers(`${taskIdLabel}=${this.#task.id}`)
+    const [renamed] = await this.#host.api.listContainers({ label: [`${taskIdLabel}=${this.#task.id}`] })
     return renamed === undefined ? undefined : this.#inspectNamed(signal, renamed.Id)
   }
 

@@ -121,7 +121,7 @@ export class DockerExecutor implements Executor {
   }
 
   async listTaskContainers(nodeId: string): Promise<readonly { taskId: string; containerId: string }[]> {
-    const all = await this.#host.api.listContainers(taskIdLabel)
+    const all = await this.#host.api.listContainers({ label: [taskIdLabel] })
     const tasks = all.map(({ Id, Labels }) => ({
       taskId: Labels?.[taskIdLabel] ?? '',
       containerId: Id,
@@ -171,7 +171,7 @@ export class DockerExecutor implements Executor {
   async removeFormerTasks(nodeId: string | undefined, signal: AbortSignal): Promise<number> {
     const { api, env, owner } = this.#host
     if (api.engine.kind === 'podman') await removeDamagedContainers(env, api, `${ownerLabel}=${owner.label}`)
-    const former = (await api.listContainers(ownerLabel)).filter(
+    const former = (await api.listContainers({ label: [ownerLabel] })).filter(
       ({ Labels, Names }) =>
         owner.isResponsibleFor(Labels?.[ownerLabel]) &&
         Labels?.[nodeIdLabel] !== nodeId &&
@@ -205,7 +205,7 @@ export class DockerExecutor implements Executor {
 
   async mayRunTasks(): Promise<boolean> {
     if (this.#keepsContainers) return true
-    const containers = await this.#host.api.listContainers(taskIdLabel)
+    const containers = await this.#host.api.listContainers({ label: [taskIdLabel] })
     return containers.some(({ State }) => State === 'running' || State === 'paused')
   }
 
@@ -271,7 +271,7 @@ function plugins(info: EngineInfo): { Type: string; Name: string }[] {
 async function removeDamagedContainers(env: Env, api: EngineApi, label: string): Promise<void> {
   for (const removed = new Set<string>(); ;) {
     try {
-      await api.listContainers(label)
+      await api.listContainers({ label: [label] })
       return
     } catch (error) {
       const [, container] = /getting graph driver info \W*([0-9a-f]{64})/.exec(errorText(error)) ?? []

@@ -51,7 +51,7 @@ export class ImageCache implements EngineDisk {
    * @returns whether there is such a container.
    */
   async retag(image: string, tag: string, signal: AbortSignal): Promise<boolean> {
-    for (const { Id, Image, ImageID } of await this.#api.listContainers(taskIdLabel)) {
+    for (const { Id, Image, ImageID } of await this.#api.listContainers({ label: [taskIdLabel] })) {
       signal.throwIfAborted()
       if (ImageID === undefined || Image !== ImageID) continue
       const name = (await this.#api.findContainer(Id))?.Config.Image

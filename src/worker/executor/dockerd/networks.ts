@@ -105,8 +105,8 @@ export class EngineNetworks implements Attacher {
   /** The IDs and private names of the swarm networks that each task has requested. */
   readonly #planned: NetworkUsers = new Map()
   /**
-   * The names of the networks that each task's container was in at the last cleanup (`tidy`). Includes tasks from
-   * before a restart of skepd.
+   * The names of the networks that each task's container was in at the last cleanup (`tidy`), if one of them
+   * might have been unused. Includes tasks from before a restart of skepd.
    */
   readonly #seen: NetworkUsers = new Map()
   /** True if the engine may have a network that no task uses. If so, `tidy` runs whenever any task ends. */
@@ -188,9 +188,11 @@ export class EngineNetworks implements Attacher {
   }
 
   async problem(signal: AbortSignal): Promise<string | undefined> {
+    const hasGateway = this.#gateway?.isAmong(this.#lastListed) === true && this.#areOccupied([])
+    if (hasGateway && this.#problem === undefined) return undefined
     await abortable(
       signal,
-      this.#changes.run(async () => this.#chooseDriver(await this.#api.listNetworks())),
+      this.#changes.run(async () => this.#chooseDriver(await this.#list())),
     )
     return this.#problem
   }
@@ -484,7 +486,9 @@ export class EngineNetworks implements Attacher {
   async #removeUnused(): Promise<void> {
     await Promise.all(this.#creations.keys())
     const networks = await this.#api.listNetworks(swarmNetworkIdLabel)
-    const containers = networks.length === 0 ? [] : await this.#api.listContainers()
+    const candidates = this.#findCandidates(networks)
+    const filters = { network: candidates.map(({ Name }) => Name) }
+    const containers = candidates.length === 0 ? [] : await this.#api.listContainers(filters)
     const standalone = new Set<string>()
     this.#seen.clear()
     for (const { State = '', Labels, NetworkSettings } of containers) {
@@ -494,7 +498,6 @@ export class EngineNetworks implements Attacher {
       if (taskId === undefined && activeStates.has(State)) for (const name of names) standalone.add(name)
     }
     this.#hasStrays = false
-    const getSwarmNetworkId = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Map(
       networks
         .filter(({ Driver }) => Driver === dataPathDriver.name)
@@ -503,7 +506,7 @@ export class EngineNetworks implements Attacher {
     // The engine cannot tell its plugin about a network that a prune removes while skepd is away.
     for (const { id } of this.#dataPath?.networks() ?? [])
       if (!onDataPath.has(id)) await this.#dataPath?.closeNetwork(id)
-    for (const network of networks) {
+    for (const network of candidates) {
       // A fallback bridge has a successor once the node has gained overlay support. New containers use the successor.
       const successor =
         network.Driver === dataPathDriver.name ? undefined : onDataPath.get(getSwarmNetworkId(network))
@@ -511,15 +514,25 @@ export class EngineNetworks implements Attacher {
       // attachable bridge stays as long as its successor.
       const isReplaced = successor !== undefined && network.Attachable !== true
       const names = isReplaced || successor === undefined ? [network.Name] : [network.Name, successor]
-      if (
-        isUsed(this.#planned, isPrivate(network) ? network.Name : getSwarmNetworkId(network)) &&
-        !isReplaced
-      )
-        continue
+      if (this.#isPlanned(network) && !isReplaced) continue
       if (names.some((name) => isUsed(this.#seen, name))) continue
       if (names.some((name) => standalone.has(name))) this.#hasStrays = true
       else await (this.#removal = this.#remove(network))
     }
+  }
+
+  /**
+   * Returns the networks that may be unused, so that only their containers must be listed. A fallback bridge is always
+   * among them, together with its successor.
+   */
+  #findCandidates(networks: readonly NetworkSummary[]): readonly NetworkSummary[] {
+    const bridges = networks.filter(({ Driver }) => Driver !== dataPathDriver.name)
+    const bridged = new Set(bridges.map(getSwarmNetworkId))
+    return networks.filter((network) => bridged.has(getSwarmNetworkId(network)) || !this.#isPlanned(network))
+  }
+
+  #isPlanned(network: NetworkSummary): boolean {
+    return isUsed(this.#planned, isPrivate(network) ? network.Name : getSwarmNetworkId(network))
   }
 
   async #remove({ Id, Name }: NetworkSummary): Promise<void> {
@@ -583,6 +596,8 @@ function getDriver({ Driver, IPAM }: NetworkSummary): OverlayDriver {
 }
 
 const isBackingNetwork = ({ Labels }: NetworkSummary): boolean => Labels?.[swarmNetworkIdLabel] !== undefined
+
+const getSwarmNetworkId = ({ Labels }: NetworkSummary): string => Labels?.[swarmNetworkIdLabel] ?? ''
 
 const isNotIngress = ({ network }: AssignedNetwork): boolean => network.spec.Ingress !== true
 

@@ -5,7 +5,12 @@ import { filtersQuery } from '../../../model/filters.js'
 import { EngineApi } from '../../engine/api.js'
 import type { HostIds } from '../../engine/interface.js'
 import { tolerating } from '../../../client/client.js'
-import { infoShape, volumesShape, type ContainerSummary, type EngineVolume } from '../../../client/responses.js'
+import {
+  infoShape,
+  volumesShape,
+  type ContainerSummary,
+  type EngineVolume,
+} from '../../../client/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 
 export interface VolumeUser {
@@ -30,7 +35,9 @@ export const nearestExisting = (path: string): string =>
 
 /** Describes what these containers mount. Leaves out the containers of backups. */
 export function toVolumeUsers(containers: readonly ContainerSummary[]): readonly VolumeUser[] {
-  return containers.filter(({ Labels }) => Labels?.[helperLabel] === undefined).map((container) => toVolumeUser(container))
+  return containers
+    .filter(({ Labels }) => Labels?.[helperLabel] === undefined)
+    .map((container) => toVolumeUser(container))
 }
 
 /** Cached, because `ContainerCache` returns the same objects for each task that asks. */

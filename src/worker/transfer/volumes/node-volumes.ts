@@ -125,9 +125,7 @@ export class NodeVolumes {
         ...(Options && !isPlainVolume({ Driver, Options }) && { options: Options }),
         ...(sizeBytes !== undefined && { sizeBytes }),
         ...(stackName !== undefined && { stackName }),
-        containers: standalone
-          .filter((user) => user.volumes.includes(Name))
-          .map(({ name }) => name),
+        containers: standalone.filter((user) => user.volumes.includes(Name)).map(({ name }) => name),
       }
     })
   }

@@ -22,7 +22,12 @@ function setUp(t: TestContext) {
   const env = new SimulatedEnv()
   const host = Object.assign(new FakeEngine(), { kind: 'docker', call } as const)
   // A closed cache lists the containers each time.
-  const inspector = new DataInspector(env, host, new ContainerCache(env, host, AbortSignal.abort()), 'thisnode')
+  const inspector = new DataInspector(
+    env,
+    host,
+    new ContainerCache(env, host, AbortSignal.abort()),
+    'thisnode',
+  )
   return {
     directory,
     engine,
