@@ -56,9 +56,9 @@ function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Ch
     )
   const before = listSpecs(byId.map((ofService) => ofService[0]?.before))
   const after = listSpecs(byId.map((ofService) => ofService.at(-1)?.after))
-  const objection = tooManyTasks({ view: tx, stack }, before, after)
-  if (objection === undefined) return
-  const text = `${objection.reason}. ${objection.remedy}`
+  const violation = tooManyTasks({ view: tx, stack }, before, after)
+  if (violation === undefined) return
+  const text = `${violation.reason}. ${violation.remedy}`
   throw refusalError(user.id, { kind: 'stack', name: stack, field: 'Mode', text })
 }
 

@@ -1,7 +1,7 @@
 import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
-import { listGrants, objectionsTo, objectionsToStored, locateObjection } from '../deployer-rules/admission.js'
+import { listGrants, findViolations, findStoredViolations, locateViolation } from '../deployer-rules/admission.js'
 
 /** Only an administrator can know what any other path holds on each node, so it must grant that by name. */
 const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/
@@ -17,21 +17,23 @@ export function stackNeeds(view: View, stack: string) {
   const judge = (assumed: readonly string[]) => {
     const scope = { view, stack, assumed }
     return [
-      ...view.networks.by('stack', stack).flatMap(({ spec }) => objectionsTo(scope, 'network', spec, false)),
+      ...view.networks
+        .by('stack', stack)
+        .flatMap(({ spec }) => findViolations(scope, 'network', spec, false)),
       ...view.services
         .by('stack', stack)
         .flatMap(liveReleases)
-        .flatMap(({ spec }) => objectionsToStored(scope, spec)),
+        .flatMap(({ spec }) => findStoredViolations(scope, spec)),
     ]
   }
-  // Repeat until no grant is added, because assuming one grant can expose further objections.
+  // Repeat until no grant is added, because assuming one grant can expose further violations.
   for (let grants: readonly string[] = []; ;) {
-    const objections = judge(grants)
-    const more = listGrants(objections).filter((grant) => isOffered(grant) && !grants.includes(grant))
+    const violations = judge(grants)
+    const more = listGrants(violations).filter((grant) => isOffered(grant) && !grants.includes(grant))
     if (more.length === 0) {
-      const obstacles = objections.map((objection) => {
-        const text = `${locateObjection(objection)}: ${objection.reason}`
-        return objection.grant === undefined ? text : `${text}. ${objection.remedy}`
+      const obstacles = violations.map((violation) => {
+        const text = `${locateViolation(violation)}: ${violation.reason}`
+        return violation.grant === undefined ? text : `${text}. ${violation.remedy}`
       })
       return { stackName: stack, grants: grants.toSorted(), obstacles }
     }

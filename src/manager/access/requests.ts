@@ -9,15 +9,15 @@ import { findConfig, findNetwork, findSecret, findService } from '../control/loo
 import {
   mustAllowSpec,
   mustDeploy,
-  mustHaveNoObjection,
+  mustHaveNoViolation,
   mustOwnService,
-  objectionsTo,
-  objectionsToStored,
+  findViolations,
+  findStoredViolations,
   type SpecKind,
-  type SpecObjection,
+  type SpecViolation,
 } from '../deployer-rules/admission.js'
 import { restrictedView } from './restricted-view.js'
-import { maxObjections } from '../deployer-rules/rule.js'
+import { maxViolations } from '../deployer-rules/rule.js'
 import { withoutAutomaticNames } from '../deployer-rules/spec-rules.js'
 
 type Confiners = { readonly [Name in keyof Control]?: (args: WriteArgs<Name>) => WriteArgs<Name> }
@@ -107,17 +107,17 @@ function createConfiners(user: User, whole: View): Confiners {
         const spec = kept === undefined || kept.isConfined ? prepared(sent, declared) : sent
         return { spec, tolerated: kept?.reasons ?? [] }
       })
-      const objections: SpecObjection[] = []
+      const violations: SpecViolation[] = []
       const judge = (kind: SpecKind, spec: SecretSpec | ServiceSpec, tolerated: readonly string[] = []) => {
-        if (objections.length >= maxObjections) return
-        const found = objectionsTo(buildScope(kind, spec, declared), kind, spec, isNew(kind, spec))
-        objections.push(...found.filter(({ reason }) => !tolerated.includes(reason)))
+        if (violations.length >= maxViolations) return
+        const found = findViolations(buildScope(kind, spec, declared), kind, spec, isNew(kind, spec))
+        violations.push(...found.filter(({ reason }) => !tolerated.includes(reason)))
       }
       for (const kind of kinds) for (const spec of stack[`${kind}s`]) judge(kind, spec)
-      // An administrator's service keeps its automatic names, which `objectionsToStored` ignores too.
+      // An administrator's service keeps its automatic names, which `findStoredViolations` ignores too.
       for (const { spec, tolerated } of services)
         judge('service', withoutAutomaticNames(spec, buildScope('service', spec, declared)), tolerated)
-      mustHaveNoObjection(user, name, objections)
+      mustHaveNoViolation(user, name, violations)
       return { ...args, stack: { ...stack, services: services.map(({ spec }) => spec) } }
     },
   }
@@ -129,10 +129,10 @@ function createConfiners(user: User, whole: View): Confiners {
  */
 function administratorsService(view: View, stack: string, { Name }: ServiceSpec) {
   const { spec } = view.services.by('stack', stack).find((service) => service.spec.Name === Name) ?? {}
-  const objections = spec === undefined ? [] : objectionsToStored({ view, stack }, spec)
-  if (objections.length === 0) return undefined
+  const violations = spec === undefined ? [] : findStoredViolations({ view, stack }, spec)
+  if (violations.length === 0) return undefined
   return {
-    reasons: objections.map(({ reason }) => reason),
+    reasons: violations.map(({ reason }) => reason),
     isConfined: spec?.Labels?.[confinedLabel] !== undefined,
   }
 }

@@ -84,7 +84,7 @@ export interface ChoiceContext {
    */
   readonly placed: (key: string) => readonly Task[]
   /** Returns the reasons why the scheduler's filters reject a node. Empty if the task fits. */
-  readonly objections: (nodeId: string) => readonly string[]
+  readonly explainUnfit: (nodeId: string) => readonly string[]
   /** Whether the task would fit on a node if these tasks were gone. */
   readonly fitsWithout: (nodeId: string, others: readonly Task[]) => boolean
 }
@@ -166,12 +166,15 @@ export function listExpectedData(view: View, task: Task, nodeId: string): NonNul
  * Chooses the node with the task's anonymous volumes, if it can run the task. Many images declare a `VOLUME` that holds
  * nothing of value, so the task never waits for a node that cannot.
  */
-function nearAnonymousData(task: Task, { view, objections, fitsWithout }: ChoiceContext): Choice | undefined {
+function nearAnonymousData(
+  task: Task,
+  { view, explainUnfit, fitsWithout }: ChoiceContext,
+): Choice | undefined {
   const node = view.nodes.get(findInheritedVolumes(view, task)?.nodeId)
   if (node === undefined || node.status.state === 'down') return undefined
   if ((task.restart?.quickFailures ?? 0) >= maxFailuresNearData) return undefined
   if (node.status.state !== 'ready') return { kind: 'wait' }
-  if (objections(node.id).length === 0) return { kind: 'node', nodeId: node.id }
+  if (explainUnfit(node.id).length === 0) return { kind: 'node', nodeId: node.id }
   const writers = listOtherWriters(view, task, node.id)
   if (writers.length === 0 || !fitsWithout(node.id, writers)) return undefined
   return writers.some(runsAsDesired) ? { kind: 'node', nodeId: node.id, isTaken: true } : { kind: 'wait' }
@@ -179,7 +182,7 @@ function nearAnonymousData(task: Task, { view, objections, fitsWithout }: Choice
 
 /** Lets a task that may run anywhere prefer the node with its slot's scratch files. It never waits for that node. */
 function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice {
-  const { view, placed, objections, fitsWithout } = context
+  const { view, placed, explainUnfit, fitsWithout } = context
   const last = newestTask(placed(replicaName(task)).filter(hasStarted))
   const nodeId = last?.status.data?.localMounts?.length === 0 ? undefined : last?.nodeId
   if (choice.kind !== 'anywhere' || nodeId === undefined) return choice
@@ -187,7 +190,7 @@ function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice
   const replacesIt =
     running?.nodeId === nodeId && task.desiredState === TaskState.Ready && choice.avoided.size === 0
   // The node may have room, or a host port, only once the old task has stopped.
-  if (replacesIt && objections(nodeId).length > 0 && fitsWithout(nodeId, [running]))
+  if (replacesIt && explainUnfit(nodeId).length > 0 && fitsWithout(nodeId, [running]))
     return { kind: 'node', nodeId, isTaken: true }
   return { ...choice, lastNodeId: nodeId }
 }
@@ -289,7 +292,7 @@ function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataW
   }
 }
 
-function whyUnusable(record: LocalVolume, { view, objections }: ChoiceContext): DataWait {
+function whyUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceContext): DataWait {
   const copy = copyName(view, record)
   const node = view.nodes.get(copy.nodeId)
   if (node === undefined || node.status.state === 'down') {
@@ -297,7 +300,7 @@ function whyUnusable(record: LocalVolume, { view, objections }: ChoiceContext): 
     return { kind: node ? 'down' : 'removed', copy, ...(namesake && { sameHostnameNodeId: namesake.id }) }
   }
   const { Availability = 'active' } = node.spec
-  if (Availability === 'active') return { kind: 'unfit', copy, objections: objections(node.id) }
+  if (Availability === 'active') return { kind: 'unfit', copy, reasons: explainUnfit(node.id) }
   return { kind: Availability === 'drain' ? 'drained' : 'paused', copy }
 }
 
@@ -408,7 +411,7 @@ function firstUsable(task: Task, copies: readonly LocalVolume[], context: Choice
 }
 
 function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice | undefined {
-  const { view, placed, objections, fitsWithout } = context
+  const { view, placed, explainUnfit, fitsWithout } = context
   const { nodeId } = copy
   const node = view.nodes.get(nodeId)
   if (node === undefined || (node.spec.Availability ?? 'active') !== 'active') return undefined
@@ -433,7 +436,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
   const running = findTaskSharingResources(view, task)
   const isThere = running?.nodeId === nodeId
-  if (objections(nodeId).length === 0) {
+  if (explainUnfit(nodeId).length === 0) {
     const isTaken = isThere && task.desiredState === TaskState.Ready
     return writer === undefined ? { kind: 'node', nodeId, isTaken } : waitForOccupant(writer)
   }

@@ -147,7 +147,7 @@ export function describeWait(
     }
     case 'unfit':
       return [
-        `${location}, which cannot run the task (${wait.objections.join('; ')})`,
+        `${location}, which cannot run the task (${wait.reasons.join('; ')})`,
         { goal: 'change the service or the node' },
         ...(isTemplate(wait.copy) ? [] : [relocate(view, wait.copy)]),
         copyByHand(view, wait.copy),

@@ -11,11 +11,11 @@ import {
   below,
   describeGrantRemedy,
   listed,
-  maxObjections,
   ownName,
-  type Objection,
   type Rule,
   type StackScope,
+  maxViolations,
+  type Violation,
 } from './rule.js'
 import { fileRule, networkRule, serviceRule, withoutAutomaticNames } from './spec-rules.js'
 import { nameField } from '../../model/stacks/compose-keys.js'
@@ -64,8 +64,8 @@ export function mustDeploy(user: User, kind: string, name: string, stack: string
   throw refusalError(user.id, { kind, name, field: `Labels[${stackLabel}]`, text })
 }
 
-/** An objection to one object. */
-export interface SpecObjection extends Objection {
+/** A violation in one object. */
+export interface SpecViolation extends Violation {
   readonly kind: SpecKind
   readonly name: string
 }
@@ -75,17 +75,17 @@ export interface SpecObjection extends Objection {
  * @param scope has the stack of the spec.
  * @param isNew whether the stack has no object with this name yet.
  */
-export function objectionsTo<K extends SpecKind>(
+export function findViolations<K extends SpecKind>(
   scope: StackScope,
   kind: K,
   spec: Specs[K],
   isNew: boolean,
-): readonly SpecObjection[] {
+): readonly SpecViolation[] {
   const { Name: name = '' } = spec
   // A name without the stack's could take the place of another object's name or short ID.
-  const objection = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
-  // Each objection repeats the name, which is not validated yet.
-  return listed(objection).map((entry) => ({
+  const violation = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
+  // Each violation repeats the name, which is not validated yet.
+  return listed(violation).map((entry) => ({
     ...entry,
     kind,
     name: name.slice(0, longestName),
@@ -93,33 +93,33 @@ export function objectionsTo<K extends SpecKind>(
   }))
 }
 
-/** Names the object and the field of an objection for people, such as `service shop_db: volumes`. */
-export function locateObjection({ kind, name, field }: SpecObjection): string {
+/** Names the object and the field of a violation for people, such as `service shop_db: volumes`. */
+export function locateViolation({ kind, name, field }: SpecViolation): string {
   return `${kind} ${name}: ${kind === 'service' ? nameField(field) : field}`
 }
 
-export function listGrants(objections: readonly Objection[]): readonly string[] {
-  return [...new Set(objections.flatMap(({ grant }) => grant ?? []))]
+export function listGrants(violations: readonly Violation[]): readonly string[] {
+  return [...new Set(violations.flatMap(({ grant }) => grant ?? []))]
 }
 
-/** @throws {SwarmError} PermissionDenied, with a line for each objection, and one command for all grants. */
-export function mustHaveNoObjection(user: User, stack: string, objections: readonly SpecObjection[]): void {
-  const alike = groupBy(objections, ({ kind, name, field, grant }) => `${kind} ${name} ${grant ?? field}`)
-  const shown = [...alike.values()].flatMap((group) => group.slice(0, 1)).slice(0, maxObjections)
+/** @throws {SwarmError} PermissionDenied, with a line for each violation, and one command for all grants. */
+export function mustHaveNoViolation(user: User, stack: string, violations: readonly SpecViolation[]): void {
+  const alike = groupBy(violations, ({ kind, name, field, grant }) => `${kind} ${name} ${grant ?? field}`)
+  const shown = [...alike.values()].flatMap((group) => group.slice(0, 1)).slice(0, maxViolations)
   const [first, ...further] = shown
   if (first === undefined) return
   const grants = further.length === 0 ? [] : listGrants(shown)
-  const formatObjection = ({ reason, remedy, grant = '' }: Objection) =>
+  const formatViolation = ({ reason, remedy, grant = '' }: Violation) =>
     grants.includes(grant) ? reason : `${reason}. ${remedy}`
   const lines = [
-    formatObjection(first),
-    ...further.map((objection) => `${locateObjection(objection)}: ${formatObjection(objection)}`),
+    formatViolation(first),
+    ...further.map((violation) => `${locateViolation(violation)}: ${formatViolation(violation)}`),
     ...(grants.length === 0 ? [] : [describeGrantRemedy(stack, grants)]),
   ]
   throw refusalError(user.id, { ...first, text: lines.join('\n') })
 }
 
-/** @throws {SwarmError} PermissionDenied if `objectionsTo` finds any. */
+/** @throws {SwarmError} PermissionDenied if `findViolations` finds any. */
 export function mustAllowSpec<K extends SpecKind>(
   user: User,
   scope: StackScope,
@@ -127,13 +127,13 @@ export function mustAllowSpec<K extends SpecKind>(
   spec: Specs[K],
   isNew: boolean,
 ): void {
-  mustHaveNoObjection(user, scope.stack, objectionsTo(scope, kind, spec, isNew))
+  mustHaveNoViolation(user, scope.stack, findViolations(scope, kind, spec, isNew))
 }
 
 /** Checks a service's current or former spec. Ignores the names that `withoutAutomaticNames` would remove. */
-export function objectionsToStored(ofStack: StackScope, spec: ServiceSpec): readonly SpecObjection[] {
+export function findStoredViolations(ofStack: StackScope, spec: ServiceSpec): readonly SpecViolation[] {
   const scope = { ...ofStack, isStored: true } as const
-  return objectionsTo(scope, 'service', withoutAutomaticNames(spec, scope), false)
+  return findViolations(scope, 'service', withoutAutomaticNames(spec, scope), false)
 }
 
 /**
@@ -145,12 +145,12 @@ export function objectionsToStored(ofStack: StackScope, spec: ServiceSpec): read
 export function mustOwnService(user: User, view: View, spec: ServiceSpec): string {
   const { Name: name = '' } = spec
   const stack = mustDeploy(user, 'service', name, getStackName({ spec }))
-  const objections = objectionsToStored({ view, stack }, spec)
-  const [first] = objections
+  const violations = findStoredViolations({ view, stack }, spec)
+  const [first] = violations
   if (first === undefined) return stack
-  const reasons = [...new Set(objections.map(({ reason }) => reason))].join('; ')
-  const remedy = objections.every(({ grant }) => grant)
-    ? `. ${describeGrantRemedy(stack, listGrants(objections))}`
+  const reasons = [...new Set(violations.map(({ reason }) => reason))].join('; ')
+  const remedy = violations.every(({ grant }) => grant)
+    ? `. ${describeGrantRemedy(stack, listGrants(violations))}`
     : ''
   const text = `an administrator has set this (${reasons}), so only an administrator can change the service, or run commands in it${remedy}`
   throw refusalError(user.id, { ...first, text })

@@ -49,7 +49,7 @@ export const keptProjectPaths: Rule<string> = (text, scope) => {
   if (added === undefined) return undefined
   const [name, path] = added
   const [mount] = listBinds(scope.service, path)
-  // The user has written the mount, and not this label. So an objection to the mount is enough.
+  // The user has written the mount, and not this label. So a violation in the mount is enough.
   if (mount !== undefined && grantedPath(mount, scope) !== undefined) return undefined
   return refuse(
     `${name} is not a directory that an administrator has mounted in this service`,

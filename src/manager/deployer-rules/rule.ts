@@ -45,32 +45,32 @@ interface RuleRemedy {
 }
 
 /** Why a value is refused. */
-export interface Objection extends RuleRemedy {
+export interface Violation extends RuleRemedy {
   /** The path below the value, such as `.Mounts[0]`. */
   readonly field: string
   readonly reason: string
-  /** The objections to later parts of the same value. */
-  readonly further?: readonly Objection[]
+  /** The violations in later parts of the same value. */
+  readonly further?: readonly Violation[]
 }
 
-/** A check ends after this many objections, so that a hostile spec cannot make its refusal large. */
-export const maxObjections = 50
+/** A check ends after this many violations, so that a hostile spec cannot make its refusal large. */
+export const maxViolations = 50
 
-/** Objects to the judged value as a whole. */
-export function refuse(reason: string, remedy: string | RuleRemedy): Objection {
+/** Returns a violation for the checked value as a whole. */
+export function refuse(reason: string, remedy: string | RuleRemedy): Violation {
   return { field: '', reason, ...(typeof remedy === 'string' ? { remedy } : remedy) }
 }
 
-/** Returns an objection and its further ones as one list. */
-export function listed(objection: Objection | undefined): readonly Objection[] {
-  if (objection === undefined) return []
-  const { further = [], ...first } = objection
+/** Returns a violation and its further ones as one list. */
+export function listed(violation: Violation | undefined): readonly Violation[] {
+  if (violation === undefined) return []
+  const { further = [], ...first } = violation
   return [first, ...further]
 }
 
 /** Judges a value. Returns undefined to allow it. */
 export interface Rule<T> {
-  (value: T, scope: StackScope): Objection | undefined
+  (value: T, scope: StackScope): Violation | undefined
   /** The length of the longest text that the rule accepts. Default: `most.characters`. */
   readonly maxLength?: number
 }
@@ -143,12 +143,12 @@ export const smallSpec: Rule<object> = (spec) =>
         'Move large values into configs',
       )
 
-function judge<T>(rule: Rule<T>, value: T, scope: StackScope): Objection | undefined {
+function judge<T>(rule: Rule<T>, value: T, scope: StackScope): Violation | undefined {
   const length = typeof value === 'string' ? value.length : 0
   return tooMany(length, rule.maxLength ?? most.characters, 'characters') ?? rule(value, scope)
 }
 
-function tooMany(count: number, limit: number, noun: string): Objection | undefined {
+function tooMany(count: number, limit: number, noun: string): Violation | undefined {
   return count <= limit ? undefined : refuse(`it has ${count} ${noun}, but may have ${limit}`, 'Shorten it')
 }
 
@@ -157,7 +157,7 @@ export function fields<T extends object>(
   rules: {
     readonly [K in keyof T]-?: Rule<NonNullable<T[K]>>
   },
-  enough = maxObjections,
+  enough = maxViolations,
 ): Rule<T> {
   const known = new Map(Object.entries(rules as Readonly<Record<string, Rule<unknown>>>))
   return (object, scope) =>
@@ -258,19 +258,19 @@ export function ownOrGranted(kind: NamedKind): Rule<string> {
   }
 }
 
-export function below(step: string, objection: Objection | undefined): Objection | undefined {
+export function below(step: string, violation: Violation | undefined): Violation | undefined {
   return (
-    objection && judgeAll(listed(objection), (objection) => ({ ...objection, field: step + objection.field }))
+    violation && judgeAll(listed(violation), (violation) => ({ ...violation, field: step + violation.field }))
   )
 }
 
-/** Joins the objections to several items. @param enough no further item is judged after this many objections. */
+/** Joins the violations of several items. @param enough no further item is judged after this many violations. */
 export function judgeAll<T>(
   items: Iterable<T>,
-  judge: (item: T) => Objection | undefined,
-  enough = maxObjections,
-): Objection | undefined {
-  const found: Objection[] = []
+  judge: (item: T) => Violation | undefined,
+  enough = maxViolations,
+): Violation | undefined {
+  const found: Violation[] = []
   for (const item of items) if (found.push(...listed(judge(item))) >= enough) break
   const [first, ...further] = found
   return first && { ...first, further }

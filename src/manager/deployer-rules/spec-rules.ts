@@ -100,7 +100,7 @@ const image: Rule<string> = (name) =>
 const variableName: Rule<string> = (text) =>
   /^[^=]*\*/.test(text) ? refuse('its name has a *', 'Remove it') : undefined
 
-/** A reference has a name and an ID, and one objection is enough for both. */
+/** A reference has a name and an ID, and one violation is enough for both. */
 const perReference = 1
 
 const container = fields<ContainerSpec>({

@@ -2,9 +2,9 @@ import { ownValue } from '../../env/own.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
-import { objectionsToStored } from './admission.js'
+import { findStoredViolations } from './admission.js'
 import { workloadLabels } from './label-rules.js'
-import { maxObjections } from './rule.js'
+import { maxViolations } from './rule.js'
 import { tooManyTasks } from './task-quota.js'
 
 /**
@@ -21,13 +21,13 @@ export function obstacleToDeployer(
 ): string | undefined {
   const scope = { view, stack: getStackName({ spec: before ?? after ?? {} }) ?? '' }
   const listReasons = (spec?: ServiceSpec) =>
-    spec === undefined ? [] : objectionsToStored(scope, spec).map(({ reason }) => reason)
+    spec === undefined ? [] : findStoredViolations(scope, spec).map(({ reason }) => reason)
   const present = listReasons(before)
   if (after === undefined) return present[0] && `only an administrator can change it (${present[0]})`
   const wanted = listReasons(after)
-  // A full list may lack further objections. And many labels share one reason, so a label must keep its value.
+  // A full list may lack further violations. And many labels share one reason, so a label must keep its value.
   const gained =
-    wanted.find((reason) => wanted.length >= maxObjections || !present.includes(reason)) ??
+    wanted.find((reason) => wanted.length >= maxViolations || !present.includes(reason)) ??
     changedLabels(before, after)
       .map((labels) => workloadLabels(labels, { ...scope, isStored: true, service: after })?.reason)
       .find(Boolean) ??

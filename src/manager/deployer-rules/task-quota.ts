@@ -1,6 +1,6 @@
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/store.js'
-import { granted, howToGrant, refuse, type Objection, type StackScope } from './rule.js'
+import { granted, howToGrant, refuse, type Violation, type StackScope } from './rule.js'
 
 /** The tasks that a deployer's stack may have without the grant `tasks`. */
 const defaultTasks = 100
@@ -24,7 +24,7 @@ export function tooManyTasks(
   scope: StackScope,
   before: readonly ServiceSpec[],
   after: readonly ServiceSpec[],
-): Objection | undefined {
+): Violation | undefined {
   const { view, stack } = scope
   if (countRequestedTasks(view, after) <= countRequestedTasks(view, before)) return undefined
   const replaced = new Set([...before, ...after].map(({ Name }) => Name))

@@ -92,7 +92,7 @@ export function deploymentLoop(
       const pauseMs = checkEveryMs[deployment.attempt.state === 'running' ? 'running' : 'ended']
       queue.addAfter(deployment.id, pauseMs)
       if (releases.wasAskedWithin(pauseMs, clock.nowMs())) return
-      const objections = await releases.ask(
+      const failures = await releases.ask(
         deployment,
         deployedServices(view, deployment),
         clock.nowMs(),
@@ -100,8 +100,8 @@ export function deploymentLoop(
       )
       await write((tx, { state }) => {
         // After a rollback, the verdict follows once the previous release runs again.
-        if (state !== 'done' || undoRegressions(tx, deployment, objections)) return
-        storeResult(tx, deployment, objections.find((objection) => objection.isFinal) ?? objections[0])
+        if (state !== 'done' || undoRegressions(tx, deployment, failures)) return
+        storeResult(tx, deployment, failures.find((failure) => failure.isFinal) ?? failures[0])
       })
     }
 
@@ -116,8 +116,8 @@ export function deploymentLoop(
       if (untried.length === 0) return
       queue.addAfter(deployment.id, checkEveryMs.running)
       if (releases.wasAskedWithin(checkEveryMs.running, clock.nowMs())) return
-      const objections = await releases.ask(deployment, untried, clock.nowMs(), signal)
-      await write((tx) => undoRegressions(tx, deployment, objections))
+      const failures = await releases.ask(deployment, untried, clock.nowMs(), signal)
+      await write((tx) => undoRegressions(tx, deployment, failures))
     }
 
     new Set(view.deployments.unsorted().map(({ stack }) => stack)).forEach(track)
@@ -144,16 +144,16 @@ function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict
 }
 
 /** Stores the result of the features' checks for a deployment whose tasks are healthy. */
-function storeResult(tx: Tx, deployment: Attempted, objection: CheckFailure | undefined): void {
+function storeResult(tx: Tx, deployment: Attempted, failure: CheckFailure | undefined): void {
   const { id, attempt } = deployment
   if (attempt.state !== 'running') {
-    if (objection === undefined) tx.update('deployments', id, { attempt: { ...attempt, isRepaired: true } })
-  } else if (objection === undefined) {
+    if (failure === undefined) tx.update('deployments', id, { attempt: { ...attempt, isRepaired: true } })
+  } else if (failure === undefined) {
     storeVerdict(tx, deployment, { state: 'done', pruned: prune(tx, deployment) })
-  } else if (objection.isFinal) {
-    end(tx, deployment, 'failed', objection.cause)
-  } else if (!isDeepStrictEqual(attempt.cause, objection.cause)) {
-    tx.update('deployments', id, { attempt: { ...attempt, cause: objection.cause } })
+  } else if (failure.isFinal) {
+    end(tx, deployment, 'failed', failure.cause)
+  } else if (!isDeepStrictEqual(attempt.cause, failure.cause)) {
+    tx.update('deployments', id, { attempt: { ...attempt, cause: failure.cause } })
   }
 }
 

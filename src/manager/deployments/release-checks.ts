@@ -13,7 +13,7 @@ import { judgeService } from './service-verdict.js'
 /** A node takes only a few probes at once. */
 const servicesAtOnce = 2
 
-interface Objection extends CheckFailure {
+interface ServiceFailure extends CheckFailure {
   /** Whether the deployment has changed the service, and this is the first result for its release. */
   readonly isNew: boolean
 }
@@ -51,15 +51,15 @@ export class ReleaseChecks {
     return nowMs - this.#lastMs < periodMs
   }
 
-  /** @returns at most one objection for each service. */
+  /** @returns at most one failure for each service. */
   async ask(
     deployment: Attempted,
     services: readonly Service[],
     nowMs: number,
     signal: AbortSignal,
-  ): Promise<readonly Objection[]> {
+  ): Promise<readonly ServiceFailure[]> {
     this.#lastMs = nowMs
-    const askAbout = async (service: Service): Promise<readonly Objection[]> => {
+    const askAbout = async (service: Service): Promise<readonly ServiceFailure[]> => {
       const { Name } = service.spec
       const isNew = this.#untried.has(Name)
       const firstMs = this.#firstMs.get(Name) ?? nowMs
@@ -71,20 +71,20 @@ export class ReleaseChecks {
       }
       const results = await Promise.all(this.#checks.map((check) => check(trial, signal)))
       signal.throwIfAborted()
-      const objection =
+      const failure =
         results.find((result) => result?.isFinal) ?? results.find((result) => result !== undefined)
-      if (objection === undefined) this.#firstMs.delete(Name)
-      if (deployment.attempt.state !== 'running' && objection?.isFinal !== false) this.#untried.delete(Name)
-      return objection === undefined ? [] : [{ ...objection, isNew }]
+      if (failure === undefined) this.#firstMs.delete(Name)
+      if (deployment.attempt.state !== 'running' && failure?.isFinal !== false) this.#untried.delete(Name)
+      return failure === undefined ? [] : [{ ...failure, isNew }]
     }
     return (await Promise.all(mapLimit(services, servicesAtOnce, askAbout))).flat()
   }
 }
 
 /** Fails the new release of each site that answers only with errors. @returns whether there was any. */
-export function undoRegressions(tx: Tx, deployment: Attempted, objections: readonly Objection[]): boolean {
+export function undoRegressions(tx: Tx, deployment: Attempted, failures: readonly ServiceFailure[]): boolean {
   let hasUndone = false
-  for (const { cause, isFinal, isNew } of objections) {
+  for (const { cause, isFinal, isNew } of failures) {
     const [service] = tx.services.by('name', cause.serviceName.toLowerCase())
     if (!isNew || !isFinal || cause.kind !== 'site' || service === undefined) continue
     if (!hasBetterRelease(tx, deployment, service)) continue

@@ -390,7 +390,7 @@ export class Planner {
     const choice = chooseByData(task, {
       view,
       placed: (key) => this.#dataTasks.placed(key),
-      objections: (nodeId) => {
+      explainUnfit: (nodeId) => {
         const state = this.nodes.get(nodeId)
         if (state === undefined) return [`node ${nodeId} not found`]
         return evaluateNode(state, requirements, (id) => describeTask(view, id, visibility)).reasons.map(

@@ -40,8 +40,8 @@ export type DataWait =
   /** The copy's node is down or removed. A ready node with its hostname may be the same host, but only the user knows. */
   | { readonly kind: 'down' | 'removed'; readonly copy: Copy; readonly sameHostnameNodeId?: string }
   | { readonly kind: 'disconnected' | 'drained' | 'paused'; readonly copy: Copy }
-  /** The scheduler's filters reject the copy's node. Their `objections` are only for display. */
-  | { readonly kind: 'unfit'; readonly copy: Copy; readonly objections: readonly string[] }
+  /** The scheduler's filters reject the copy's node. Their `reasons` are only for display. */
+  | { readonly kind: 'unfit'; readonly copy: Copy; readonly reasons: readonly string[] }
   /** Another task on the copy's node must stop first. */
   | { readonly kind: 'occupied'; readonly copy: Copy; readonly taskName: string }
 

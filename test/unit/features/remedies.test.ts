@@ -99,7 +99,7 @@ function writeTroubles(tx: Tx, name: string): void {
     disconnected: [{ kind: 'disconnected', copy }],
     drained: [{ kind: 'drained', copy }],
     paused: [{ kind: 'paused', copy }],
-    unfit: [{ kind: 'unfit', copy, objections: [name] }],
+    unfit: [{ kind: 'unfit', copy, reasons: [name] }],
     occupied: [{ kind: 'occupied', copy, taskName }],
   }
   for (const [at, dataWait] of Object.values<readonly DataWait[]>(waits).flat().entries()) {

@@ -196,7 +196,7 @@ test('a history is sent one large deployment at a time', async (t) => {
   assert.equal(JSON.parse(chunks.join('')).deployments.length, 3)
 })
 
-test('a refusal does not repeat a long name for each of its objections', async (t) => {
+test('a refusal does not repeat a long name for each of its violations', async (t) => {
   const { post } = await userApp(t, 'deploy', allFeatures)
   const reserved = Array.from({ length: 50 }, (_, at) => [`skep.${at}`, 'a'] as const)
   const Labels = { ...Object.fromEntries(reserved), [stackLabel]: 'shop' }

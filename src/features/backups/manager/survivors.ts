@@ -28,22 +28,21 @@ export async function mustBeLost(
     inspect,
     copies.map((volume) => ({ volume, nodes })),
   )
-  const [objection] = copies.flatMap(
-    (copy) => objectionTo(view, copy, responses.get(volumeKey(copy)) ?? []) ?? [],
+  const [obstacle] = copies.flatMap(
+    (copy) => findObstacle(view, copy, responses.get(volumeKey(copy)) ?? []) ?? [],
   )
-  if (objection !== undefined)
+  if (obstacle !== undefined)
     throw errorWithRemedies(
       'FailedPrecondition',
-    )`the backup is from ${formatSecond(atMs)}, and ${objection.fact}: ${objection.remedy}${objection.goal}, or add ${option('replace')} to restore the backup anyway`
+    )`the backup is from ${formatSecond(atMs)}, and ${obstacle.fact}: ${obstacle.remedy}${obstacle.goal}, or add ${option('replace')} to restore the backup anyway`
 }
 
 /**
  * Says why a lost copy must not be restored yet: a node may still have its files. They count even if their marker is
  * older than the backup, because markers are renewed only every few minutes.
  */
-function objectionTo(view: View, copy: LocalVolume, responses: readonly NodeResponse[]) {
-  const mayBeItsHost = ({ node }: NodeResponse) =>
-    node.id === copy.nodeId || getHostname(node) === copy.hostname
+function findObstacle(view: View, copy: LocalVolume, responses: readonly NodeResponse[]) {
+  const mayBeItsHost = ({ node }: NodeResponse) => node.id === copy.nodeId || getHostname(node) === copy.hostname
   const survivors = responses.filter((response) => {
     const { hasFiles, marker } = response.facts ?? {}
     const record = findCopy(view, copy, response.node.id)

@@ -3,13 +3,7 @@ import type { ManagerContext } from '../../../manager/part.js'
 import { hasChanged } from '../../../manager/policy/deployments.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { Deployment, Service } from '../../../model/objects.js'
-import {
-  isSite,
-  isUnavailable,
-  parseRoutes,
-  formatSiteUrl,
-  type SiteOutage,
-} from '../../../model/services/sites.js'
+import { isSite, isUnavailable, parseRoutes, formatSiteUrl, type SiteOutage } from '../../../model/services/sites.js'
 import { covers, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
 import { siteStates } from './problems.js'
@@ -49,14 +43,14 @@ export function siteCheck({
   return async ({ deployment, services, checkedForMs }, signal) => {
     async function check(service: Service): Promise<CheckFailure | undefined> {
       const { outage, spec } = service
-      const objection = (text: string, isFinal: boolean): CheckFailure => ({
+      const failure = (text: string, isFinal: boolean): CheckFailure => ({
         cause: { kind: 'site', serviceName: spec.Name, text },
         isFinal,
       })
       const isExcused = isAccepted(service) || isUnrelated(service, deployment)
       // After the verdict, the outage loop probes such a site.
       if (outage !== undefined && deployment.attempt?.state !== 'running')
-        return isExcused ? undefined : objection('its site still fails', true)
+        return isExcused ? undefined : failure('its site still fails', true)
       const responses = await probeRoutes(service, signal)
       const seemsToWork = responses.some(works) || declaresHealthCheck(service)
       const bad = responses.filter(
@@ -80,7 +74,7 @@ export function siteCheck({
       )
       if (first === undefined) return undefined
       const hint = isFinal && !hasWorked ? '. If that is normal, acknowledge the problem' : ''
-      return objection(
+      return failure(
         first.fault
           ? `${first.url} does not reach it: ${first.fault}`
           : `${first.url} answers with ${first.status}${hint}`,
@@ -88,8 +82,8 @@ export function siteCheck({
       )
     }
     for (const service of services.filter(({ spec }) => isSite(spec.Labels))) {
-      const objection = await check(service)
-      if (objection !== undefined) return objection
+      const failure = await check(service)
+      if (failure !== undefined) return failure
     }
     return undefined
   }

@@ -107,8 +107,8 @@ async function aSite(t: TestContext, status = 200) {
         services: [web()],
         checkedForMs: 1000 * seconds,
       }
-      const objection = await siteCheck({ env, store, getCallee })(trial, t.signal)
-      return objection ? `${objection.isFinal ? 'fails' : 'waits'}: ${objection.cause.text}` : 'passes'
+      const failure = await siteCheck({ env, store, getCallee })(trial, t.signal)
+      return failure ? `${failure.isFinal ? 'fails' : 'waits'}: ${failure.cause.text}` : 'passes'
     },
   }
 }

@@ -23,7 +23,7 @@ const withPaths = (paths: object) =>
 const db = withPaths({ './db': '/srv/db' })
 const grants = ['mount=shop_db:/etc/localtime:ro', 'mount=shop_db:/srv/db:ro']
 
-test('a refusal has every objection, and one command for the grants', async () => {
+test('a refusal has every violation, and one command for the grants', async () => {
   const shop = await Shop.open()
   await shop.addService(db)
   const { text = '' } =

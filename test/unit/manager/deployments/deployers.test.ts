@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createControl } from '../../../../src/manager/control/index.js'
-import { maxObjections } from '../../../../src/manager/deployer-rules/rule.js'
+import { maxViolations } from '../../../../src/manager/deployer-rules/rule.js'
 import { confined } from '../../../../src/model/access/access.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { fails } from '../orchestrator/shop.js'
@@ -37,7 +37,7 @@ for (const [what, grant, before, outcome] of [
 
 const rule = (host: string) => ({ 'traefik.http.routers.blog.rule': `Host(\`${host}\`)` })
 const headers = Object.fromEntries(
-  Array.from({ length: maxObjections }, (_, at) => [`traefik.http.middlewares.m${at}.compress`, 'true']),
+  Array.from({ length: maxViolations }, (_, at) => [`traefik.http.middlewares.m${at}.compress`, 'true']),
 )
 
 for (const [what, before, after, image] of [
