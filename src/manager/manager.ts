@@ -71,7 +71,7 @@ export interface LeaderRelay {
 
 export { noLeaderError } from './leader-access.js'
 
-/** Serves reads and writes from this node's replica of the store, and runs the control loops while it is the leader. */
+/** Serves reads and writes from this node's store, and runs the control loops while it is the leader. */
 export class Manager implements ManagerContext {
   /** The write API for skepd itself, without checks or audit records. A follower forwards each write to the leader. */
   readonly control: Control

@@ -316,11 +316,11 @@ export class Node {
     const key = unlockKey === '' ? undefined : parseUnlockKey(unlockKey)
     if (!stale) await this.manager()
     const { createBackup } = await import('./manager/manager-code.js')
-    const [{ replica }, { membership }] = [this.#server(), this]
+    const [{ raftStore }, { membership }] = [this.#server(), this]
     if (membership === undefined) throw this.#noManager()
     const { keys, state } = membership
     const { hostname } = this.#options.host
-    const copyDatabase = (path: string) => replica.copyDatabase(path)
+    const copyDatabase = (path: string) => raftStore.copyDatabase(path)
     return createBackup(
       this.#env,
       { directory: this.#directory, keys, state, hostname, copyDatabase },
@@ -461,7 +461,7 @@ export class Node {
     await abortable(signal, roles.membership.registered)
     await abortable(signal, Promise.resolve(this.localManager()?.ready()))
     // Wait until this manager is a Raft voter, because users may stop another manager as soon as the join returns.
-    while (roles.manager.server?.replica.hasVote === false) await sleep(this.#env, pollMs, signal)
+    while (roles.manager.server?.raftStore.hasVote === false) await sleep(this.#env, pollMs, signal)
     this.#activate(roles)
   }
 

@@ -31,7 +31,8 @@ export function buildStatus(state: LocalNodeState, error: string, roles: Roles |
     error: error || manager.pauseReason || worker.agent.waitReason,
     // Report a manager as available even while it is still starting (`pending`). Otherwise `docker stack deploy` would
     // fail immediately.
-    controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,
+    controlAvailable:
+      (state === 'active' || state === 'pending') && manager.server?.raftStore.hasLog === true,
     remoteManagers: membership.managers.remotes.managers,
     warnings: [...(manager.server?.manager.warnings ?? []), ...worker.warnings],
     certificateExpiresMs: membership.keys.certificate.notAfterMs,

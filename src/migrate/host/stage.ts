@@ -8,7 +8,7 @@ import { recordTask } from '../../manager/data/record-task.js'
 import { replicaName } from '../../model/volumes/local-volumes.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { defaultClusterPort, formatHostPort, parseHostPort } from '../../node/cluster-port/addresses.js'
-import { Replica } from '../../node/replica/replica.js'
+import { RaftStore } from '../../node/raft-store/raft-store.js'
 import type { SavedNodeState, SwarmDirectory } from '../../node/membership/state-file.js'
 import { ensureCopy } from '../../manager/data/copies.js'
 import type { Store, Tx } from '../../store/store.js'
@@ -55,12 +55,15 @@ export async function stageNode(
     await keys.createDataKey(env)
     const ignore = () => undefined
     const options = { keys, identity, state, isBootstrapping: true, onRemoved: ignore, onUnsupported: ignore }
-    const replica = await Replica.open(env, directory, { ...options, onFatal: (error) => env.crash(error) })
+    const raftStore = await RaftStore.open(env, directory, {
+      ...options,
+      onFatal: (error) => env.crash(error),
+    })
     try {
-      await untilLeading(replica)
-      await writeToStore(replica.store, content)
+      await untilLeading(raftStore)
+      await writeToStore(raftStore.store, content)
     } finally {
-      await replica.close()
+      await raftStore.close()
     }
   }
   await directory.writeState(state)
@@ -93,7 +96,7 @@ export function nodeState(
   }
 }
 
-function untilLeading({ raft }: Replica): Promise<void> {
+function untilLeading({ raft }: RaftStore): Promise<void> {
   return new Promise((resolve) => {
     raft.onLeadershipChange(({ isLeader }) => isLeader && resolve())
     if (raft.leadership.isLeader) resolve()

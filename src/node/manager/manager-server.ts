@@ -20,12 +20,12 @@ import type { Bootstrap } from '../setup/bootstrap.js'
 import { LeaderCalls } from './leader-calls.js'
 import { managerCalls } from './manager-calls.js'
 import { managerSockets } from './manager-sockets.js'
-import { Replica, type ReplicaOptions } from '../replica/replica.js'
 import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
 import { Tunnels } from './tunnels.js'
+import { RaftStore, type RaftStoreOptions } from '../raft-store/raft-store.js'
 
 export interface ManagerServerOptions extends Pick<
-  ReplicaOptions,
+  RaftStoreOptions,
   'onUnsupported' | 'onFatal' | 'ballastFraction'
 > {
   readonly keys: KeyReadWriter
@@ -48,10 +48,10 @@ export interface ManagerServerOptions extends Pick<
   readonly mustAllowWrite?: (name: keyof Control) => void
 }
 
-/** Runs a manager. Owns the server on the cluster port, the local replica of the swarm's state, and the `Manager`. */
+/** Runs a manager. Owns the server on the cluster port, the local Raft store, and the `Manager`. */
 export class ManagerServer {
   readonly manager: Manager
-  readonly replica: Replica
+  readonly raftStore: RaftStore
   readonly getCallee: CalleeOf
   /** The node's state, with the assigned port if the user asked for port 0. */
   readonly state: SavedNodeState
@@ -64,7 +64,7 @@ export class ManagerServer {
 
   private constructor(
     manager: Manager,
-    replica: Replica,
+    raftStore: RaftStore,
     port: {
       readonly server: ClusterServer
       readonly leader: LeaderCalls
@@ -75,7 +75,7 @@ export class ManagerServer {
     },
   ) {
     this.manager = manager
-    this.replica = replica
+    this.raftStore = raftStore
     this.getCallee = port.getCallee
     this.state = port.state
     this.ownAddress = ownAddress(port.listen)
@@ -96,7 +96,7 @@ export class ManagerServer {
     const { keys, identity, bootstrap, parts } = options
     let started: ManagerServer | undefined
     const running = () => started
-    const leader = new LeaderCalls(env, keys, () => running()?.replica.leader)
+    const leader = new LeaderCalls(env, keys, () => running()?.raftStore.leader)
     const tunnels = new Tunnels(env, identity.nodeId, async (request) => {
       const here = running()
       if (here?.leads === true) here.manager.openTunnel(request, identity.nodeId)
@@ -115,18 +115,18 @@ export class ManagerServer {
     try {
       await options.onBound(state)
       const isBootstrapping = bootstrap !== undefined
-      const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
+      const raftStore = await RaftStore.open(env, directory, { ...options, state, isBootstrapping })
       const getCallee: CalleeOf = (nodeId) => {
-        const node = replica.store.view.nodes.get(nodeId)
+        const node = raftStore.store.view.nodes.get(nodeId)
         return tunnels.getCallee(nodeId, node === undefined ? nodeId : getHostname(node))
       }
-      const manager = newManager(env, replica, { leader, getCallee }, { ...options, state })
-      followUnlockKey(env, replica.store, keys)
-      replica.connect()
-      replica.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
-      if (replica.raft.leadership.isLeader) manager.onLeadership(true)
+      const manager = newManager(env, raftStore, { leader, getCallee }, { ...options, state })
+      followUnlockKey(env, raftStore.store, keys)
+      raftStore.connect()
+      raftStore.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
+      if (raftStore.raft.leadership.isLeader) manager.onLeadership(true)
       manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
-      started = new ManagerServer(manager, replica, { server, leader, tunnels, getCallee, state, listen })
+      started = new ManagerServer(manager, raftStore, { server, leader, tunnels, getCallee, state, listen })
       return started
     } catch (error) {
       await server.close()
@@ -141,7 +141,7 @@ export class ManagerServer {
 
   /** Whether the Raft log lists this manager as a member with the address `addr`. */
   isMemberAt(addr: string): boolean {
-    const { id } = this.replica.raft.status()
+    const { id } = this.raftStore.raft.status()
     return this.manager.members.list().some((member) => member.id === id && member.addr === addr)
   }
 
@@ -166,9 +166,9 @@ export class ManagerServer {
   async stop(): Promise<void> {
     this.#stopped.abort()
     try {
-      await this.replica.handOver()
+      await this.raftStore.handOver()
       await this.manager.stop()
-      await this.replica.close()
+      await this.raftStore.close()
     } finally {
       // Always release the port, because this node may start a manager again.
       this.#leader.close()
@@ -180,7 +180,7 @@ export class ManagerServer {
 
 function newManager(
   env: IoEnv,
-  replica: Replica,
+  raftStore: RaftStore,
   { leader, getCallee }: { readonly leader: LeaderCalls; readonly getCallee: CalleeOf },
   {
     keys,
@@ -195,8 +195,8 @@ function newManager(
     mustAllowWrite,
   }: ManagerServerOptions,
 ): Manager {
-  return new Manager(env, replica.store, {
-    raft: replica.raft,
+  return new Manager(env, raftStore.store, {
+    raft: raftStore.raft,
     web: env.web,
     node: {
       id: identity.nodeId,
@@ -210,9 +210,9 @@ function newManager(
     findLocalNetwork,
     parts,
     workerParts,
-    events: replica.events,
+    events: raftStore.events,
     forward: async (write) => {
-      if (replica.leader === undefined) throw noLeaderError('Unknown')
+      if (raftStore.leader === undefined) throw noLeaderError('Unknown')
       return (await leader.call(writeCall, write)).result
     },
     leader,
@@ -220,7 +220,7 @@ function newManager(
     isOwnAgentAlive: isAgentAlive,
     mustAllowWrite,
     whyUnreachable: (addr) => whyUnreachable(env, addr),
-    getProbe: (nodeId) => createHostProbe(replica.store.view, nodeId),
+    getProbe: (nodeId) => createHostProbe(raftStore.store.view, nodeId),
   })
 }
 

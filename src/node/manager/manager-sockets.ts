@@ -6,9 +6,9 @@ import type { SocketRoute } from '../cluster-port/cluster-server.js'
 import { maxWitnessFrameBytes, sessionCost, witnessCost } from '../cluster-port/costs.js'
 import { relayPath } from './leader-calls.js'
 import { peerConnection } from '../cluster-port/peer-socket.js'
-import { raftPath } from '../replica/raft-dial.js'
+import { raftPath } from '../raft-store/raft-dial.js'
 import { sessionPath } from '../membership/manager-client.js'
-import type { Replica } from '../replica/replica.js'
+import type { RaftStore } from '../raft-store/raft-store.js'
 
 const startingText = 'this manager is starting'
 /**
@@ -19,8 +19,8 @@ const wantsLogsMs = 5000
 /** Caps the send buffer of a witness's socket. Otherwise a witness that stops reading would exhaust our memory. */
 const maxUnreadBytes = 64 * 1024
 
-/** Returns the running manager and its Raft replica, or undefined while the manager is still starting. */
-type FindServer = () => { readonly manager: Manager; readonly replica: Replica } | undefined
+/** Returns the running manager and its Raft store, or undefined while the manager is still starting. */
+type FindServer = () => { readonly manager: Manager; readonly raftStore: RaftStore } | undefined
 
 /** WebSockets that other nodes can open on a manager's port, by path. */
 export function managerSockets(env: Env, running: FindServer): ReadonlyMap<string, SocketRoute> {
@@ -79,7 +79,7 @@ function raftRoute(running: FindServer): SocketRoute {
         return witnessCost(data)
       })
       const node = { nodeId, isWitness: role === 'witness', isDemoted: role === 'worker' }
-      const transport = running()?.replica.transport
+      const transport = running()?.raftStore.transport
       if (transport === undefined) socket.close(PeerClose.NotReady, startingText)
       else transport.accept(peerConnection(socket), node)
     },

@@ -17,7 +17,7 @@ import { errorText, SwarmError } from '../../model/errors.js'
 import type { Bootstrap } from '../setup/bootstrap.js'
 import type { ManagerServer, ManagerServerOptions } from '../manager/manager-server.js'
 import type { Membership } from '../membership/membership.js'
-import { joinRaft, leaveRaft } from '../replica/raft-membership.js'
+import { joinRaft, leaveRaft } from '../raft-store/raft-membership.js'
 import type { ManagerCounts } from '../membership/refusals.js'
 import type { SwarmDirectory } from '../membership/state-file.js'
 import { containersStay, diskPollMs, FullDiskPause, hostsWithOrphans, orphanedTasks } from './full-disk.js'
@@ -174,12 +174,12 @@ export class ManagerRole {
   /** Locks the key file with the swarm's current unlock key, and encrypts all data with a new data key. */
   async replaceDataKey(): Promise<void> {
     if (this.#server === undefined) throw new SwarmError('Unavailable', 'this node runs no manager')
-    const { manager, replica } = this.#server
+    const { manager, raftStore } = this.#server
     await manager.readBarrier()
     const { unlockKey, version } = existingCluster(manager.view)
     const key = unlockKey === undefined ? undefined : Buffer.from(unlockKey, 'base64')
     await this.#membership.keys.setUnlockKey(key, version)
-    await replica.keyRotation.replace()
+    await raftStore.keyRotation.replace()
   }
 
   /** Stops the manager. The node keeps running tasks, and connects to another manager. */
@@ -340,7 +340,7 @@ export class ManagerRole {
     bootstrap?: Bootstrap,
     ballastFraction: number = ballastFractions.manager,
   ): Promise<void> {
-    const { ManagerServer, Replica } = await import('../manager/manager-code.js')
+    const { ManagerServer, RaftStore } = await import('../manager/manager-code.js')
     const parts = await this.#options.loadParts()
     const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
     const { keys, nodeId, managers } = membership
@@ -349,7 +349,7 @@ export class ManagerRole {
     let { raftMemberId } = membership.state
     if (raftMemberId === undefined) {
       await directory.removeManagerFiles()
-      await Replica.create(env, directory, keys)
+      await RaftStore.create(env, directory, keys)
       raftMemberId = newId(env)
       await membership.save({ ...membership.state, raftMemberId })
     }
@@ -383,7 +383,7 @@ export class ManagerRole {
         remember: (hasAnnouncedNoLeader) => membership.save({ ...membership.state, hasAnnouncedNoLeader }),
         pauseReason: () => this.pauseReason,
       })
-    const { raft, store } = server.replica
+    const { raft, store } = server.raftStore
     const report = () => {
       if (this.#server === server)
         this.#leaderWatch?.onLeadership(store.view, raft.leadership.leaderId !== undefined)
@@ -442,7 +442,7 @@ export class ManagerRole {
         memberId,
         addr,
         isMember: () => server.isMemberAt(addr),
-        firstDelayMs: server.replica.hasLog ? logReadMs : 0,
+        firstDelayMs: server.raftStore.hasLog ? logReadMs : 0,
         managers: { call: (call, request) => managers.call(call, request, { othersOnly: !server.leads }) },
       },
       anySignal([stopping, server.stopped]).signal,

@@ -2,7 +2,7 @@ import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
 import type { IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
 import { errorText } from '../../model/errors.js'
-import { dialMember } from '../replica/raft-dial.js'
+import { dialMember } from '../raft-store/raft-dial.js'
 import {
   decodeMemberContext,
   encodeMemberContext,

@@ -23,8 +23,8 @@ import { bootstrapCluster, type Bootstrap } from '../../../src/node/setup/bootst
 import { planInit } from '../../../src/node/setup/init-request.js'
 import { ManagerServer } from '../../../src/node/manager/manager-server.js'
 import { openSocket } from '../../../src/node/cluster-port/open-socket.js'
-import { joinRaft } from '../../../src/node/replica/raft-membership.js'
-import { Replica } from '../../../src/node/replica/replica.js'
+import { joinRaft } from '../../../src/node/raft-store/raft-membership.js'
+import { RaftStore } from '../../../src/node/raft-store/raft-store.js'
 import { SwarmDirectory, type SavedNodeState } from '../../../src/node/membership/state-file.js'
 import { eventually } from '../eventually.js'
 import { joinRaftCall, probeCall } from '../../../src/wire/calls/manager-calls.js'
@@ -96,7 +96,7 @@ export class PortCluster {
     )
     await run.manager.ready()
     await eventually('the follower to vote', () => {
-      const { members, lastIndex, commitIndex } = this.run.replica.raft.status()
+      const { members, lastIndex, commitIndex } = this.run.raftStore.raft.status()
       return commitIndex === lastIndex && members.every(({ kind }) => kind === 'voter')
     })
     return run
@@ -156,7 +156,7 @@ export class PortCluster {
     bootstrap?: Bootstrap,
   ): Promise<ManagerServer> {
     if (keys.dataKey === undefined) await keys.createDataKey(this.#env)
-    if (bootstrap === undefined) await Replica.create(this.#env, directory, keys)
+    if (bootstrap === undefined) await RaftStore.create(this.#env, directory, keys)
     const state: SavedNodeState = {
       listenAddr: anyPort,
       advertiseAddr: anyPort,

@@ -244,7 +244,7 @@ describe('the cluster port', () => {
       const to = run.state.raftMemberId ?? ''
       const context = encodeMemberContext({ nodeId, addr: '127.0.0.1:1' })
       for (const name of [from, 'another']) {
-        const { term } = run.replica.raft.leadership
+        const { term } = run.raftStore.raft.leadership
         const head = { from: name, to, term }
         const data = Buffer.from('a join token of mine')
         const entries = [{ index: 1, term: term + 1, kind: 'data', data }] as const
@@ -258,7 +258,7 @@ describe('the cluster port', () => {
           socket.send(messagesFrame([message]))
           await ended
         }
-        assert.equal(run.replica.raft.leadership.term, term)
+        assert.equal(run.raftStore.raft.leadership.term, term)
       }
     }
     assert.equal(cluster.run.leads, true)

@@ -18,7 +18,7 @@ import { UnsupportedStateError } from '../../../src/store/unsupported.js'
 import { Store } from '../../../src/store/store.js'
 import { ManagerServer } from '../../../src/node/manager/manager-server.js'
 import { Tunnels } from '../../../src/node/manager/tunnels.js'
-import { Replica } from '../../../src/node/replica/replica.js'
+import { RaftStore } from '../../../src/node/raft-store/raft-store.js'
 import type { Cluster } from '../../sim/cluster/cluster.js'
 import { unfinishedWork } from '../../sim/cluster/convergence.js'
 import { Invariants } from '../../sim/cluster/invariants.js'
@@ -652,7 +652,7 @@ history('a promoted node retries the start of its manager, with growing pauses',
 history(
   'a recovery that fails is tried again, and frees the cluster port meanwhile',
   async (swarm, first) => {
-    mock.method(Replica, 'open', () => Promise.reject(new Error('the disk fails')), { times: 1 })
+    mock.method(RaftStore, 'open', () => Promise.reject(new Error('the disk fails')), { times: 1 })
     await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /the disk fails/)
     assert.equal(stateOf(first), 'error')
     await swarm.until(() => stateOf(first) === 'active')

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { bootstrapCluster } from '../../../../src/node/setup/bootstrap.js'
 import { planInit } from '../../../../src/node/setup/init-request.js'
-import { Replica } from '../../../../src/node/replica/replica.js'
+import { RaftStore } from '../../../../src/node/raft-store/raft-store.js'
 import { SwarmDirectory } from '../../../../src/node/membership/state-file.js'
 import { databaseFailure, taskDatabaseFailure } from '../../../../src/node/membership/damage.js'
 import { DatabaseError, Sealer } from '../../../../src/env/db/index.js'
-import { openManagerDatabase } from '../../../../src/node/replica/manager-database.js'
+import { openManagerDatabase } from '../../../../src/node/raft-store/manager-database.js'
 import { SwarmError } from '../../../../src/model/errors.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { newLocalNode } from '../fixture.js'
@@ -34,7 +34,7 @@ before(async () => {
   directory.create()
   const { keys } = await bootstrapCluster(env, directory, planInit({ ListenAddr: '127.0.0.1:0' }))
   if (keys.dataKey === undefined) await keys.createDataKey(env)
-  await Replica.create(env, directory, keys)
+  await RaftStore.create(env, directory, keys)
   await directory.writeState(state)
 })
 

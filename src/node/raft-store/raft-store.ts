@@ -7,17 +7,7 @@ import type { EventLog } from '../../manager/events/event-log.js'
 import { noLeaderError } from '../../manager/manager.js'
 import { isFull } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
-import {
-  NotLeaderError,
-  RaftDriver,
-  type RaftDriverOptions,
-  decodeMemberContext,
-  encodeMemberContext,
-  formNewCluster,
-  raftLogChain,
-  type MemberContext,
-  type StateMachine,
-} from '../../raft/index.js'
+import { NotLeaderError, RaftDriver, type RaftDriverOptions, decodeMemberContext, encodeMemberContext, formNewCluster, raftLogChain, type MemberContext, type StateMachine } from '../../raft/index.js'
 import { PeerTransport } from '../../raft/transport/index.js'
 import { ObjectPersistence, encodeSnapshot } from '../../store/persistence.js'
 import { Store } from '../../store/store.js'
@@ -28,7 +18,7 @@ import { openManagerDatabase, type ManagerDatabase } from './manager-database.js
 import { dialMember } from './raft-dial.js'
 import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
 
-export interface ReplicaOptions {
+export interface RaftStoreOptions {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
@@ -58,7 +48,7 @@ interface Parts {
  * A manager's copy of the swarm's state: the Raft log, the store that it is applied to, and their database. This class
  * connects Raft and the store, which do not depend on each other.
  */
-export class Replica {
+export class RaftStore {
   readonly store: Store
   readonly raft: RaftDriver
   readonly transport: PeerTransport
@@ -80,10 +70,10 @@ export class Replica {
   }
 
   /**
-   * Loads the replica from disk and starts Raft. It receives no messages from other members until `connect` is called.
+   * Loads the store from disk and starts Raft. It receives no messages from other members until `connect` is called.
    * @throws {SwarmError} Internal if the database is damaged or does not match the data key.
    */
-  static async open(env: IoEnv, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
+  static async open(env: IoEnv, directory: SwarmDirectory, options: RaftStoreOptions): Promise<RaftStore> {
     const path = directory.managerDatabase
     const sealer = createSealer(options.keys)
     const database = await openManagerDatabase(
@@ -94,7 +84,7 @@ export class Replica {
       options.ballastFraction,
     )
     try {
-      return new Replica(env, await openParts(env, database, sealer, options))
+      return new RaftStore(env, await openParts(env, database, sealer, options))
     } catch (error) {
       await database.db.close()
       throw databaseFailure(path, error)
@@ -172,7 +162,7 @@ async function openParts(
     onUnsupported,
     onFatal,
     ballastFraction,
-  }: ReplicaOptions,
+  }: RaftStoreOptions,
 ): Promise<Parts> {
   // The store and Raft refer to each other, so Raft is filled in after the store is created.
   const log: { raft?: RaftDriver } = {}
@@ -254,7 +244,7 @@ function createStateMachine(
   env: IoEnv,
   store: Store,
   persistence: ObjectPersistence,
-  onUnsupported: ReplicaOptions['onUnsupported'],
+  onUnsupported: RaftStoreOptions['onUnsupported'],
 ): StateMachine {
   return {
     appliedIndex: store.appliedIndex,

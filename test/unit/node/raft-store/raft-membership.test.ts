@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clusterError } from '../../../../src/model/errors.js'
-import { joinRaft, leaveRaft } from '../../../../src/node/replica/raft-membership.js'
+import { joinRaft, leaveRaft } from '../../../../src/node/raft-store/raft-membership.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { managersReplying } from '../../../lib/fakes/calls.js'
 
