@@ -109,7 +109,7 @@ function describePredecessor(task: Task): Predecessor | undefined {
   return { kind: 'listening', ...(port !== undefined && { port }) }
 }
 
-interface Pace {
+interface ThrottleOptions {
   /** Whether the next slot waits for the update delay. */
   readonly isPaced: boolean
   /** False for a drain, which does not wait for a slot that may never serve. */
@@ -121,7 +121,7 @@ export function getSlotProgress(
   { slotId, tasks }: RolloutSlot,
   context: SlotContext,
   failedAtMs: number | undefined,
-  { isPaced, mustServe }: Pace,
+  { isPaced, mustServe }: ThrottleOptions,
 ): SlotProgress {
   const { service } = context
   // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.

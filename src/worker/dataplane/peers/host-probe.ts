@@ -12,8 +12,8 @@ import { hasTunnels } from '../../../model/networks/encryption.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError, type CommandRunner } from '../apply/command-runner.js'
 import { nftChain } from '../plan/nft.js'
-import { Paced } from '../watch/paced.js'
 import { TableWatch } from '../watch/table-watch.js'
+import { Throttle } from '../watch/throttle.js'
 
 export interface ProbedNode {
   readonly nodeId: string
@@ -69,7 +69,7 @@ export class ProbeResponder {
   readonly #runner: CommandRunner
   readonly #changes = new SerialQueue()
   #script: string | undefined
-  readonly #check: Paced
+  readonly #check: Throttle
   readonly #watch: TableWatch
   /**
    * How many times skepd itself has changed the probe's nftables table since the last check. If the kernel reports more
@@ -81,7 +81,7 @@ export class ProbeResponder {
   constructor(env: Env, runner: CommandRunner) {
     this.#env = env
     this.#runner = runner
-    this.#check = new Paced(env, { delayMs: 50, burst: 10, perSecond: 0.2 }, () => this.#repair())
+    this.#check = new Throttle(env, { delayMs: 50, burst: 10, perSecond: 0.2 }, () => this.#repair())
     this.#watch = new TableWatch(table, () => this.#check.request())
   }
 

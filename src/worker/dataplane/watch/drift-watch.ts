@@ -9,7 +9,7 @@ import { hostPart, type PartObserver, type Parts } from '../parts.js'
 import type { DesiredNamespace } from '../plan/desired.js'
 import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
-import { Paced, type Pace } from './paced.js'
+import { Throttle, type ThrottleOptions } from './throttle.js'
 
 /** Interval of the sweep, which retries failed updates and polls for changes that the kernel does not report. */
 const sweepMs = 5_000
@@ -23,13 +23,13 @@ const fullComparisonMs = 300_000
 const partsAtOnce = 20
 
 /** Rate limit for checking notifications. It is high, as a check runs no program and reads only what changed. */
-const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
+const judging: ThrottleOptions = { delayMs: 50, burst: 1, perSecond: 1000 }
 /** Rate limit for repairs. If another program keeps undoing them, they slow down to one per `sweepMs`. */
-const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
+const repairing: ThrottleOptions = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
 /** Rate limit for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
-const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
-const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
-const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
+const restoringSysctls: ThrottleOptions = { delayMs: 0, burst: 10, perSecond: 2 }
+const checkingIptables: ThrottleOptions = { delayMs: 50, burst: 10, perSecond: 2 }
+const readingHost: ThrottleOptions = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
 
 /** The operations that `DriftWatch` triggers. `DriftWatch` logs their failures. */
 export interface DriftTarget {
@@ -51,8 +51,8 @@ type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
 
 interface WatchedPart {
   readonly watch: NamespaceWatch
-  readonly judge: Paced
-  readonly repairs: Readonly<Record<Damage, Paced>>
+  readonly judge: Throttle
+  readonly repairs: Readonly<Record<Damage, Throttle>>
   /** The fields of the namespace's latest desired state that the drift checks need. */
   desired: Pick<DesiredNamespace, 'iptables' | 'isIncomplete'>
 }
@@ -66,8 +66,8 @@ export class DriftWatch implements PartObserver {
   readonly #watched = new Map<string, WatchedPart>()
   /** IDs of the namespaces for which subscribing to kernel notifications failed. Used to log that only once. */
   readonly #unwatchable = new Set<string>()
-  readonly #iptablesCheck: Paced
-  readonly #hostRead: Paced
+  readonly #iptablesCheck: Throttle
+  readonly #hostRead: Throttle
   readonly #timers = new Map<string, () => void>()
   #pollOffset = 0
   #compareCount = 0
@@ -77,8 +77,8 @@ export class DriftWatch implements PartObserver {
     this.#env = env
     this.#target = target
     this.#iptables = new Iptables(runner)
-    this.#iptablesCheck = this.#paced(checkingIptables, () => this.#checkIptables())
-    this.#hostRead = this.#paced(readingHost, () => target.refreshHost())
+    this.#iptablesCheck = this.#throttle(checkingIptables, () => this.#checkIptables())
+    this.#hostRead = this.#throttle(readingHost, () => target.refreshHost())
   }
 
   start(): void {
@@ -134,14 +134,14 @@ export class DriftWatch implements PartObserver {
   #open(id: string, path: string | undefined, transactions: number): void {
     this.#watched.set(id, {
       watch: new NamespaceWatch(path, transactions, (topic) => this.#onChange(id, topic)),
-      judge: this.#paced(judging, () => this.#judge(id, 'notified')),
+      judge: this.#throttle(judging, () => this.#judge(id, 'notified')),
       repairs: {
-        nftables: this.#paced(repairing, () => this.#reloadRules(id)),
-        iptables: this.#paced(repairing, () => this.#restore(id, () => this.#restoreIptables(id))),
-        sysctls: this.#paced(restoringSysctls, () =>
+        nftables: this.#throttle(repairing, () => this.#reloadRules(id)),
+        iptables: this.#throttle(repairing, () => this.#restore(id, () => this.#restoreIptables(id))),
+        sysctls: this.#throttle(restoringSysctls, () =>
           this.#restore(id, (namespace) => this.#restoreSysctls(id, namespace)),
         ),
-        anything: this.#paced(repairing, () => this.#target.parts().repair([id])),
+        anything: this.#throttle(repairing, () => this.#target.parts().repair([id])),
       },
       desired: {},
     })
@@ -271,8 +271,8 @@ export class DriftWatch implements PartObserver {
     await this.#target.parts().repair([id])
   }
 
-  #paced(pace: Pace, work: () => Promise<unknown>): Paced {
-    return new Paced(this.#env, pace, () => this.#logFailure(work))
+  #throttle(options: ThrottleOptions, work: () => Promise<unknown>): Throttle {
+    return new Throttle(this.#env, options, () => this.#logFailure(work))
   }
 
   #repeat(name: string, delayMs: number, pauseMs: number, work: () => Promise<void>): void {

@@ -1,7 +1,7 @@
 import { Budget } from '../../../env/budget.js'
 import type { Env } from '../../../env/env.js'
 
-export interface Pace {
+export interface ThrottleOptions {
   /** Delay before a run. Requests within this time share the run. */
   readonly delayMs: number
   /** Number of runs allowed in quick succession. After that, the rate is limited to `perSecond`. */
@@ -10,7 +10,7 @@ export interface Pace {
 }
 
 /** Runs a callback whenever a run is requested, but rate-limited, and never twice at the same time. */
-export class Paced {
+export class Throttle {
   readonly #env: Env
   readonly #delayMs: number
   readonly #budget: Budget
@@ -19,10 +19,10 @@ export class Paced {
   #cancel: () => void = () => undefined
 
   /** @param work must not reject. */
-  constructor(env: Env, pace: Pace, work: () => Promise<void>) {
+  constructor(env: Env, options: ThrottleOptions, work: () => Promise<void>) {
     this.#env = env
-    this.#delayMs = pace.delayMs
-    this.#budget = new Budget(env, pace)
+    this.#delayMs = options.delayMs
+    this.#budget = new Budget(env, options)
     this.#work = work
   }
 

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { Paced } from '../../../../src/worker/dataplane/watch/paced.js'
+import { Throttle } from '../../../../src/worker/dataplane/watch/throttle.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 
 test('work that keeps requesting itself slows down to the rate limit, but does not stop', async () => {
   const env = new SimulatedEnv()
   let runs = 0
-  const paced = new Paced(env, { delayMs: 0, burst: 10, perSecond: 0.2 }, async () => {
+  const throttle = new Throttle(env, { delayMs: 0, burst: 10, perSecond: 0.2 }, async () => {
     runs++
-    paced.request()
+    throttle.request()
   })
-  paced.request()
+  throttle.request()
   const runsAfter = async (ms: number) => {
     for (let at = 0; at < ms; at += 50) {
       env.advance(50)
@@ -21,14 +21,14 @@ test('work that keeps requesting itself slows down to the rate limit, but does n
   }
   assert.equal(await runsAfter(1000), 10)
   assert.equal(await runsAfter(60_000), 22)
-  paced.stop()
+  throttle.stop()
   assert.equal(await runsAfter(10_000), 22)
 })
 
 test('requests during the delay share a run, and those during a run cause one more, unless it is stopped', async () => {
   const env = new SimulatedEnv()
   const runs: (() => void)[] = []
-  const paced = new Paced(
+  const throttle = new Throttle(
     env,
     { delayMs: 50, burst: 10, perSecond: 1 },
     () => new Promise((end) => runs.push(end)),
@@ -36,7 +36,7 @@ test('requests during the delay share a run, and those during a run cause one mo
   const runsAfter = async (ms: number, ...steps: ('request' | 'finish' | 'stop')[]) => {
     for (const step of steps) {
       if (step === 'finish') runs.at(-1)?.()
-      else paced[step]()
+      else throttle[step]()
     }
     await env.advanceAsync(ms)
     return runs.length
