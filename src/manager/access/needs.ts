@@ -1,7 +1,12 @@
 import { grantsOfKind, parseMountGrant } from '../../model/access/access.js'
 import { liveReleases } from '../../model/services/releases.js'
 import type { View } from '../../store/store.js'
-import { listGrants, findViolations, findStoredViolations, locateViolation } from '../deployer-rules/admission.js'
+import {
+  listGrants,
+  findViolations,
+  findStoredViolations,
+  locateViolation,
+} from '../deployer-rules/admission.js'
 
 /** Only an administrator can know what any other path holds on each node, so it must grant that by name. */
 const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/

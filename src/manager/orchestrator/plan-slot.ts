@@ -44,7 +44,7 @@ import {
   fillSlot,
 } from './slot.js'
 import type { NewTaskOptions } from './task.js'
-import { findCandidate, findCurrentTask, releaseOfSlot, wouldGiveBack } from '../policy/current-task.js'
+import { findCandidate, findCurrentTask, releaseOfSlot, wouldRevert } from '../policy/current-task.js'
 
 export interface SlotView extends SlotContext {
   readonly tasks: readonly Task[]
@@ -124,7 +124,7 @@ function planCurrentTask(current: Task, view: SlotView): Actions {
   if (!isLive(current))
     return staysDown(service, current) ? [] : [create({ ...afresh, ...movedRestart(release, current) })]
 
-  if (wouldGiveBack(service, current)) {
+  if (wouldRevert(service, current)) {
     // The earlier release made room for a program that has not started. It returns at once, whatever its restart policy.
     if (isDead(current) || hasLostNode(current, view) || !isStillWanted(current, view))
       return [stop(current), create(afresh)]

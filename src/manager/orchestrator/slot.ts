@@ -16,7 +16,7 @@ import { isFinal } from './restart-policy.js'
 import { checksOverlap, updateRules, type UpdateRules } from './spec.js'
 import { isTaskDirty } from './dirty.js'
 import type { NewTaskOptions, SlotId } from './task.js'
-import { findCurrentTask, releaseOfSlot, wouldGiveBack } from '../policy/current-task.js'
+import { findCurrentTask, releaseOfSlot, wouldRevert } from '../policy/current-task.js'
 
 export interface SlotContext {
   readonly service: Service
@@ -58,7 +58,7 @@ export function fillSlot(
 /** Whether the current task has ended, and neither its restart policy nor a user asks for another task. */
 export function hasEndedForGood(service: Service, current: Task): boolean {
   if ((isDesired(current) && !isDead(current)) || current.requested?.retry === true) return false
-  return isFinal(current) && !wouldGiveBack(service, current)
+  return isFinal(current) && !wouldRevert(service, current)
 }
 
 /** Returns the key of a slot in indexes and work queues. */
@@ -101,7 +101,7 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
 export function staysDown(service: Service, current: Task): boolean {
   const rollsBack = isRollback(service) && isUpdating(service)
   if (rollsBack && current.specVersion !== service.specVersion) return false
-  return isFinal(current) && !wouldGiveBack(service, current)
+  return isFinal(current) && !wouldRevert(service, current)
 }
 
 /** Whether the next task in the slot must wait for this one: it is stopping, and its node can still report its end. */

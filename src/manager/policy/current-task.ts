@@ -46,7 +46,7 @@ export function releaseOfSlot(service: Service, current: Task | undefined): Rele
 }
 
 /** Whether the slot returns to its earlier release if the current task ends now, before its process has started. */
-export function wouldGiveBack(service: Service, current: Task): boolean {
+export function wouldRevert(service: Service, current: Task): boolean {
   return releaseOfSlot(service, current) !== getRelease(service, current)
 }
 

@@ -26,7 +26,7 @@ export function isPrepared(successor: Task, node: Node | undefined): boolean {
 
 /** Returns the task that keeps running in the slot of `successor` until it is prepared, if there is one. */
 export function findPredecessor(view: View, successor: Task): Task | undefined {
-  return slotMates(view, successor).find((task) => runsAsDesired(task) && !isCandidate(task))
+  return listOtherSlotTasks(view, successor).find((task) => runsAsDesired(task) && !isCandidate(task))
 }
 
 /**
@@ -34,13 +34,13 @@ export function findPredecessor(view: View, successor: Task): Task | undefined {
  * task of its slot, or a candidate that waits for its commit.
  */
 export function findTaskSharingResources(view: View, task: Task): Task | undefined {
-  return slotMates(view, task).find(
+  return listOtherSlotTasks(view, task).find(
     (other) =>
       isLive(other) && mayRun(other) && (!isCandidate(other) || other.desiredState === TaskState.Ready),
   )
 }
 
 /** Lists the other tasks of a task's slot. */
-export function slotMates(view: View, task: Task): readonly Task[] {
+export function listOtherSlotTasks(view: View, task: Task): readonly Task[] {
   return view.tasks.by('slot', slotKey(task)).filter(({ id }) => id !== task.id)
 }

@@ -9,7 +9,7 @@ import { isDesired, isRunning, runsAsDesired, newestTask } from '../../model/tas
 import { TaskState, taskStateName } from '../../model/tasks/task-state.js'
 import { waitText } from '../data/waits.js'
 import { releaseAfter } from '../policy/current-task.js'
-import { slotMates } from '../policy/successors.js'
+import { listOtherSlotTasks } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
 import { findDataLocations, locationText, listMissingVolumes, requiredCopies } from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
@@ -160,6 +160,6 @@ function explainStartDelay(task: Task, view: View, nowMs: number): string {
   const waitMs = task.createdAtMs + delayMs - nowMs
   if (waitMs <= 0) return 'and starts when the task before it has stopped'
   const when = `and starts in ${Math.ceil(waitMs / 1000)} s`
-  const err = newestTask(slotMates(view, task))?.status.err ?? ''
+  const err = newestTask(listOtherSlotTasks(view, task))?.status.err ?? ''
   return err === '' ? when : `${when}, since the task before it ended with: ${err}`
 }

@@ -13,7 +13,7 @@ import {
 } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import type { Change } from '../../store/apply.js'
-import { findTaskSharingResources, slotMates } from '../policy/successors.js'
+import { findTaskSharingResources, listOtherSlotTasks } from '../policy/successors.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { noSuitableNode, unsuitableNode, describeTask, evaluateNode } from './verdict.js'
 import { Failures } from './failures.js'
@@ -155,8 +155,8 @@ export class Planner {
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
     // The slot's other task can now share this one's room.
-    const mates = task.status.state === TaskState.Assigned ? slotMates(this.#facts.view, task) : []
-    if (mates.some((mate) => awaitsScheduling(mate) && this.#replacements.note(mate))) this.nodes.improve()
+    const others = task.status.state === TaskState.Assigned ? listOtherSlotTasks(this.#facts.view, task) : []
+    if (others.some((mate) => awaitsScheduling(mate) && this.#replacements.note(mate))) this.nodes.improve()
     const isPending = task.status.state === TaskState.Pending
     const hasData = this.#hasData(task)
     if (hasData) this.#dataTasks.set(task)

@@ -7,7 +7,17 @@ import type { EventLog } from '../../manager/events/event-log.js'
 import { noLeaderError } from '../../manager/manager.js'
 import { isFull } from '../../model/nodes/disk.js'
 import { SwarmError } from '../../model/errors.js'
-import { NotLeaderError, RaftDriver, type RaftDriverOptions, decodeMemberContext, encodeMemberContext, formNewCluster, raftLogChain, type MemberContext, type StateMachine } from '../../raft/index.js'
+import {
+  NotLeaderError,
+  RaftDriver,
+  type RaftDriverOptions,
+  decodeMemberContext,
+  encodeMemberContext,
+  formNewCluster,
+  raftLogChain,
+  type MemberContext,
+  type StateMachine,
+} from '../../raft/index.js'
 import { PeerTransport } from '../../raft/transport/index.js'
 import { ObjectPersistence, encodeSnapshot } from '../../store/persistence.js'
 import { Store } from '../../store/store.js'

@@ -42,7 +42,8 @@ export async function mustBeLost(
  * older than the backup, because markers are renewed only every few minutes.
  */
 function findObstacle(view: View, copy: LocalVolume, responses: readonly NodeResponse[]) {
-  const mayBeItsHost = ({ node }: NodeResponse) => node.id === copy.nodeId || getHostname(node) === copy.hostname
+  const mayBeItsHost = ({ node }: NodeResponse) =>
+    node.id === copy.nodeId || getHostname(node) === copy.hostname
   const survivors = responses.filter((response) => {
     const { hasFiles, marker } = response.facts ?? {}
     const record = findCopy(view, copy, response.node.id)

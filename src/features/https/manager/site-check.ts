@@ -3,7 +3,13 @@ import type { ManagerContext } from '../../../manager/part.js'
 import { hasChanged } from '../../../manager/policy/deployments.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
 import type { Deployment, Service } from '../../../model/objects.js'
-import { isSite, isUnavailable, parseRoutes, formatSiteUrl, type SiteOutage } from '../../../model/services/sites.js'
+import {
+  isSite,
+  isUnavailable,
+  parseRoutes,
+  formatSiteUrl,
+  type SiteOutage,
+} from '../../../model/services/sites.js'
 import { covers, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
 import { siteStates } from './problems.js'

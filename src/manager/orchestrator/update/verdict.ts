@@ -33,7 +33,7 @@ import {
 } from '../restart-policy.js'
 import { statusTimeMs, updateRules } from '../spec.js'
 import { extraWatchMs } from '../status/stage.js'
-import { wouldGiveBack } from '../../policy/current-task.js'
+import { wouldRevert } from '../../policy/current-task.js'
 
 /** How long a new service with a closed port excuses the crashes of others. */
 const slowPortMs = 60_000
@@ -74,7 +74,7 @@ export function failsSlot(view: View, service: Service, task: Task): boolean {
   if (!isOfRelease || task.restart?.failedUpdate) return false
   if (isDockerUpdate(view, service)) return task.verdict === 'failed'
   if (!isFailure(task) || isExcused(view, service, task)) return false
-  return countFailures(task) >= maxFailures || !shouldRestart(task) || wouldGiveBack(service, task)
+  return countFailures(task) >= maxFailures || !shouldRestart(task) || wouldRevert(service, task)
 }
 
 /** Whether an update is running that no deployment has begun. It keeps Docker's rule: the first failure counts. */
