@@ -7,7 +7,7 @@ import { volumeCommand } from '../../../cli/volume/command.js'
 import { followMove } from '../../../cli/volume/move.js'
 import { followRecoveries } from '../../../cli/volume/recovery.js'
 import { restoreLostData } from '../../../cli/volume/restore-lost.js'
-import { tolerating } from '../../../client/daemon-client.js'
+import { type DaemonClient, tolerating } from '../../../client/daemon-client.js'
 import { findSavedData } from './saved-data.js'
 import { connect } from '../../../cli/target.js'
 
@@ -38,8 +38,9 @@ name. A service or a stack stands for all its data. The data of one replica is r
   .action(async (names, { lost = false, ...flags }, command) => {
     if (lost === names.length > 0) command.error('error: name either volumes or --lost')
     const options = { ...volumeCommand.opts(), ...flags }
-    await mustKnowNodes(connect(), options.node)
-    process.exitCode = await (lost ? restoreLost(options) : restoreNamed(names, options))
+    const api = connect()
+    await mustKnowNodes(api, options.node)
+    process.exitCode = await (lost ? restoreLost(api, options) : restoreNamed(api, names, options))
   })
 
 /** The list of backups does not know about deleted volumes, so this must not claim that no data is lost. */
@@ -56,8 +57,11 @@ interface RestoreOptions {
 }
 
 /** Restores the data that the names stand for, replica by replica, until one fails. @returns the exit code. */
-async function restoreNamed(wanted: readonly string[], options: RestoreOptions): Promise<number> {
-  const api = connect()
+async function restoreNamed(
+  api: DaemonClient,
+  wanted: readonly string[],
+  options: RestoreOptions,
+): Promise<number> {
   const { groups, replica } = await findSavedData(api, wanted, options.replica)
   const short = await shortPaths(api)
   if (groups.length > 1 && options.as + options.replica !== '')
@@ -67,7 +71,7 @@ async function restoreNamed(wanted: readonly string[], options: RestoreOptions):
   const done: string[] = []
   for (const [at, names] of groups.entries()) {
     if (groups.length > 1) console.error(`Part ${at + 1} of ${groups.length}: ${names.map(short).join(', ')}`)
-    if ((await restore(names, { ...options, replica }, done)) !== 0) return 1
+    if ((await restore(api, names, { ...options, replica }, done)) !== 0) return 1
   }
   return followRecoveries(api, done, options.format)
 }
@@ -78,11 +82,11 @@ async function restoreNamed(wanted: readonly string[], options: RestoreOptions):
  * @returns the exit code.
  */
 async function restore(
+  client: DaemonClient,
   names: readonly string[],
   { format, at, node, as, replica, replace }: RestoreOptions,
   moveIds: string[],
 ): Promise<number> {
-  const client = connect()
   const request = { volumes: names, at, node, as, replica, replace }
   // A restore that already runs has no plan. The next request follows it, or explains the conflict.
   const plan =
@@ -98,11 +102,10 @@ async function restore(
 }
 
 /** Restores all data that was lost with its node, replica by replica. @returns the exit code. */
-export async function restoreLost(options: RestoreOptions): Promise<number> {
-  const client = connect()
+export async function restoreLost(client: DaemonClient, options: RestoreOptions): Promise<number> {
   const done: string[] = []
   const { count, isComplete } = await restoreLostData(client, (names, replica) =>
-    restore(names, { ...options, replica }, done),
+    restore(client, names, { ...options, replica }, done),
   )
   if (count === 0) console.error(nothingRestored)
   return isComplete ? followRecoveries(client, done, options.format) : 1

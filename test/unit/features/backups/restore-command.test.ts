@@ -6,7 +6,8 @@ import { restoreLost } from '../../../../src/features/backups/cli/restore-volume
 import { replyTo } from '../../../lib/api/replies.js'
 
 const flags = { at: '', node: '', as: '', replica: '' }
-const options = { ...flags, host: 'unix:///unused.sock', format: 'text' } as const
+const options = { ...flags, format: 'text' } as const
+const api = new DaemonClient('unix:///unused.sock')
 
 test('--lost restores the data that has a backup, and names the rest', async (t) => {
   const backup = { name: 'db.1', lost: ['data', 'unrecorded', 'new'], saved: ['data'] }
@@ -22,7 +23,7 @@ test('--lost restores the data that has a backup, and names the rest', async (t)
     return Promise.reject(new Error('no room'))
   })
   const error = t.mock.method(console, 'error', () => undefined)
-  assert.equal(await restoreLost(options), 1)
+  assert.equal(await restoreLost(api, options), 1)
   assert.deepEqual(requests, [
     { json: { ...flags, replace: undefined, volumes: ['data', 'unrecorded'], replica: 'db.1' } },
   ])
@@ -43,7 +44,7 @@ test('--lost with nothing to restore says what it has checked, and where other l
     Promise.resolve(replyTo('GET /skep/v1/backups', { backups })),
   )
   const error = t.mock.method(console, 'error', () => undefined)
-  assert.equal(await restoreLost(options), 0)
+  assert.equal(await restoreLost(api, options), 0)
   assert.match(
     String(error.mock.calls[0]?.arguments[0]),
     /no service has its data on a lost node[^]*skep volume ls/,
@@ -71,7 +72,7 @@ async function onTerminal(t: TestContext, jobs: readonly string[] | DaemonError,
       return Promise.reject(new Error('no room'))
     },
   )
-  await restoreLost(options)
+  await restoreLost(api, options)
   return { reruns, screen: write.mock.calls.map((call) => String(call.arguments[0])).join('') }
 }
 
