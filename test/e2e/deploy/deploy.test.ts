@@ -153,6 +153,8 @@ test('skep deploy on the simulated engine', async (t) => {
       )
       const status = await skep({ skepd }, ['status', 'named'])
       assert.match(status.stdout, /^1 problem [^]*\n +skep rollback named\n[^]*named_old +running/)
+      const outdated = await skep({ skepd }, ['rollback', 'named', '--from', '1'])
+      assert.match(outdated.stderr, /stack named has changed since deployment/)
       const { code, stdout, stderr } = await skep({ skepd }, ['rollback', 'named'])
       assert.match(stdout, /named_new is removed\nnamed was deployed/, stderr)
       assert.deepEqual([code, (await skep({ skepd }, ['status', 'named'])).code], [0, 0])

@@ -132,7 +132,7 @@ func deployAndRollBack(ctx context.Context, client *skep.ClientWithResponses) er
 	if err != nil || bad.JSON200 == nil || bad.JSON200.Status != skep.DeploymentStatusFailed || *bad.JSON200.Cause.ExitCode != 7 {
 		return failed(bad, err)
 	}
-	params := skep.StackRollbackParams{Deployment: *bad.JSON200.Stack.RollbackTo, Wait: new(true)}
+	params := skep.StackRollbackParams{From: bad.JSON200.DeploymentId, To: *bad.JSON200.RollbackTo, Wait: new(true)}
 	back, err := client.StackRollbackWithResponse(ctx, "shop", &params)
 	if err != nil || back.JSON200 == nil || back.JSON200.Status != skep.DeploymentStatusConverged {
 		return failed(back, err)

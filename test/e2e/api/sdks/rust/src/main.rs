@@ -150,10 +150,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert_eq!(bad.status, DeploymentStatus::Failed);
     assert_eq!(bad.cause.and_then(|cause| cause.exit_code), Some(7));
 
-    let good = bad.stack.and_then(|stack| stack.rollback_to);
-    let to = good.ok_or("no deployment has worked")?;
+    let from = bad.deployment_id;
+    let to = bad.rollback_to.ok_or("no deployment has worked")?;
     let back = stack_rollback(
-        &skep, to, "shop", None, None, None, None, wait, None, None, None,
+        &skep, &from, &to, "shop", None, None, None, None, wait, None, None, None,
     );
     assert_eq!(back.await?.status, DeploymentStatus::Converged);
     Ok(())

@@ -73,8 +73,9 @@ public class Session {
     check(bad.getStatus() == DeploymentStatus.FAILED, bad.toString());
     check(bad.getCause().getExitCode() == 7, bad.toString());
 
-    long to = bad.getStack().getRollbackTo();
-    StackDeployment back = stacks.stackRollback(to, "shop", null, null, null, null, true, null, null, null);
+    String from = bad.getDeploymentId();
+    String to = bad.getRollbackTo();
+    StackDeployment back = stacks.stackRollback(from, to, "shop", null, null, null, null, true, null, null, null);
     check(back.getStatus() == DeploymentStatus.CONVERGED, back.toString());
   }
 
