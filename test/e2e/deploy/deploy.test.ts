@@ -53,7 +53,7 @@ test('skep deploy on the simulated engine', async (t) => {
       const run = (...args: readonly string[]) =>
         skep({ skepd }, ['deploy', 'shop', '-c', file, ...args], { DOCKER_CONFIG: directory })
       for (const { stdout, stderr } of [await run('--dry-run', '--format', 'json'), await run()]) {
-        assert.match(stdout, /environment\[HTTP_PROXY\]/, stderr)
+        assert.match(stdout, /(Env|environment)\[HTTP_PROXY\]/, stderr)
         assert.doesNotMatch(stdout + stderr, /secret/)
       }
       const { Spec } = (await skepd.request('GET', '/services/shop_web')).json() as { Spec: ServiceSpec }
