@@ -33,6 +33,8 @@ const verdicts: readonly (readonly [RegExp, KeyKind | 'no secret'])[] = [
   [/\.(order|acmeAccounts|backupTarget|formerBackupTarget)\.url$|\.ExternalCAs\.URL$/, 'no secret'],
   [/^services\.(outage\.answer\.url|errorAnswers\.url|workingUrls)$/, 'no secret'],
   [/\.Secret(ID|Name)$|^deployments\.(attempt\.)?author$/, 'no secret'],
+  // Hashes of an image's name and owner.
+  [/^localImages\.cacheKeys$/, 'no secret'],
   // The key of a work queue, such as a service's ID.
   [/\.loopErrors\.key$/, 'no secret'],
   // `normaliseSwarmSpec` removes it.
