@@ -83,13 +83,13 @@ export const imageCalls = {
     streams: { output: true, stallMs: 5 * 60_000 },
   }),
   /**
-   * Removes the blobs of images that are not `used`, and the engine's images that are not `wanted`. `held` lists the
+   * Removes the blobs of images that are not `used`, and the engine's images that are not `wanted`. `stored` lists the
    * manifests of the remaining blobs. `cached` lists the remaining images of the engine, unless it is down.
    */
   sweep: defineNodeCall({
     name: 'sweep-images',
     request: Type.Object({ used: Digests, wanted: Digests }),
-    reply: Type.Object({ held: Digests, cached: Type.Optional(Digests) }),
+    reply: Type.Object({ stored: Digests, cached: Type.Optional(Digests) }),
     limits: { requestBytes: 4 * megabytes, replyBytes: megabytes, timeoutMs: 120_000, perPeer: 1 },
   }),
 }

@@ -211,7 +211,7 @@ function awaitSearch(view: View, task: Task, locations: readonly DataLocation[])
     : wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
 }
 
-/** Holds a first start while a duplicate of the service (see `findDuplicateServices`) writes to the data that the task would get. */
+/** Delays a first start while a duplicate of the service writes to the data that the task would get. */
 function awaitDuplicates(
   task: Task,
   locations: readonly DataLocation[],

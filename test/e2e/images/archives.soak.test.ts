@@ -73,7 +73,7 @@ suite('engines that cannot reach skepd, as in Docker Desktop', { skip }, () => {
 
   test('skep prune frees the older builds, and a rollback still works', async (t) => {
     const node = lab.cluster.node(classic)
-    const held = async () => (await Promise.all(all.map((one) => lab.stored(one, 'held')))).flat().length
+    const held = async () => (await Promise.all(all.map((one) => lab.stored(one, 'index')))).flat().length
     // A build stays for a short time after its last copy.
     const listed = await eventually('the older builds to be listed', async () => {
       const { stdout } = await skep(node, ['prune', '--dry-run'])

@@ -23,7 +23,7 @@ suite('images are copied between the classic store, the containerd store and Pod
   const sums = new Map<number, string>()
   const received = () => Promise.all(all.map((node) => lab.receivedBytes(node)))
   const heldCount = async (...nodes: number[]) =>
-    (await Promise.all(nodes.map((node) => lab.stored(node, 'held')))).flat().length
+    (await Promise.all(nodes.map((node) => lab.stored(node, 'index')))).flat().length
 
   test('an image of each engine runs on the two others, and a change sends only its layer', async () => {
     for (const builder of all) {

@@ -36,7 +36,7 @@ for (const [index, [store, options]] of Object.entries(imageStores).entries()) {
       for (const node of [builder, receiver]) await lab.runs(node, name, name)
       await eventually(
         'both storage nodes',
-        async () => (await lab.stored(receiver, 'held')).length === count,
+        async () => (await lab.stored(receiver, 'index')).length === count,
       )
       assert.deepEqual(await lab.stored(receiver, 'unflushed'), [])
       await lab.on(

@@ -109,7 +109,7 @@ export class ImageLab {
   }
 
   /** Returns the names in a directory below the node's `swarm/images`. */
-  async stored(node: number, directory: 'blobs' | 'held' | 'unflushed'): Promise<readonly string[]> {
+  async stored(node: number, directory: 'blobs' | 'index' | 'unflushed'): Promise<readonly string[]> {
     const path = join(this.cluster.node(node).skepd.dataRoot, 'swarm/images', directory)
     const names = await this.hosts.host(node).exec('sh', '-c', `[ ! -d ${path} ] || ls -A ${path}`)
     return names.split('\n').filter((name) => name !== '')

@@ -10,7 +10,7 @@ const noticeMs = 40_000
 /** The schedule of every cron job in the simulation. */
 const cronPeriodMs = 60_000
 const filesName = 'files'
-const heldImages = '/data/swarm/images/held'
+const imageIndex = '/data/swarm/images/index'
 
 /** Something that is wrong in the simulated world. Without `service`, it concerns the whole swarm. */
 interface Outage {
@@ -69,7 +69,7 @@ export class Honesty {
     await create(filesName, { Mounts })
     await pause(world, 5000)
 
-    for (const { disk } of machines) disk.delete(heldImages)
+    for (const { disk } of machines) disk.delete(imageIndex)
     await cluster.attempt('move files away', async () => {
       const [service] = leader.manager?.view.services.by('name', filesName) ?? []
       if (service === undefined) return
@@ -137,7 +137,7 @@ export class Honesty {
     const isOverdue = ({ name }: { name: string }) =>
       world.clock.nowMs - (this.#seenAtMs.get(name) ?? 0) > cronPeriodMs
     const digest = getLocalDigest(spec)
-    const hasImage = machines.some(({ disk }) => disk.has(`${heldImages}/${stripAlgorithm(digest ?? '')}`))
+    const hasImage = machines.some(({ disk }) => disk.has(`${imageIndex}/${stripAlgorithm(digest ?? '')}`))
     return [
       running.length < (Mode?.Replicated?.Replicas ?? 0) && 'lacks a replica',
       service === filesName && this.#writtenOn.size > 1 && 'has left its data behind',

@@ -18,7 +18,7 @@ import type { Pauses } from './pauses.js'
 import { isMissingRepository, Restic } from './restic.js'
 
 /** The directories of the swarm's snapshot, below `/swarm`. They have the same names in `DATA_ROOT/swarm`. */
-const swarmParts = ['state', 'images/blobs', 'images/held'] as const
+const swarmParts = ['state', 'images/blobs', 'images/index'] as const
 const archiveName = 'state/swarm.backup'
 const loggedErrorChars = 500
 /**

@@ -67,12 +67,12 @@ export class Sweeper {
     const unheld = before.flatMap(({ id, storedOn }) => (digests.has(id) && storedOn.length === 0 ? id : []))
     const request = { used: [...listAllowedImages(store.view, use, node)], wanted: [...recent, ...unheld] }
     const reply = await getCallee(nodeId).call(imageCalls.sweep, request, { signal })
-    const [held, cached] = [new Set(reply.held), reply.cached && new Set(reply.cached)]
+    const [stored, cached] = [new Set(reply.stored), reply.cached && new Set(reply.cached)]
     const corrections = before.flatMap((image) => {
       // A worker that names itself as a storage node would get no blobs, but keep other nodes from getting a copy.
       const mayStore = role === 'manager' || image.storedOn.includes(nodeId)
       const facts = [
-        { field: 'storedOn', has: mayStore && held.has(image.manifest ?? '') },
+        { field: 'storedOn', has: mayStore && stored.has(image.manifest ?? '') },
         { field: 'cachedOn', has: cached?.has(image.id) ?? image.cachedOn.includes(nodeId) },
       ] as const
       return facts

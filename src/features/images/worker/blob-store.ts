@@ -20,13 +20,13 @@ const trustedForMs = 60_000
 
 /**
  * The images that this node holds for the swarm. `blobs/HEX` has each layer, config and manifest under its SHA-256.
- * `held/HEX` names the manifest of the image with that config. A blob gets its name only after it is hashed and
+ * `index/HEX` names the manifest of the image with that config. A blob gets its name only after it is hashed and
  * flushed, and an image only after all its blobs. So a power loss leaves no damaged image.
  */
 export class BlobStore {
   readonly #env: ImageEnv
   readonly #blobs: string
-  readonly #held: string
+  readonly #index: string
   readonly #changes = new SerialQueue()
   /** The monotonic time at which each blob was last hashed, by digest. */
   readonly #hashedAtMs = new Map<string, number>()
@@ -38,19 +38,19 @@ export class BlobStore {
   constructor(env: ImageEnv, directory: string) {
     this.#env = env
     this.#blobs = join(directory, 'blobs')
-    this.#held = join(directory, 'held')
+    this.#index = join(directory, 'index')
   }
 
   /** The digests of the images, including those that have lost a blob. */
   list(): readonly string[] {
-    const names = this.#env.files.list(this.#held)
+    const names = this.#env.files.list(this.#index)
     return names.filter((name) => !name.startsWith('.')).map((hex) => `sha256:${hex}`)
   }
 
   /** Returns an image's manifest, even if a blob is missing. */
   getManifest(image: string): ManifestFile | undefined {
     const { files } = this.#env
-    const digest = files.read(join(this.#held, stripAlgorithm(image)))
+    const digest = files.read(join(this.#index, stripAlgorithm(image)))
     const text = digest === undefined ? undefined : files.read(this.#getPath(digest))
     const manifest = text === undefined ? undefined : parseManifest(Buffer.from(text))
     return manifest?.digest === digest ? manifest : undefined
@@ -123,14 +123,14 @@ export class BlobStore {
     this.#additions++
     try {
       await this.#changes.idle()
-      for (const directory of [this.#blobs, this.#held]) files.makeDirectory(directory)
+      for (const directory of [this.#blobs, this.#index]) files.makeDirectory(directory)
       const manifest = await fill()
       const missing = listBlobs(manifest).find((blob) => !this.has(blob))
       if (missing !== undefined) throw new Error(`the blob ${missing.digest} has not arrived intact`)
       await this.put([manifest.bytes])
       await files.syncDirectory(this.#blobs)
       // Two deployments may add the same image at once.
-      const path = join(this.#held, stripAlgorithm(manifest.config.digest))
+      const path = join(this.#index, stripAlgorithm(manifest.config.digest))
       await this.#changes.run(() => replaceFile(files, path, manifest.digest, 0o600))
       return manifest
     } finally {
@@ -191,7 +191,7 @@ export class BlobStore {
 
   /** Removes images, and deletes the blobs that no other image uses. */
   async remove(images: readonly string[]): Promise<void> {
-    await Promise.all(images.map((image) => this.#env.files.remove(join(this.#held, stripAlgorithm(image)))))
+    await Promise.all(images.map((image) => this.#env.files.remove(join(this.#index, stripAlgorithm(image)))))
     await this.#collect()
   }
 

@@ -109,9 +109,9 @@ export class NodeImages extends ImageSource {
     const { id, platform } = image
     if (known !== undefined) this.#keep(known, 'deploy')
     const isAdopted = known !== undefined && (await cache.has(known))
-    const held = known === undefined ? undefined : blobs.find(known)
+    const stored = known === undefined ? undefined : blobs.find(known)
     const [manifest] = await Promise.all([
-      held ?? this.#store(image, onProgress),
+      stored ?? this.#store(image, onProgress),
       isAdopted || this.#link.flush(),
     ])
     const digest = manifest.config.digest
@@ -267,8 +267,8 @@ export class NodeImages extends ImageSource {
       })
     for (const [id, digest] of this.#configDigests)
       if (cached?.includes(digest) === false && !this.#keptUntilMs.has(digest)) this.#configDigests.delete(id)
-    const held = blobs.list().flatMap((image) => blobs.find(image)?.digest ?? [])
-    return { held, ...(cached !== undefined && { cached }) }
+    const stored = blobs.list().flatMap((image) => blobs.find(image)?.digest ?? [])
+    return { stored, ...(cached !== undefined && { cached }) }
   }
 
   /** Ends the grace periods that are over, and returns the stored images that have none. */

@@ -1,6 +1,6 @@
 import { foreignService } from '../../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../../model/errors.js'
-import { listPortsInUse } from '../../policy/held-ports.js'
+import { listPortsInUse } from '../../policy/ports-in-use.js'
 import { publishedText } from '../../../model/networks/host-ports.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
 import type { Service } from '../../../model/objects.js'

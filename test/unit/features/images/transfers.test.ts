@@ -130,7 +130,7 @@ async function setUp(t: TestContext) {
     heldBy: (digest: string, expected: string) =>
       until(`${expected} to hold the image`, () => {
         const actual = Object.entries(nodes).flatMap(([id, { files }]) =>
-          files.size(`images/held/${stripAlgorithm(digest)}`) && files.size(blobPath(digest)) ? id : [],
+          files.size(`images/index/${stripAlgorithm(digest)}`) && files.size(blobPath(digest)) ? id : [],
         )
         const recorded = store.view.localImages.get(digest)?.storedOn.toSorted() ?? []
         return actual.join('') === expected && recorded.join('') === expected
@@ -422,7 +422,7 @@ test('a storage node cannot substitute other content', async (t) => {
   await addTask('t1', 'c', TaskState.Preparing)
   assert.match(await rejection('t1'), /does not match its digest/)
   assert.deepEqual(
-    [nodes.c.stored.list(), nodes.b.files.size(`images/held/${stripAlgorithm(digest())}`)],
+    [nodes.c.stored.list(), nodes.b.files.size(`images/index/${stripAlgorithm(digest())}`)],
     [[], undefined],
   )
 })
