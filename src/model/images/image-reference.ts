@@ -30,16 +30,20 @@ export const parseImageReference = memoize((text: string): ImageReference | unde
   if (/^[a-f0-9]{64}$/.test(text)) return undefined
   const [beforeDigest = '', digest, ...more] = text.split('@')
   if (more.length > 0 || (digest !== undefined && !isDigest(digest))) return undefined
+
+  // The first component is a registry if it cannot be part of a repository's name.
   const slash = beforeDigest.indexOf('/')
   const first = slash < 0 ? '' : beforeDigest.slice(0, slash)
   const isDomain = /[.:]/.test(first) || first === 'localhost' || first.toLowerCase() !== first
   const domain = isDomain ? first : 'docker.io'
   const rest = isDomain ? beforeDigest.slice(slash + 1) : beforeDigest
+
   const colon = rest.lastIndexOf(':')
   const name = colon < 0 ? rest : rest.slice(0, colon)
   const tag = colon < 0 ? undefined : rest.slice(colon + 1)
   const isOfficial = (domain === 'docker.io' || domain === 'index.docker.io') && !name.includes('/')
   const path = isOfficial ? `library/${name}` : name
+
   if (!domainPattern.test(domain) || !pathPattern.test(path)) return undefined
   if (tag !== undefined && !tagPattern.test(tag)) return undefined
   if (domain.length + 1 + path.length > 255) return undefined
@@ -55,7 +59,7 @@ export const parseImageReference = memoize((text: string): ImageReference | unde
 export function imageKey(text: string): string {
   const { domain, path, digest, tag = 'latest' } = parseImageReference(text) ?? {}
   if (path === undefined) return text
-  return `${domain}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`
+  return digest === undefined ? `${domain}/${path}:${tag}` : `${domain}/${path}@${digest}`
 }
 
 /** Whether two references name the same repository and tag, whatever their digests. */

@@ -84,14 +84,21 @@ export function listMemberships(
   const labelled = new Map(Object.entries(parseContainerRequest(Labels)?.endpoints ?? {}))
   if (getNamespaceRequest(container) !== undefined)
     return Array.from(labelled, ([network, settings]) => ({ network, settings }))
-  return Object.entries(container.NetworkSettings.Networks ?? {}).flatMap(([name, settings]) => {
+
+  const isTask = Labels?.[taskIdLabel] !== undefined
+  const memberships: NetworkMembership[] = []
+  for (const [name, settings] of Object.entries(container.NetworkSettings.Networks ?? {})) {
     const endpoint = { name, addresses: listRequestedAddresses(settings) }
     const request = getEndpointRequest(settings)
-    if (request !== undefined) return [{ ...request, endpoint }]
+    if (request !== undefined) {
+      memberships.push({ ...request, endpoint })
+      continue
+    }
     const network = resolveSwarmNetwork(name, networks)
-    if (network === undefined || Labels?.[taskIdLabel] !== undefined) return []
-    return [{ network, settings: labelled.get(network) ?? chosenSettings(settings), endpoint }]
-  })
+    if (network === undefined || isTask) continue
+    memberships.push({ network, settings: labelled.get(network) ?? chosenSettings(settings), endpoint })
+  }
+  return memberships
 }
 
 export const listRequestedAddresses = ({ IPAMConfig }: EndpointSettings): string[] =>
@@ -139,7 +146,7 @@ export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
   )
 }
 
-/** Returns the container that an event of the engine is about, and whether it starts without belonging to a task. */
+/** Returns the container of an engine event, and whether the event is the start of a container that is not a task. */
 export function parseContainerEvent({ Action, Actor }: ReceivedEvent) {
   const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
   const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined

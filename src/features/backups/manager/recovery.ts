@@ -1,4 +1,4 @@
-// Decides how an application comes up on restored data. `restore-loop.ts` carries that out.
+// Decides which services to restart, and which jobs to run again, after a restore. `restore-loop.ts` takes the steps.
 import { isMissing, isRestorable, serviceOfReplica } from '../../../manager/data/copies.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { serviceState } from '../../../manager/orchestrator/index.js'
@@ -18,7 +18,7 @@ import { TaskState } from '../../../model/tasks/task-state.js'
 import type { View } from '../../../store/store.js'
 import { endedAfter, hasRunSince, jobsUndoneBy, lastTasks, stackAround, findRerunJob } from './reruns.js'
 
-/** A task must serve for this long. A database may listen while it still replays its log, and then give up. */
+/** A task is up once it has served for this long. A database may listen while it replays its log, and then exit. */
 const steadyMs = 3000
 
 export type NextStep = { readonly service: Service } & (
@@ -42,48 +42,66 @@ export function nextStep(facts: Facts): NextStep | undefined {
   const owner = serviceOfReplica(view, replica)
   if (owner === undefined) return undefined
   const jobs = rerunsJobs ? jobsUndoneBy(view, replica, snapshot) : []
-  const dependents = stackAround(view, replica).filter((service) => startOrder(view, service).includes(owner))
   const isDue = (service: Service) =>
     jobs.includes(service) || wasRestarted(facts, service) || tasksLeftDown(facts, service).length > 0
-  const due = (services: readonly Service[]) =>
+  const listDue = (services: readonly Service[]) =>
     services.filter(isDue).flatMap((service) => startOrder(view, service))
-  const chooseStep = (service: Service) => {
-    if (mustComplete(view, service)) return isDue(service) ? stepOfJob(facts, service) : undefined
-    const tasks = view.tasks
-      .by('service', service.id)
-      .filter((task) => service !== owner || replicaName(task) === replica)
-    const down = tasksLeftDown(facts, service)
-    if (down.length > 0) return { kind: 'restart', service, tasks: down } as const
-    const last = lastTasks(view, service).filter((task) => tasks.includes(task))
-    // A database that is scaled to 0 holds its jobs back.
-    const isIdle =
-      last.every((task) => hasCompleted(task) && !isDesired(task)) && (service !== owner || jobs.length === 0)
-    const isUp = (task: Task) =>
-      isDesired(task) && isServing(task) && facts.nowMs - statusTimeMs(task) >= steadyMs
-    return isIdle || tasks.some(isUp) ? undefined : planWait(facts, service)
-  }
+
+  const dependents = stackAround(view, replica).filter((service) => startOrder(view, service).includes(owner))
   const order = new Set([
-    ...due(startOrder(view, owner)),
+    ...listDue(startOrder(view, owner)),
     owner,
-    ...due([...jobs, ...dependents]),
+    ...listDue([...jobs, ...dependents]),
     ...listSharingServices(view, replica),
   ])
-  return [...order].flatMap((service) => chooseStep(service) ?? [])[0]
+
+  for (const service of order) {
+    let step: NextStep | undefined
+    if (!mustComplete(view, service)) step = planServer(facts, service, owner, jobs.length > 0)
+    else if (isDue(service)) step = planJob(facts, service)
+    if (step !== undefined) return step
+  }
+  return undefined
 }
 
-function stepOfJob(facts: Facts, job: Service): NextStep | undefined {
+/** @param owner the service whose replica was restored. Its other replicas do not count. */
+function planServer(facts: Facts, service: Service, owner: Service, hasJobs: boolean): NextStep | undefined {
+  const { view, replica = '', nowMs } = facts
+  const down = tasksLeftDown(facts, service)
+  if (down.length > 0) return { kind: 'restart', service, tasks: down }
+
+  const isOwner = service === owner
+  const tasks = view.tasks
+    .by('service', service.id)
+    .filter((task) => !isOwner || replicaName(task) === replica)
+  const isUp = (task: Task) => isDesired(task) && isServing(task) && nowMs - statusTimeMs(task) >= steadyMs
+  if (tasks.some(isUp)) return undefined
+
+  // Nobody waits for a server that is not meant to run, except the jobs that need the restored database.
+  const last = lastTasks(view, service).filter((task) => tasks.includes(task))
+  const isIdle = last.every((task) => hasCompleted(task) && !isDesired(task))
+  if (isIdle && !(isOwner && hasJobs)) return undefined
+  return planWait(facts, service)
+}
+
+function planJob(facts: Facts, job: Service): NextStep | undefined {
   const { view, replica = '', sinceMs, nowMs } = facts
   const runner = findRerunJob(view, job) ?? job
   // A deployment or another restore may already have run the job on the restored files.
   if ([job, runner].some((service) => hasRunSince(view, service, sinceMs, nowMs))) return undefined
   const tasks = lastTasks(view, runner)
-  const isBusy = (task: Task) =>
-    isActiveTask(task) && !hasPlacementError(task) && !(task.restart && task.desiredState === TaskState.Ready)
   if (wasRestarted(facts, job) || tasks.length === 0 || tasks.some(isBusy)) return planWait(facts, runner)
-  const late = stackAround(view, replica).find((service) => awaitsRestore(view, service))
-  return late
-    ? { kind: 'wait', service: late, obstacle: 'its data must be restored first' }
-    : { kind: 'rerun', service: job }
+
+  const unrestored = stackAround(view, replica).find((service) => awaitsRestore(view, service))
+  if (unrestored !== undefined)
+    return { kind: 'wait', service: unrestored, obstacle: 'its data must be restored first' }
+  return { kind: 'rerun', service: job }
+}
+
+/** Whether a job's task is running or about to, rather than waiting for a node or for its restart delay. */
+function isBusy(task: Task): boolean {
+  const awaitsRestart = task.restart !== undefined && task.desiredState === TaskState.Ready
+  return isActiveTask(task) && !hasPlacementError(task) && !awaitsRestart
 }
 
 function planWait({ view, nowMs }: Facts, service: Service): NextStep {
@@ -91,7 +109,8 @@ function planWait({ view, nowMs }: Facts, service: Service): NextStep {
   const active = lastTasks(view, service).filter(isActiveTask)
   const isStuck = ({ status, restart }: Task) =>
     Boolean(status.err) || (state === 'failing' && restart !== undefined)
-  return { kind: 'wait', service, ...(active.every(isStuck) && { obstacle: reason || `it is ${state}` }) }
+  if (!active.every(isStuck)) return { kind: 'wait', service }
+  return { kind: 'wait', service, obstacle: reason || `it is ${state}` }
 }
 
 const wasRestarted = ({ restarted }: Facts, { spec }: Service) => restarted.includes(spec.Name)
@@ -99,22 +118,19 @@ const wasRestarted = ({ restarted }: Facts, { spec }: Service) => restarted.incl
 /** Lists a server's tasks that have failed or were lost since the snapshot, and that its restart policy leaves down. */
 function tasksLeftDown(facts: Facts, service: Service): readonly Task[] {
   if (mustComplete(facts.view, service) || wasRestarted(facts, service)) return []
-  return lastTasks(facts.view, service).filter(
-    (task) =>
-      !isDesired(task) &&
-      !task.requested?.retry &&
-      !hasCompleted(task) &&
-      (!isDead(task) || endedAfter(task, facts.snapshot)),
-  )
+  return lastTasks(facts.view, service).filter((task) => {
+    if (isDesired(task) || task.requested?.retry || hasCompleted(task)) return false
+    return !isDead(task) || endedAfter(task, facts.snapshot)
+  })
 }
 
-/** Lists all that a service needs, each after its own dependencies, and then the service. */
+/** Lists a service's direct and indirect dependencies in the order in which they start, and then the service. */
 function startOrder(view: View, service: Service, seen = new Set<Service>()): readonly Service[] {
   if (seen.has(service)) return []
   seen.add(service)
-  const needed = (service.dependsOn ?? []).flatMap(({ dependsOn, required }) =>
-    required ? view.services.by('name', dependsOn.toLowerCase()) : [],
-  )
+  const needed = (service.dependsOn ?? [])
+    .filter(({ required }) => required)
+    .flatMap(({ dependsOn }) => view.services.by('name', dependsOn.toLowerCase()))
   return [...needed.flatMap((other) => startOrder(view, other, seen)), service]
 }
 

@@ -1,4 +1,5 @@
-// A container reaches the proxies with an address of its node. So a subnet of clients or balancers must not include it.
+// A container's requests reach the proxies from an address of its node. So allow lists and trusted subnets must leave
+// out the nodes' addresses, or any container would pass as an allowed client.
 import { memoize } from '../../../env/memoize.js'
 import {
   formatIp,
@@ -23,21 +24,23 @@ export interface NodeAddress extends IpAddress {
   readonly isGateway: boolean
 }
 
-/** Returns the same list while no node changes. */
+/** Lists the addresses of all nodes. The list keeps its identity until a node changes, so it can be a cache key. */
 export function nodeAddresses(view: View): readonly NodeAddress[] {
   const [first, ...others] = view.nodes.unsorted()
-  return first === undefined ? [] : resolveAddresses(first, ...others)
+  return first === undefined ? [] : parseNodeAddresses(first, ...others)
 }
 
-const resolveAddresses = memoize((first: Node, ...others: readonly Node[]) =>
-  [first, ...others].flatMap((node): readonly NodeAddress[] => {
+const parseNodeAddresses = memoize((first: Node, ...others: readonly Node[]): readonly NodeAddress[] => {
+  const addresses: NodeAddress[] = []
+  for (const node of [first, ...others]) {
     const { gateway = '', hostAddresses = [] } = node.dataPath ?? {}
-    return hostAddresses.flatMap((text) => {
+    for (const text of hostAddresses) {
       const address = parseIp(text)
-      return address ? { ...address, node, isGateway: text === gateway } : []
-    })
-  }),
-)
+      if (address !== undefined) addresses.push({ ...address, node, isGateway: text === gateway })
+    }
+  }
+  return addresses
+})
 
 const parseAll = (list: readonly string[]) =>
   [...new Set(list)].flatMap((item) => parseIpOrSubnet(item) ?? [])
@@ -45,7 +48,7 @@ const isOneAddress = (subnet: IpSubnet) => countAddresses(subnet) === 1n
 
 /**
  * Removes the nodes' addresses from a list of subnets. An explicitly listed address stays, unless it is a gateway
- * address, behind which any client may hide.
+ * address, because any client's requests may arrive from there.
  */
 export const withoutNodes = memoize(
   (list: readonly string[], nodes: readonly NodeAddress[]): readonly string[] => {
@@ -56,7 +59,8 @@ export const withoutNodes = memoize(
     const outermost: IpSubnet[] = []
     for (const subnet of all) {
       const last = outermost.at(-1)
-      if (!isOneAddress(subnet) && !(last && isSubnetWithin(last, subnet))) outermost.push(subnet)
+      const isNested = last !== undefined && isSubnetWithin(last, subnet)
+      if (!isOneAddress(subnet) && !isNested) outermost.push(subnet)
     }
     const gateways = nodes.filter(({ isGateway }) => isGateway)
     return [
@@ -82,16 +86,23 @@ export const trustedSubnets = (view: View): readonly string[] =>
 export const trustRemedy =
   "List only the balancers' addresses. If a balancer runs on a node, add that address by itself"
 
-/** Describes each subnet that a proxy trusts, and that includes a node's address which its list does not name. */
+/** Describes each trusted subnet of a proxy that includes a node's address, unless that address is listed by itself. */
 export function trustFaults(view: View, proxy: ServiceSpec): readonly string[] {
-  return Object.entries(trustOptions).flatMap(([setting, option]) => {
-    const list = parseAll(trustedBy(proxy, setting))
-    const isNamed = (address: IpAddress) =>
-      list.some((subnet) => isOneAddress(subnet) && isInSubnet(subnet, address))
-    return list.flatMap((subnet) => {
-      const found = nodeAddresses(view).find((address) => isInSubnet(subnet, address) && !isNamed(address))
-      if (found === undefined) return []
-      return `${option} ${formatIpSubnet(subnet)} includes ${formatIp(found)} of ${getHostname(found.node)}, so each container there can pose as any client`
-    })
-  })
+  const faults: string[] = []
+  for (const [setting, option] of Object.entries(trustOptions)) {
+    const trusted = parseAll(trustedBy(proxy, setting))
+    const isListed = (address: IpAddress) =>
+      trusted.some((subnet) => isOneAddress(subnet) && isInSubnet(subnet, address))
+
+    for (const subnet of trusted) {
+      const included = nodeAddresses(view).find(
+        (address) => isInSubnet(subnet, address) && !isListed(address),
+      )
+      if (included === undefined) continue
+      faults.push(
+        `${option} ${formatIpSubnet(subnet)} includes ${formatIp(included)} of ${getHostname(included.node)}, so each container there can pose as any client`,
+      )
+    }
+  }
+  return faults
 }
