@@ -143,12 +143,23 @@ test("the core's unit tests use no feature, and those of a feature use no other"
   assert.deepEqual(wrongImports(sources(join(root, 'test/unit')), isWrong), [])
 })
 
+/**
+ * Splits a path into its entries. The model's subjects refer to each other, as a volume does to its node, so each of
+ * their files is an entry of its own.
+ */
+function splitEntries(file: string): readonly string[] {
+  const path = relative(src, file)
+  const isInSubject = /^model\/(?!objects\/|spec\/|labels\/|go-template\/)/.test(path)
+  return isInSubject ? ['model', path.slice('model/'.length)] : path.split('/')
+}
+
 test('no files or directories import each other in a cycle, not even for types', () => {
   // An import is an edge between the two entries of the closest common directory.
   const edges = new Map<string, Set<string>>()
   for (const file of files) {
     for (const target of imports(file)) {
-      const [from, to] = [relative(src, file).split('/'), relative(src, target).split('/')]
+      const from = splitEntries(file)
+      const to = splitEntries(target)
       const depth = from.findIndex((name, at) => name !== to[at]) + 1
       const entry = from.slice(0, depth).join('/')
       edges.set(entry, (edges.get(entry) ?? new Set()).add(to.slice(0, depth).join('/')))
