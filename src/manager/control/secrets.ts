@@ -109,8 +109,8 @@ export function obstacleToFileRemoval(
   { id, spec: { Name } }: Secret | Config,
 ): string | undefined {
   const others = kind === 'secret' ? parts.flatMap((part) => part.secretUsers?.(tx, Name) ?? []) : []
-  const names = [...new Set([...servicesNeeding(tx, kind, id), ...others])].map((one) =>
-    tx.visibility.includes(getStackName(one)) ? one.spec.Name : hidden,
+  const names = [...new Set([...servicesNeeding(tx, kind, id), ...others])].map((service) =>
+    tx.visibility.includes(getStackName(service)) ? service.spec.Name : hidden,
   )
   if (names.length > 0)
     return `${kind} '${Name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`

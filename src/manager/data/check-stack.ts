@@ -2,7 +2,7 @@ import { groupBy } from '../../env/group-by.js'
 import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
 import { copiesNeededBy, isNewTo, findDuplicateServices, wantsOneCopy } from './locations.js'
-import { askNodes, summarizeSearch, type NodeResponse } from './search.js'
+import { askNodes, summarizeSearch, type SearchResponse } from './search.js'
 import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
 import { mayHaveData, mismatchText, writerText } from '../../model/volumes/data-check.js'
@@ -96,7 +96,7 @@ function judgeKnown(
   view: View,
   volume: VolumeName,
   uses: readonly Use[],
-  responses: readonly NodeResponse[],
+  responses: readonly SearchResponse[],
 ): Verdict {
   const mismatches = responses.flatMap(({ node, facts }) => {
     const copy = findCopy(view, volume, node.id)
@@ -124,7 +124,7 @@ function judgeUnknown(
   view: View,
   volume: VolumeName,
   uses: readonly Use[],
-  all: readonly NodeResponse[],
+  all: readonly SearchResponse[],
 ): Verdict {
   const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
   const suits = ({ spec, dataNodeId }: Use, node: Node) =>
@@ -133,7 +133,7 @@ function judgeUnknown(
   const responses = all.filter(
     ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
   )
-  const listNodesWithData = (some: readonly NodeResponse[]) =>
+  const listNodesWithData = (some: readonly SearchResponse[]) =>
     summarizeSearch(view, volume, some).withData.flatMap(({ node, facts }) =>
       mayHaveData(facts) ? getHostname(node) : [],
     )
@@ -173,7 +173,7 @@ function judgeUnknown(
   }
 }
 
-function writers(uses: readonly Use[], responses: readonly NodeResponse[]): readonly string[] {
+function writers(uses: readonly Use[], responses: readonly SearchResponse[]): readonly string[] {
   const use = uses.find(({ mount, isFirstStart }) => isFirstStart && !mount.isReadOnly)
   return responses.flatMap(({ node, facts }) =>
     use === undefined || facts?.writer === undefined

@@ -9,7 +9,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import { switchTo } from './choices.js'
 import { confirmed, ensureCopy, hasRejoined, serviceOfReplica, specOfReplica } from './copies.js'
 import { locate, showsNewerFiles } from './locate.js'
-import { askNodes, type NodeResponse } from './search.js'
+import { askNodes, type SearchResponse } from './search.js'
 
 /** A task waits for the result, so the pauses are short. */
 const backoff = { firstMs: 500, maxMs: 10_000 }
@@ -99,7 +99,7 @@ function mayHave(view: View, { nodeId, users }: LocalVolume, node: Node): boolea
 }
 
 /** @returns false if the nodes must be asked again. */
-function record(tx: Tx, id: string, responses: readonly NodeResponse[], waitsForAll: boolean): boolean {
+function record(tx: Tx, id: string, responses: readonly SearchResponse[], waitsForAll: boolean): boolean {
   const copy = tx.localVolumes.get(id)
   if (copy === undefined || !needsLocating(tx, copy)) return true
   const result = locate(tx, copy, responses, waitsForAll)
@@ -128,7 +128,7 @@ function record(tx: Tx, id: string, responses: readonly NodeResponse[], waitsFor
  * Records the newer files of nodes that have returned. The tasks stay, because both copies may have writes by now.
  * @returns false if a node must be asked again.
  */
-function recordLate(tx: Tx, id: string, responses: readonly NodeResponse[]): boolean {
+function recordLate(tx: Tx, id: string, responses: readonly SearchResponse[]): boolean {
   const copy = tx.localVolumes.get(id)
   if (copy?.unsearched === undefined) return true
   const given = responses.filter(({ facts }) => facts !== undefined)

@@ -11,7 +11,7 @@ import type { Tx, View } from '../../store/store.js'
 import { findCopy, isOnHost, serviceOfReplica } from './copies.js'
 import { copiesNeededBy } from './locations.js'
 import { abandonMove } from './moves.js'
-import { mayRespond, type NodeResponse } from './search.js'
+import { mayRespond, type SearchResponse } from './search.js'
 
 /**
  * Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. Cancels the moves
@@ -45,10 +45,10 @@ export type LocateResult =
 export function locate(
   view: View,
   copy: LocalVolume,
-  responses: readonly NodeResponse[],
+  responses: readonly SearchResponse[],
   waitsForAll: boolean,
 ): LocateResult {
-  const isAwaited = ({ node, facts }: NodeResponse) =>
+  const isAwaited = ({ node, facts }: SearchResponse) =>
     facts === undefined && mayRespond(node) && (waitsForAll || node.status.state !== 'ready')
   if (responses.some(isAwaited)) return { kind: 'unanswered' }
   // Without a marker on record, only files are evidence.
@@ -71,9 +71,11 @@ export function locate(
   const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOnHost(view, copy, node)
   // A directory that somebody has only copied is not the data while the original may still exist.
   const same = newer.filter(
-    (one) => one.marker.id === recorded.id && (wasUsedThere(one) || isOld || isRemoved || isSameHost(one)),
+    (response) =>
+      response.marker.id === recorded.id &&
+      (wasUsedThere(response) || isOld || isRemoved || isSameHost(response)),
   )
-  const others = newer.filter((one) => wasUsedThere(one) && one.marker.id !== recorded.id)
+  const others = newer.filter((response) => wasUsedThere(response) && response.marker.id !== recorded.id)
   const [rival] = copy.isUnconfirmed && hasOneCopy(view, copy) ? others : []
   // If the recorded directory is retired, a restore or an empty start has replaced it. Accept the other directory then,
   // unless a copy of the recorded one is in use too.
@@ -88,7 +90,7 @@ export function locate(
 }
 
 /** Whether a late answer shows files that an unsearched node has used after those that the restored swarm chose. */
-export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: NodeResponse): boolean {
+export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: SearchResponse): boolean {
   const { marker } = facts ?? {}
   if (marker === undefined || marker.oldSinceMs !== undefined || copy.unsearched === undefined) return false
   return (

@@ -10,7 +10,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import type { Tx, View } from '../../store/store.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import { findDataLocations } from './locations.js'
-import { askNodes, summarizeSearch, type NodeResponse, type Question } from './search.js'
+import { askNodes, summarizeSearch, type SearchResponse, type Question } from './search.js'
 
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
 const repeatMs = 5000
@@ -119,7 +119,7 @@ function planQuestions(view: View, task: Task): readonly Question[] {
 }
 
 /** Updates the records of found copies from the nodes' answers. Returns an upper bound for the number of changes. */
-function recordResponses(tx: Tx, volume: VolumeName, responses: readonly NodeResponse[]): number {
+function recordResponses(tx: Tx, volume: VolumeName, responses: readonly SearchResponse[]): number {
   if (!isUnknown(tx, volume) && !listCopies(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
   const { withData } = summarizeSearch(tx, volume, responses)
   const holds = new Set(withData.map(({ node }) => node.id))

@@ -9,7 +9,7 @@ import { listCopies, isOnHost } from './copies.js'
 const nodesAtOnce = 100
 
 /** One node's answer about one volume or path. */
-export interface NodeResponse {
+export interface SearchResponse {
   readonly node: Node
   /** Undefined if the node did not answer. */
   readonly facts: DataFacts | undefined
@@ -30,7 +30,7 @@ export function mayRespond({ status, spec }: Node): boolean {
 export async function askNodes(
   inspect: InspectData,
   questions: readonly Question[],
-): Promise<ReadonlyMap<string, readonly NodeResponse[]>> {
+): Promise<ReadonlyMap<string, readonly SearchResponse[]>> {
   const asked = new Map<string, { readonly node: Node; readonly volumes: Map<string, VolumeName> }>()
   for (const { volume, nodes } of questions) {
     for (const node of nodes) {
@@ -43,7 +43,9 @@ export async function askNodes(
   const replies = await Promise.all(
     mapLimit(entries, nodesAtOnce, ({ node, volumes }) => inspect(node, [...volumes.values()])),
   )
-  const responses = new Map(questions.map(({ volume }): [string, NodeResponse[]] => [volumeKey(volume), []]))
+  const responses = new Map(
+    questions.map(({ volume }): [string, SearchResponse[]] => [volumeKey(volume), []]),
+  )
   for (const [at, { node, volumes }] of entries.entries()) {
     for (const [index, key] of [...volumes.keys()].entries())
       responses.get(key)?.push({ node, facts: replies[at]?.[index] })
@@ -54,21 +56,21 @@ export async function askNodes(
 /** The result of a search: where a task should start. */
 interface Finding {
   /** The nodes that have files. If none has, those that have an empty directory, unless all have one. */
-  readonly withData: readonly (NodeResponse & { readonly facts: DataFacts })[]
+  readonly withData: readonly (SearchResponse & { readonly facts: DataFacts })[]
   /** The nodes that may have files, but did not answer. */
   readonly unsearched: readonly Node[]
 }
 
 /** Derives the search result from the nodes' answers. Ignores copies that are in use, or old by their record or marker. */
-export function summarizeSearch(view: View, volume: VolumeName, all: readonly NodeResponse[]): Finding {
+export function summarizeSearch(view: View, volume: VolumeName, all: readonly SearchResponse[]): Finding {
   const retired = listCopies(view, volume).filter((copy) => !isCurrent(copy))
-  const isOld = ({ node, facts }: NodeResponse) =>
+  const isOld = ({ node, facts }: SearchResponse) =>
     facts?.marker?.oldSinceMs !== undefined ||
     retired.some(
       (copy) =>
         copy.nodeId === node.id || (isOnHost(view, copy, node) && copy.marker?.id === facts?.marker?.id),
     )
-  const isTaken = ({ node }: NodeResponse) =>
+  const isTaken = ({ node }: SearchResponse) =>
     listCopies(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))
   const responses = all.filter((response) => !isOld(response) && !isTaken(response))
   const given = responses.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))

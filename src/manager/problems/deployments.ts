@@ -60,7 +60,9 @@ export function withDeployment(
   // The check that has failed the deployment may report the same fault by itself.
   const own = found.find((problem) => isAbout(problem, cause.kind, [culprit]))
   if (own !== undefined)
-    return found.map((one) => (one === own ? { ...own, remedies: [...own.remedies, ...rollback] } : one))
+    return found.map((problem) =>
+      problem === own ? { ...own, remedies: [...own.remedies, ...rollback] } : problem,
+    )
 
   const ofCulprit = found.find((problem) => isAbout(problem, 'service', [culprit]))
   // Only the leader's check knows whether a site works again.

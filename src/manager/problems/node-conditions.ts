@@ -80,7 +80,8 @@ function listAffectedServices(
           .unsorted()
           .filter((service) =>
             service.endpoint?.ports.some(
-              (one) => publishedText(one) === port && (one.PublishMode !== 'host' || local.has(service)),
+              (published) =>
+                publishedText(published) === port && (published.PublishMode !== 'host' || local.has(service)),
             ),
           )
   return services.map(({ spec }) => spec.Name).sort()

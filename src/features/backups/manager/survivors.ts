@@ -1,5 +1,5 @@
 import { findCopy, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
-import { askNodes, type NodeResponse } from '../../../manager/data/search.js'
+import { askNodes, type SearchResponse } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { formatSecond } from '../../../model/volumes/data-check.js'
@@ -41,8 +41,8 @@ export async function mustBeLost(
  * Says why a lost copy must not be restored yet: a node may still have its files. They count even if their marker is
  * older than the backup, because markers are renewed only every few minutes.
  */
-function findObstacle(view: View, copy: LocalVolume, responses: readonly NodeResponse[]) {
-  const mayBeItsHost = ({ node }: NodeResponse) =>
+function findObstacle(view: View, copy: LocalVolume, responses: readonly SearchResponse[]) {
+  const mayBeItsHost = ({ node }: SearchResponse) =>
     node.id === copy.nodeId || getHostname(node) === copy.hostname
   const survivors = responses.filter((response) => {
     const { hasFiles, marker } = response.facts ?? {}

@@ -65,7 +65,7 @@ export class ImageSupply {
     const { env, store } = this.#context
     const node = store.view.nodes.get(nodeId)
     const spec = listRequestableSpecs(store.view, nodeId).find(
-      (one) => (getPinnedImage(one)?.cacheKey ?? getLocalDigest(one)) === key,
+      (spec) => (getPinnedImage(spec)?.cacheKey ?? getLocalDigest(spec)) === key,
     )
     if (node === undefined || spec === undefined)
       throw new SwarmError('PermissionDenied', 'this node has no task with that image')

@@ -233,10 +233,12 @@ export class EngineNetworks implements Attacher {
     return this.#changes.run(async () => {
       await Promise.all(this.#creations.keys())
       const networks = await this.#api.listNetworks()
-      const own = networks.filter((one) => isBackingNetwork(one) || one.Driver === dataPathDriver.name)
+      const own = networks.filter(
+        (attachment) => isBackingNetwork(attachment) || attachment.Driver === dataPathDriver.name,
+      )
       await this.#disconnectAll(own.filter(isBackingNetwork))
       // The gateway network comes last, because the engine keeps it for a container that is in an overlay network.
-      await this.#disconnectAll(own.filter((one) => !isBackingNetwork(one)))
+      await this.#disconnectAll(own.filter((attachment) => !isBackingNetwork(attachment)))
       for (const network of own) await this.#remove(network)
       await this.#gateway?.restore(networks)
     })
@@ -347,7 +349,9 @@ export class EngineNetworks implements Attacher {
       for (const request of requests) {
         if (!this.#admit(request)) continue
         const { networks, signal, resolve } = request
-        const missing = networks.filter((one) => findBackingNetwork(one, driver, all).current === undefined)
+        const missing = networks.filter(
+          (attachment) => findBackingNetwork(attachment, driver, all).current === undefined,
+        )
         const outcome = this.#create(networks, driver, all, signal)
         const ended: Promise<unknown> = Promise.allSettled([outcome]).then(() =>
           this.#creations.delete(ended),
