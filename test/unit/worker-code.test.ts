@@ -9,7 +9,7 @@ const managerCode =
 
 /** Small pure functions that routes and calls share with the managers. */
 const shared = [
-  /^src\/deploy\/program\./,
+  /^src\/deploy\/translator-script\./,
   /^src\/manager\/allocator\/address-use\./,
   /^src\/manager\/control\/(lookup|volume-moves|stack-history)\./,
   /^src\/manager\/dispatcher\/(assignment-set|volume-assignment|networks\/rows)\./,
@@ -18,7 +18,7 @@ const shared = [
   /^src\/manager\/orchestrator\/(status\/|(completion|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/manager\/problems\/problem\./,
   /^src\/raft\/transport\/connection\./,
-  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|revisions|stop-task)\./,
+  /^src\/manager\/policy\/(cluster-volumes|completion|local-images|node-argument|placement|revisions|stop-task)\./,
   /^src\/manager\/policy\/(current-task|deployments|good-release|equal|same-spec|publish-options)\./,
   /^src\/manager\/deployments\/service-verdict\./,
   /^src\/store\/index-keys\./,
