@@ -31,7 +31,7 @@ import { hasEnded } from '../../model/volumes/volume-move.js'
 import { findDataLocations, requiredCopies } from '../data/locations.js'
 import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
-import { listTaskDataMounts, declaringSpec, mayMount } from '../data/mounts.js'
+import { declaringSpec, mayMount } from '../data/mounts.js'
 import { droppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
@@ -370,7 +370,7 @@ function faultyCopy(view: View, task: Task): Copy | undefined {
   const node = view.nodes.get(task.nodeId)
   const mount =
     task.status.data?.fault &&
-    listTaskDataMounts(view, task).find(({ index }) => index === task.status.data?.fault?.index)
+    listTaskMounts(task).find(({ index }) => index === task.status.data?.fault?.index)
   return node && mount && { ...mount, nodeId: node.id, hostname: getHostname(node) }
 }
 

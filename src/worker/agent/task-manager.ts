@@ -421,7 +421,7 @@ export class TaskManager {
     if (action === 'shutdown') return
     const { state, message, data, container } = this.#status
     if (action === 'prepare') {
-      const mustCheck = this.#task.data?.expected !== undefined && (await this.#container()) === undefined
+      const mustCheck = checker.needsEarlyCheck && (await this.#container()) === undefined
       if (mustCheck) await checker.checkBeforePrepare(signal)
       if (this.#status.data?.fault !== undefined) this.#record({ state, message })
       return

@@ -95,6 +95,12 @@ export class DataChecker {
     this.#task = task
   }
 
+  /** Whether `checkBeforePrepare` can find a fault: the task has data, or writes to a path that may be on a share. */
+  get needsEarlyCheck(): boolean {
+    if (this.#task.data?.expected !== undefined) return true
+    return this.#mounts.some(({ type, isReadOnly }) => type === 'bind' && !isReadOnly)
+  }
+
   /**
    * Checks the data before the container is created, because the engine then creates missing volumes, and fills empty
    * ones from the image.
@@ -299,8 +305,10 @@ export class DataChecker {
   }
 
   #check(found: readonly InspectedData[], { isPrepared }: { readonly isPrepared: boolean }): void {
+    // Scratch waits too if it is writable, because its files would fill the disk beneath the mount point.
+    const needsShare = (mount: LocalMount) => !mount.isReadOnly || this.#expected(mount) !== undefined
     const unmounted = this.#mounts.find(
-      (mount, at) => found[at]?.medium === 'unmounted share' && this.#expected(mount) !== undefined,
+      (mount, at) => found[at]?.medium === 'unmounted share' && needsShare(mount),
     )
     if (unmounted !== undefined)
       throw new DataError(

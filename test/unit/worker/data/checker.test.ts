@@ -112,6 +112,7 @@ const earlier = `${aTask({ id: 't' }).serviceAnnotations.name}.1.earlier`
 
 for (const [name, wrong, dataFault, fields] of [
   ['an unmounted share', unmounted, { index: 1, isUnmounted: true }, firstStart],
+  ['the unmounted share of writable scratch', unmounted, { index: 1, isUnmounted: true }, { data: {} }],
   ['a missing volume', missing, { index: 1 }, {}],
   [
     'another writer at a first start',
@@ -325,13 +326,6 @@ for (const [remedy, data, shareMounts] of [
     await manager.close()
   })
 }
-
-test('scratch does not wait for its share', async () => {
-  const { env, manager } = setUp(unmounted, { data: { expected: [] } })
-  await runFor(env, 1000)
-  assert.equal(manager.status.state, TaskState.Running)
-  await manager.close()
-})
 
 test('a reboot fails an init only if the task had written files, and did not listen yet', async () => {
   for (const [isStarting, hasFiles, init] of [
