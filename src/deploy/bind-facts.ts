@@ -7,6 +7,7 @@ import type { DockerClient } from '../client/client.js'
 import { getMounts } from '../compose/files/binds.js'
 import { listPossibleNodePaths } from '../compose/files/project-paths.js'
 import type { ServiceSpec } from '../model/spec/index.js'
+import { parseStoredConstraints, nodeMatches } from '../model/placement/constraint.js'
 
 /** The files of the user's machine. */
 export interface UserFiles extends Pick<BindFacts, 'read' | 'realPath'> {
@@ -98,6 +99,7 @@ export function bindFacts(
     read: files.read,
     realPath: files.realPath,
     compare: (path, nodePath) => comparePath(api, files, path, nodePath),
+    canRun: (nodeId, service) => canRun(api, nodeId, service),
     findPaths: async (paths) => (await call(api, 'GET /skep/v1/paths', { query: { paths } })).nodes,
     // An existing service's bind mounts are taken as a sign that the paths exist on a node. That only holds if the
     // service has started or Skep deployed it, because `docker stack deploy` accepts paths that exist nowhere.
@@ -133,4 +135,17 @@ async function comparePath(
 ): ReturnType<BindFacts['compare']> {
   const query = { path: nodePath, identity: (await files.identityOf(path)) ?? '' }
   return call(api, 'GET /skep/v1/paths/compare', { query })
+}
+
+/** See `BindFacts.canRun`. */
+async function canRun(api: DockerClient, nodeId: string, service: ServiceSpec): Promise<boolean> {
+  const { Spec, Description, Status } = await call(api, 'GET /nodes/{id}', { id: nodeId })
+  if (Spec.Availability !== 'active') return false
+  return nodeMatches(parseStoredConstraints(service.TaskTemplate?.Placement), {
+    id: nodeId,
+    spec: Spec,
+    role: Spec.Role === 'manager' ? 'manager' : 'worker',
+    description: Description ?? {},
+    status: { state: 'ready', message: '', addr: Status.Addr ?? '' },
+  })
 }

@@ -5,9 +5,11 @@ import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { ServiceData } from '../../model/volumes/service-data.js'
 import type { ShippedEntry } from '../../model/stacks/shipped-files.js'
 import type { Mount, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
+import { isGlobal } from '../../model/services/service-mode.js'
 import type { MountModel } from '../model.js'
 import type { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
+import { withLocalDataLabels } from '../stack/local-data.js'
 
 /** What `skep deploy` found at a bind mount's source path on the machine where it runs. */
 export type PathContent =
@@ -101,6 +103,11 @@ export function getConstraints({ TaskTemplate: task }: ServiceSpec): readonly st
 /** Whether a constraint names the node of the service. */
 export function isPlaced(spec: ServiceSpec): boolean {
   return requiredNodes(spec).length > 0
+}
+
+/** Whether a service runs on many nodes on purpose, each time with that node's files. */
+export function spreads(spec: ServiceSpec): boolean {
+  return isGlobal(spec) || withLocalDataLabels(spec).Labels?.['skep.volume-copies'] === 'per-node'
 }
 
 export function isWritable({ mount }: Bind): boolean {

@@ -1,5 +1,6 @@
 import type { NodeRef } from '../../model/objects.js'
 import type { ServiceData } from '../../model/volumes/service-data.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import type { PathContent } from './binds.js'
 
 /** A service that the swarm has. If it was removed, the swarm still has its data. */
@@ -24,6 +25,8 @@ export interface BindFacts {
   readonly realPath: (path: string) => string | undefined
   /** Asks the manager whether `path` on this machine is the very same file as its own `nodePath`, by default `path`. */
   readonly compare: (path: string, nodePath?: string) => Promise<NodeRef & { readonly same: boolean }>
+  /** Whether the node is active, and meets the service's constraints. */
+  readonly canRun: (nodeId: string, service: ServiceSpec) => Promise<boolean>
   /** Asks every node which of the paths it has. */
   readonly findPaths: (paths: readonly string[]) => Promise<readonly NodePaths[]>
   /**

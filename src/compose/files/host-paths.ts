@@ -1,9 +1,8 @@
+import { groupBy } from '../../env/group-by.js'
 import { isDockerSocket } from '../../model/services/docker-socket.js'
 import { listSpecMounts, isWithin } from '../../model/volumes/local-volumes.js'
 import type { NodeRef } from '../../model/objects.js'
-import { isGlobal } from '../../model/services/service-mode.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
-import { deployedDataMounts, withLocalDataLabels } from '../stack/local-data.js'
+import { deployedDataMounts } from '../stack/local-data.js'
 import {
   createsSource,
   getConstraints,
@@ -13,20 +12,23 @@ import {
   getMounts,
   nodeMount,
   overlap,
+  spreads,
   type Bind,
   type BindDecision,
 } from './binds.js'
 import type { BindFacts, NodePaths } from './facts.js'
-import { listDataNodes, writtenAt } from './on-node.js'
+import { findObstacleOnNode, listDataNodes, writtenAt } from './on-node.js'
 
 /**
  * Decides where services with absolute paths run. Only the nodes' files count, never those of this machine. The
- * managers place a service that writes to a path, so this is about the other mounts.
+ * managers place a service that writes to a path that a node has, so this is about the other mounts.
+ * @param projectDirectory its path on the machine that runs `skep deploy`.
  * @throws {ComposeError} if no node has a path that a service only reads, or that it may not create.
  */
 export async function placeHostPaths(
   binds: readonly Bind[],
   facts: BindFacts,
+  projectDirectory: string,
 ): Promise<readonly BindDecision[]> {
   const asked = binds.filter(({ source }) => !isDockerSocket(source) && !source.includes('{{'))
   const readers = asked.filter((bind) => !keepsData(bind))
@@ -46,6 +48,13 @@ export async function placeHostPaths(
   const change = (bind: Bind, more: Partial<BindDecision>) =>
     decisions.set(bind, { bind, text: '', ...decisions.get(bind), ...more })
 
+  const writersByPath = groupBy(asked.filter(keepsData), ({ source }) => source)
+  for (const [path, writers] of writersByPath) {
+    const manager = await chooseManagerForNewPath(path, writers, facts, projectDirectory)
+    if (manager === undefined) continue
+    const text = `is on ${manager.hostname}, so the service runs there`
+    for (const writer of writers) change(writer, { nodeId: manager.nodeId, text })
+  }
   for (const reader of readers) {
     const writers = asked.filter(
       (bind) => keepsData(bind) && reader.source !== '/' && overlap(reader.source, bind.source),
@@ -60,6 +69,26 @@ export async function placeHostPaths(
     } else if (writers.length === 0) change(reader, avoidingNodesWithout(reader, nodes, facts))
   }
   return [...decisions.values()]
+}
+
+/** Returns the manager if the user deploys on it, and no other node has the path that these mounts will write to. */
+async function chooseManagerForNewPath(
+  path: string,
+  writers: readonly Bind[],
+  facts: BindFacts,
+  projectDirectory: string,
+): Promise<NodeRef | undefined> {
+  if (writers.some((bind) => isScratchBind(bind) || spreads(bind.service))) return undefined
+  const isMounted = facts.deployed.some(({ spec }) => getMounts(spec).some(({ Source }) => Source === path))
+  if (isMounted || writtenAt(path, [...facts.deployed, ...facts.others]).length > 0) return undefined
+  const manager = await facts.compare(projectDirectory)
+  if (!manager.same) return undefined
+  for (const { nodeId, paths, shared } of await facts.findPaths([path])) {
+    // A node that does not answer may have it.
+    const mayHavePath = paths?.includes(path) ?? true
+    if (shared?.includes(path) || (mayHavePath && nodeId !== manager.nodeId)) return undefined
+  }
+  return (await findObstacleOnNode(writers, manager, facts)) === undefined ? manager : undefined
 }
 
 /** Whether a mount is new, and no mount of the stack creates its path. */
@@ -128,11 +157,6 @@ function avoidingNodesWithout(
     lacking: lacking.map(({ nodeId }) => nodeId),
     text: `is missing on ${hostnames.join(', ')}, so the service does not run there`,
   }
-}
-
-/** Whether a service runs on many nodes on purpose, each time with that node's files. */
-function spreads(spec: ServiceSpec): boolean {
-  return isGlobal(spec) || withLocalDataLabels(spec).Labels?.['skep.volume-copies'] === 'per-node'
 }
 
 /** Whether a bind mount looks like application data, as opposed to a socket, a system file or a read-only mount. */

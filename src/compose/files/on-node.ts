@@ -1,4 +1,4 @@
-import { isWithin } from '../../model/volumes/local-volumes.js'
+import { isWithin, isTemplate } from '../../model/volumes/local-volumes.js'
 import type { NodeRef } from '../../model/objects.js'
 import {
   leaveDataFlags,
@@ -11,7 +11,16 @@ import { argv, inline } from '../../model/text/shell.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { deployedDataMounts } from '../stack/local-data.js'
-import { isPlaced, isBlank, isWritable, getMounts, overlap, type ProjectBind } from './binds.js'
+import {
+  isPlaced,
+  isBlank,
+  isWritable,
+  getMounts,
+  overlap,
+  type ProjectBind,
+  type Bind,
+  spreads,
+} from './binds.js'
 import type { BindFacts } from './facts.js'
 
 /** A bind mount of the user's files that Skep does not ship, so that they must be on the node itself. */
@@ -57,6 +66,7 @@ export function listDataNodes(data: readonly StoredData[]): readonly NodeRef[] {
 /**
  * Decides which node holds, or will hold, the files that a group of bind mounts share.
  * @param written returns the data that services have written at a path of a node.
+ * @param projectDirectory its path on the machine that runs `skep deploy`.
  * @throws {ComposeError} if the files exist only on the machine that runs `skep deploy`, or both the swarm and this
  *   manager have data.
  */
@@ -64,6 +74,7 @@ export async function locate(
   group: readonly NodeBind[],
   written: (nodePath: string) => readonly WrittenPath[],
   facts: BindFacts,
+  projectDirectory: string,
 ): Promise<BindLocation> {
   const binds = (await takesOwnFiles(group, written, facts))
     ? group.map((bind) => ({ ...bind, nodePath: bind.source }))
@@ -105,13 +116,65 @@ export async function locate(
       isWarning: isElsewhere,
     }
   }
-  if (!needsOneNode(binds)) return { binds, text: 'is created on the node of the first task' }
-  const { nodeId, hostname } = await facts.compare('/')
-  return {
-    binds,
-    nodeId,
-    text: `is created on ${hostname}, where all services that share it run`,
+  return locateNewDirectory(binds, facts, projectDirectory)
+}
+
+/** Chooses the node that creates a missing directory. A user who deploys on a node expects it in the project there. */
+async function locateNewDirectory(
+  binds: readonly NodeBind[],
+  facts: BindFacts,
+  projectDirectory: string,
+): Promise<BindLocation> {
+  const { nodeId, hostname, same: isOnManager } = await facts.compare(projectDirectory)
+  if (needsOneNode(binds))
+    return { binds, nodeId, text: `is created on ${hostname}, where all services that share it run` }
+
+  const text = 'is created on the node of the first task'
+  if (!isOnManager || binds.some(({ service }) => spreads(service))) return { binds, text }
+  const obstacle = await findObstacleOnNode(binds, { nodeId, hostname }, facts)
+  if (obstacle !== undefined) return { binds, isWarning: true, text: `${text}, because ${obstacle}` }
+  return { binds, nodeId, text: `is created on ${hostname}, so the service runs there` }
+}
+
+/** Says why the services of these mounts should not be tied to a node, as a clause to put after "because". */
+export async function findObstacleOnNode(
+  binds: readonly Bind[],
+  { nodeId, hostname }: NodeRef,
+  facts: BindFacts,
+): Promise<string | undefined> {
+  for (const service of new Set(binds.map((bind) => bind.service))) {
+    if (!(await facts.canRun(nodeId, service))) return `the service cannot run on ${hostname}`
+    if (await needsOtherNode(service, nodeId, facts)) return `the service's files are not on ${hostname}`
   }
+  return undefined
+}
+
+/** Whether a service mounts a volume or a path that only other nodes have. */
+async function needsOtherNode(
+  service: ServiceSpec,
+  nodeId: string,
+  { deployed, others, findPaths }: BindFacts,
+): Promise<boolean> {
+  const dataSources = deployedDataMounts(service)
+    .filter((mount) => !isTemplate(mount))
+    .map(({ source }) => source)
+  const recorded = [...deployed, ...others]
+    .flatMap(({ data }) => data)
+    .filter(({ source }) => dataSources.includes(source))
+  if (listDataNodes(recorded).some((node) => node.nodeId !== nodeId)) return true
+
+  const paths = getMounts(service)
+    .filter(({ Type }) => Type === 'bind')
+    .map(({ Source = '' }) => Source)
+  const nodes = await findPaths([...new Set([...dataSources, ...paths])])
+  const isOnlyElsewhere = (source: string, list: 'withData' | 'paths') => {
+    const owners = nodes.filter((node) => node[list]?.includes(source))
+    return owners.length > 0 && owners.every((node) => node.nodeId !== nodeId)
+  }
+  return (
+    dataSources.some((source) => isOnlyElsewhere(source, 'withData')) ||
+    paths.some((path) => isOnlyElsewhere(path, 'paths'))
+  )
 }
 
 /**

@@ -98,7 +98,7 @@ export async function placeBinds(
       decisions.push(...onNode.map((bind) => ({ ...asScratch(bind), mount: buildMount(bind) })))
       continue
     }
-    const { binds: located, ...location } = await locate(onNode, written, facts)
+    const { binds: located, ...location } = await locate(onNode, written, facts, project.directory)
     for (const bind of located) {
       if (written(bind.nodePath).length > 0) checkSameProject(project, bind, services, facts)
       if (!isScratchBind(bind))
@@ -108,7 +108,7 @@ export async function placeBinds(
       else hostPaths.push({ ...bind, source: bind.nodePath })
     }
   }
-  decisions.push(...(await placeHostPaths(hostPaths, facts)))
+  decisions.push(...(await placeHostPaths(hostPaths, facts, project.directory)))
 
   const devices = await locateDeviceVolumes(project, services, facts)
   const listDecisions = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)

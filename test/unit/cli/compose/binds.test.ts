@@ -63,6 +63,7 @@ const facts: BindFacts = {
   read: () => ({ kind: 'missing' }),
   realPath: (path) => (path.endsWith('/link') ? '/etc/letsencrypt/live' : path),
   compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: true }),
+  canRun: () => Promise.resolve(true),
   findPaths: (paths) => Promise.resolve([{ nodeId: 'n1', hostname: 'node-1', paths }]),
   deployed: [],
   others: [],
@@ -74,6 +75,7 @@ interface Situation {
   readonly before?: PlacedBinds
   readonly directory?: string
   readonly disk?: typeof disk
+  readonly facts?: Partial<BindFacts>
   /** More YAML keys for all services, or a list of them by service. */
   readonly keys?: string | readonly string[]
 }
@@ -104,6 +106,7 @@ async function place(mounts: readonly string[], situation: Situation = {}): Prom
       isRemoved: false,
       data: [],
     })),
+    ...situation.facts,
   })
   for (const spec of placed.services)
     dataNodes.set(spec, placed.dataNodes.find(({ serviceName }) => serviceName === spec.Name)?.nodeId)
@@ -147,11 +150,12 @@ const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLa
   ['./big:/a:ro', pinned, /is larger than 500 kB/],
   ['./huge:/a:ro', pinned, /is huge/],
   ['./blank:/data', pinned, 'created'],
-  ['./absent:/data', 'created', 'created'],
+  ['./absent:/data', pinned, 'created'],
+  ['../absent:/data', pinned, 'created'],
   ['{ type: bind, source: ./absent, target: /a }', /cannot find .\/absent/, /set bind.create_host_path/],
   ['bound:/data', pinned, /:3: volumes.bound.driver_opts.device: node-1 does not have/],
-  ['/srv/absent:/data', 'created', 'created'],
-  ['/srv/src:/data', 'created', 'created'],
+  ['/srv/absent:/data', pinned, 'created'],
+  ['/srv/src:/data', pinned, 'created'],
   ['/var/run/docker.sock:/a', 'plain', 'plain'],
   ['/etc/localtime:/a', 'plain', 'plain'],
   ['/proc:/host/proc:ro', 'plain', 'plain'],
@@ -315,9 +319,9 @@ test('the plan says what happens to each bind mount', async () => {
     './src:/a:ro': 'is shipped with the stack; later changes need a deployment',
     './src:/a': 'is on node-1, so the service runs there',
     'bound:/a': 'is on node-1, so the service runs there',
-    './absent:/a': 'is created on the node of the first task',
+    './absent:/a': 'is created on node-1, so the service runs there',
     '/srv/here:/a:ro': 'is a path of the node that runs the task',
-    '/srv/absent:/a': 'is a path of the node that runs the task, and is created if it is missing',
+    '/srv/absent:/a': 'is on node-1, so the service runs there',
   }
   for (const [mount, note] of Object.entries(single))
     assert.deepEqual(await notes([mount], { onManager: true }), [note])
@@ -329,6 +333,33 @@ test('the plan says what happens to each bind mount', async () => {
   assert.deepEqual(await notes(['./src:/a'], { before }), [
     `! ${stays}: the files on this machine are not used`,
   ])
+})
+
+test('a new directory is not tied to a manager on which its service cannot run', async () => {
+  const onWorker = (found: object): Partial<BindFacts> => ({
+    findPaths: () =>
+      Promise.resolve([
+        { nodeId: 'n1', hostname: 'node-1', paths: [] },
+        { nodeId: 'n2', hostname: 'node-2', ...found },
+      ]),
+  })
+  const nodes = [{ nodeId: 'n2', hostname: 'node-2' }]
+  const data = [{ type: 'bind', source: '/srv/db', target: '/b', subpath: '', slots: [1], nodes }] as const
+  const others = [{ spec: { Name: 'other' }, isRemoved: false, data }]
+  for (const [mounts, given, reason] of [
+    ['./absent:/a', { canRun: () => Promise.resolve(false) }, /cannot run on node-1/],
+    ['./absent:/a, /srv/db:/b', { others }, /files are not on node-1/],
+    ['./absent:/a, /srv/db:/b', onWorker({ paths: ['/srv/db'] }), /files are not on node-1/],
+    ['./absent:/a, /srv/media:/b:ro', onWorker({ paths: ['/srv/media'] }), /files are not on node-1/],
+  ] as const) {
+    const placed = await place([mounts], { onManager: true, facts: given })
+    assert.deepEqual(placed.dataNodes, [])
+    assert.match(placed.warnings.join(), reason)
+  }
+  for (const found of [{}, { paths: ['/srv/db'] }, { paths: [], shared: ['/srv/db'] }])
+    assert.deepEqual((await place(['/srv/db:/b'], { onManager: true, facts: onWorker(found) })).dataNodes, [])
+  const global = await place(['./absent:/a'], { onManager: true, keys: 'image: a, deploy: { mode: global }' })
+  assert.deepEqual([global.dataNodes, global.warnings], [[], []])
 })
 
 test('an archive contains the mount points of secrets and configs', async () => {

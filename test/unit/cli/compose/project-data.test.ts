@@ -59,6 +59,7 @@ class World {
           ...named(manager),
           same: host === manager && path === nodePath && this.#has(host, path),
         }),
+      canRun: () => Promise.resolve(true),
       findPaths: (paths) =>
         Promise.resolve(
           nodes.map((node) => ({
