@@ -1,5 +1,5 @@
 import { requiredNodes } from '../model/placement/constraint.js'
-import { readsPath } from '../model/volumes/local-volumes.js'
+import { readsPath, buildReplicaIdentity } from '../model/volumes/local-volumes.js'
 import { commonVolumeKeys, isDeclaredScratch } from '../model/volumes/mount-kinds.js'
 import type { DataNode } from '../model/volumes/service-data.js'
 import { getConstraints, getMounts } from '../compose/files/binds.js'
@@ -13,6 +13,7 @@ import type { ServiceSpec } from '../model/spec/index.js'
 import { stackLabel } from '../model/stacks/stack.js'
 import { deployedDataMounts, withLocalDataLabels } from '../compose/stack/local-data.js'
 import type { ServiceNote } from '../compose/service-note.js'
+import { composeServiceLabel, findExplicitName, volumesFromLabel } from '../model/stacks/container-names.js'
 
 /** Services after a decision about their nodes, with the notes and warnings of `Remarks`. */
 interface Placed {
@@ -54,7 +55,9 @@ export function onOneHost(
   const isMovable = (spec: ServiceSpec) => !needsDeployedData(spec, elsewhere, services)
 
   const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
-  const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
+  const mayBeSought = (spec: ServiceSpec) =>
+    isDiscoverable(spec) || findExplicitName(buildReplicaIdentity({ spec }, 1)) !== undefined
+  const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && mayBeSought(spec)))
   // Services that already run unpinned, for example after `docker stack deploy`, work where they are. Pinning them now
   // could move them away from their data.
   if (known === undefined && pinned.length === 0 && findDeployed(hostBound.filter(isMovable)).length > 0)
@@ -153,6 +156,9 @@ export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolea
   return task?.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source)) === true
 }
 
+/** The container labels that the user has not written. */
+const generatedLabels = [stackLabel, composeServiceLabel, volumesFromLabel]
+
 /**
  * True if a reverse proxy may discover the service. Traefik and others read container labels, and nginx-proxy reads
  * `VIRTUAL_HOST`.
@@ -160,7 +166,7 @@ export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolea
 export function isDiscoverable({ TaskTemplate: task }: ServiceSpec): boolean {
   const { Labels = {}, Env = [] } = task?.ContainerSpec ?? {}
   return (
-    Object.keys(Labels).some((name) => name !== stackLabel) ||
+    Object.keys(Labels).some((name) => !generatedLabels.includes(name)) ||
     Env.some((variable) => variable.startsWith('VIRTUAL_HOST='))
   )
 }

@@ -8,6 +8,7 @@ import { connectionPair } from '../env/connection-pair.js'
 import { AccessCheck, type Callers } from './access/access-check.js'
 import { rateLimitOptions } from './access/user-limits.js'
 import type { Backend } from './backend.js'
+import { ContainerNames } from './containers/names.js'
 import type { RouteContext, Routes } from './context.js'
 import { docsRoutes } from './docs/index.js'
 import { schemaController } from './serve.js'
@@ -88,6 +89,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   })
   const accessCheck = new AccessCheck(env, backend.swarm, options.callers)
   const remote = new RemoteContainers(env, backend.swarm)
+  const names = new ContainerNames(backend)
   const execs = new LocalExecs(backend.engine)
   const connectAs: RouteContext['connectAs'] = (access) => {
     const [near, far] = connectionPair(() => new Error('the connection was cut off'))
@@ -101,6 +103,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     engine: backend.engine,
     accessCheck,
     remote,
+    names,
     execs,
     webSockets,
     browserPolicy: options.browserPolicy,
@@ -140,6 +143,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
     backend,
     events,
     remote,
+    names,
     execs,
     featureRoutes,
     connectAs,

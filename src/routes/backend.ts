@@ -103,7 +103,7 @@ export interface SwarmBackend {
   /** Empty outside a cluster. */
   readonly workerParts: readonly WorkerPart[]
   /** This node's tasks, including those that have ended. */
-  readonly tasks?: Iterable<Pick<TaskManager, 'task' | 'status'>>
+  readonly tasks?: Iterable<NodeTask>
   /** Watches and cleans this node's disks. Undefined outside a cluster. */
   readonly disk?: Pick<DiskMonitor, 'pressure' | 'prune' | 'images'> | undefined
   /** Tells the swarm of the volumes that a user removes. Undefined outside a cluster. */
@@ -116,6 +116,8 @@ export interface SwarmBackend {
       >
     | undefined
 }
+
+export type NodeTask = Pick<TaskManager, 'task' | 'status' | 'canStayStopped' | 'keepStopped' | 'endStop'>
 
 /** The part of a manager that the routes need for reads. */
 export interface ManagerReader {

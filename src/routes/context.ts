@@ -4,6 +4,7 @@ import type { FastifyInstance } from 'fastify'
 import type { Env } from '../env/env.js'
 import type { RequestAccess } from './access/request-access.js'
 import type { Backend } from './backend.js'
+import type { ContainerNames } from './containers/names.js'
 import type { EventHub } from './event-hub.js'
 import type { LocalExecs } from './local-execs.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
@@ -15,6 +16,7 @@ export interface RouteContext {
   readonly backend: Backend
   readonly events: EventHub
   readonly remote: RemoteContainers
+  readonly names: ContainerNames
   readonly execs: LocalExecs
   readonly featureRoutes: readonly Routes[]
   /** Opens a connection to this API in memory, whose requests have the rights and limits of the same caller. */

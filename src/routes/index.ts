@@ -65,6 +65,12 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
     done()
   })
 
+  // The routes and the audit record see the task's name in place of a Compose name.
+  app.addHook('onRequest', (request, _reply, done) => {
+    if (!/^\/(containers\/|commit\?|build\?)/.test(request.url)) done()
+    else resolveContainerName(context, request).then(() => done(), done)
+  })
+
   // Read every body as raw bytes, whatever its media type. The route's schema decodes it later.
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(
@@ -117,6 +123,14 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   pruneRoutes(app, context)
   diskUsageRoute(app, context)
   engineRoutes(app, context)
+}
+
+async function resolveContainerName({ names }: RouteContext, request: FastifyRequest): Promise<void> {
+  const url = await names.resolveUrl(request.access, request.method, request.url)
+  if (url === request.url) return
+  request.raw.url = url
+  const [, id] = /^\/containers\/([^/?]+)/.exec(url) ?? []
+  if (id !== undefined) request.params = { id: decodeURIComponent(id) }
 }
 
 function checkSince({ method, url, apiVersion, definition: { since } }: FastifyRequest): void {

@@ -13,6 +13,7 @@ import { findWebSocketRoute, type WebSockets } from './web-sockets.js'
 import { pathPattern, splitRoute } from './schema/route-name.js'
 import { undefinedRoute } from './access/roles.js'
 import { relayedRoutes } from './schema/engine/routes.js'
+import type { ContainerNames } from './containers/names.js'
 
 /** The engine's routes on which a client may hijack the connection. */
 const upgradable = [
@@ -27,6 +28,7 @@ interface UpgradeContext {
   readonly engine: HostEngine
   readonly accessCheck: AccessCheck
   readonly remote: RemoteContainers
+  readonly names: ContainerNames
   readonly execs: LocalExecs
   readonly webSockets: WebSockets
   readonly browserPolicy: BrowserPolicy | undefined
@@ -63,7 +65,7 @@ export function acceptUpgrades(env: Env, server: Server, context: UpgradeContext
 
 /** Checks an upgrade. Returns the function that starts it, or undefined if the route has none. */
 async function prepare(
-  { engine, accessCheck, remote, execs, webSockets }: UpgradeContext,
+  { engine, accessCheck, remote, names, execs, webSockets }: UpgradeContext,
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
@@ -80,13 +82,14 @@ async function prepare(
   const [method] = splitRoute(definition.route)
   checkVersionRange(version)
   const access = await accessCheck.enter(request, request.method === method ? definition : undefinedRoute)
-  const call = remote.find(access, request.method ?? '', path)
+  const resolved = await names.resolveUrl(access, method, path)
+  const call = remote.find(access, request.method ?? '', resolved)
   if (call !== undefined) remote.mustBeAllowed(call)
   // An exec got its record when it was created.
   if (definition !== relayedRoutes.startExec) accessCheck.note(access, request, { result: 'ok' })
   if (call !== undefined) return () => remote.upgrade(call, request, socket, head, version)
-  await execs.admit(path, socket)
-  return () => engine.upgrade(request, socket, head, path, version)
+  await execs.admit(resolved, socket)
+  return () => engine.upgrade(request, socket, head, resolved, version)
 }
 
 /** Feeds the request back into the server without its upgrade headers. */

@@ -60,7 +60,9 @@ export function planRetry(view: View, service: Service): readonly Task[] {
   return slotsToKeep(view, service)
     .filter((slot) => slot.filling.length === 1 && !needsUpdate(view, withoutUpdateStatus(service), slot))
     .flatMap(({ filling }) => filling)
-    .filter((task) => task.requested?.retry !== true && (isDown(task) || isDelayed(task)))
+    .filter(
+      (task) => task.requested?.retry !== true && (isDown(task) || isDelayed(task) || task.status.isStopped),
+    )
 }
 
 function withoutUpdateStatus(service: Service): Service {

@@ -170,6 +170,13 @@ function suggestUsualRemedies(
   const active = view.tasks.by('service', service.id).filter(isActiveTask)
   switch (state.state) {
     case 'pending':
+      if (active.some(({ status }) => status.isStopped))
+        return [
+          {
+            text: 'If no backup is in progress, start it again.',
+            command: argv('skep start --detach', name),
+          },
+        ]
       if (awaitsRun(service)) return [{ text: 'Correct its constraints, or add a node that meets them.' }]
       return suggestReadinessRemedies(service, active) ?? [explain]
     case 'rolled-back':

@@ -167,7 +167,7 @@ export const labelTable = {
   'skep.container-name': {
     ...forWorkers,
     value: matching(/^[\w.-]+$/, 'a name of letters, digits, dots, dashes and underscores'),
-    doc: '[Another DNS name of the service](compose.md#keys-that-skep-translates)',
+    doc: '[A name for the service in DNS, and for its container in the API](socket.md#tools-for-compose-projects)',
   },
   'skep.drain-delay': {
     ...forWorkers,

@@ -15,7 +15,7 @@ export interface Task extends Meta {
   /** Starts at 1 for replicated services, and at 0 for replicated jobs. Always 0 in the global modes. */
   readonly slot: number
   readonly nodeId?: string
-  /** The service's name and labels at the time when the task was created. */
+  /** The service's name and labels at the time when the task was created. Only `skep.container-name` follows updates. */
   readonly serviceAnnotations: { readonly name: string; readonly labels: Readonly<Record<string, string>> }
   readonly status: TaskStatus
   readonly desiredState: TaskState

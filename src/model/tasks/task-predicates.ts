@@ -77,7 +77,7 @@ export function isServing(
   task: Pick<Task, 'status' | 'rollout' | 'origin' | 'endpoint' | 'serviceAnnotations'>,
 ): boolean {
   const { portWait } = task.status
-  if (!isRunning(task)) return false
+  if (!isRunning(task) || task.status.isStopped) return false
   if (portWait === undefined) return true
   if (isMonitored(task)) {
     if (mustListen(task) || hasDialledPorts(task)) return false

@@ -10,6 +10,7 @@ import { sendUnchecked } from '../http/response.js'
 import { parseBody, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { withBindings } from './host-ports.js'
+import { resolveNameFilters } from './name-rewriter.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
 import { withoutSecretValues } from './secret-variables.js'
 import { withUserSources } from './socket-mounts.js'
@@ -19,9 +20,11 @@ import { relayedRoutes } from '../schema/engine/routes.js'
 /** Handles `docker ps` and `docker inspect` by forwarding them to the engine and rewriting its responses. */
 export function inspectRoutes(
   app: FastifyInstance,
-  { env, backend: { engine }, remote }: RouteContext,
+  context: RouteContext,
   rewriters: readonly ContainerRewriter[],
 ): void {
+  const { env, backend, remote } = context
+  const { engine } = backend
   const active = () => rewriters.filter((rewriter) => rewriter.isActive())
 
   const respond = async (
@@ -37,7 +40,8 @@ export function inspectRoutes(
   }
 
   const list = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
-    const { path, select } = await containerQuery(env, engine, request.url)
+    const url = await resolveNameFilters(context.names, request.access, request.url)
+    const { path, select } = await containerQuery(env, engine, url)
     if (active().length === 0 && select === undefined) return forwardToEngine(engine, request, reply, path)
     return respond(reply, path, (content) => {
       const all = content as readonly ListedContainer[]

@@ -21,6 +21,7 @@ export interface NetworkSettings {
 /** One entry of `GET /containers/json`. */
 export interface ListedContainer extends Pick<WithMounts, 'Mounts'> {
   readonly Id: string
+  readonly Names?: readonly string[] | null
   readonly Labels?: Readonly<Record<string, string>> | null
   readonly Ports?: readonly {
     readonly PrivatePort: number
@@ -34,6 +35,7 @@ export interface ListedContainer extends Pick<WithMounts, 'Mounts'> {
 /** Response of `GET /containers/{id}/json`. */
 export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
   readonly Id: string
+  readonly Name?: string
   readonly Config?: Pick<ContainerCreateBody, 'Labels' | 'Env'> | null
   readonly HostConfig?: HostConfig | null
   readonly NetworkSettings?: NetworkSettings | null

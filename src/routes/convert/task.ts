@@ -66,6 +66,8 @@ const encodeTaskSpec = memoize((spec: TaskSpec) => {
 const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
 
 function shownStatus(task: Task): Task['status'] {
+  // Docker has no state for a task whose container is stopped, but can start again. READY comes closest.
+  if (task.status.isStopped) return { ...task.status, state: TaskState.Ready, message: 'stopped' }
   if (!awaitsPorts(task)) return task.status
   return { ...task.status, state: TaskState.Starting, message: getPortFault(task)?.text ?? 'starting' }
 }

@@ -1,10 +1,30 @@
+import { Type } from 'typebox'
 import { DockerClient } from '../../client/client.js'
 import { readLines } from '../../client/multiplexed.js'
 import type { Env } from '../../env/env.js'
+import type { Filters } from '../../model/filters.js'
+import type { ComposeName } from '../../model/stacks/container-names.js'
+import { tryParseJson } from '../../model/text/json.js'
+import { Shape } from '../../model/validation/shape.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
+import { taskIdLabel } from '../../worker/executor/container-config.js'
+import type { ContainerNames } from '../containers/names.js'
 import type { NetworkInspect } from '../convert/network.js'
 import type { Query } from '../http/query.js'
 import { localNetworks } from '../local-networks.js'
+import { withEngineNetworks } from '../swarm-filters.js'
+
+/** Adapts a client's filters for the engine. `containerEventRewriter` applies the filter `container` in its place. */
+export async function toEngineQuery(
+  env: Env,
+  engine: HostEngine,
+  query: Query,
+  filters: Filters,
+): Promise<Query> {
+  if (!filters.has('network') && !filters.has('container')) return query
+  const { container: _container, ...others } = await withEngineNetworks(env, engine, filters)
+  return { ...query, filters: JSON.stringify(others) }
+}
 
 /**
  * Calls `onLine` for each of the engine's events, until the stream ends or `signal` aborts.
@@ -56,5 +76,47 @@ export function networkEventRewriter(env: Env, engine: HostEngine): (line: strin
       .replace(engineId, network.Id)
       .replace(/"name":"[^"]*"/, () => `"name":${JSON.stringify(network.Name)}`)
       .replace(/"type":"[^"]*"/, () => `"type":${JSON.stringify(network.Driver)}`)
+  }
+}
+
+const eventShape = new Shape(
+  Type.Object({
+    Action: Type.String(),
+    Actor: Type.Object({
+      ID: Type.String(),
+      Attributes: Type.Optional(Type.Union([Type.Record(Type.String(), Type.String()), Type.Null()])),
+    }),
+  }),
+)
+
+/**
+ * Returns a function that puts a task's `container_name` into the engine's events, and returns undefined for an event
+ * that the filter `container` excludes. The engine cannot apply that filter, because a Compose name passes from one
+ * container to the next. Behaviour: moby daemon/events/filter.go.
+ */
+export function containerEventRewriter(
+  names: Pick<ContainerNames, 'listLocal'>,
+  filters: Filters,
+): (line: string) => string | undefined {
+  /** By task ID. The agent forgets a task before its container is destroyed. */
+  const known = new Map<string, ComposeName>()
+  const learn = (taskId?: string) => {
+    for (const { task, name, isExplicit } of names.listLocal())
+      if (taskId === undefined || task.id === taskId) known.set(task.id, { name, isExplicit })
+  }
+  learn()
+  return (line) => {
+    const event = tryParseJson(line)
+    if (!eventShape.validate(event)) return filters.has('container') ? undefined : line
+    const { name = '', [taskIdLabel]: taskId } = event.Actor.Attributes ?? {}
+    if (taskId !== undefined) learn(taskId)
+    const composeName = known.get(taskId ?? '')
+    if (event.Action === 'destroy' || event.Action === 'remove') known.delete(taskId ?? '')
+
+    const references = [event.Actor.ID, name, composeName?.name ?? name]
+    if (!references.some((reference) => filters.allowsPrefix('container', reference))) return undefined
+    if (composeName?.isExplicit !== true) return line
+    // Edit the JSON as text, because parsing it would round the nanosecond timestamp.
+    return line.replace(`"name":${JSON.stringify(name)}`, () => `"name":${JSON.stringify(composeName.name)}`)
   }
 }

@@ -14,8 +14,7 @@ import { Filters } from '../../model/filters.js'
 import { timestampNs, type Query } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
 import { systemOperations } from '../schema/system.js'
-import { withEngineNetworks } from '../swarm-filters.js'
-import { engineEvents, networkEventRewriter } from './engine.js'
+import { containerEventRewriter, engineEvents, networkEventRewriter, toEngineQuery } from './engine.js'
 import { serve, type RequestOf } from '../serve.js'
 
 const engineEndMs = 2000
@@ -35,7 +34,7 @@ export function eventRoutes(app: FastifyInstance, context: RouteContext): void {
 }
 
 async function streamEvents(
-  { env, backend, events, closing }: RouteContext,
+  { env, backend, events, names, closing }: RouteContext,
   request: RequestOf<typeof systemOperations.events>,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
@@ -44,9 +43,7 @@ async function streamEvents(
   const filters = Filters.parse(query)
   const range = parseRange(query)
   const engineQuery =
-    filters.has('network') && restriction === undefined
-      ? { ...query, filters: JSON.stringify(await withEngineNetworks(env, backend.engine, filters)) }
-      : query
+    restriction === undefined ? await toEngineQuery(env, backend.engine, query, filters) : query
   const format = eventFormat(request.apiVersion, request.headers.accept)
   const queue = new EventQueue(() => {
     env.log.warn({ client: request.ip }, 'a client reads events too slowly; closing its connection')
@@ -82,8 +79,12 @@ async function streamEvents(
     if (!signal.aborted) env.log.warn({ err: error }, "the engine's event stream ended")
   }
   const followEngine = () => {
-    const rewrite = networkEventRewriter(env, backend.engine)
-    return engineEvents(backend.engine, engineQuery, signal, async (line) => queue.push(await rewrite(line)))
+    const rewriteNetwork = networkEventRewriter(env, backend.engine)
+    const rewriteName = containerEventRewriter(names, filters)
+    return engineEvents(backend.engine, engineQuery, signal, async (line) => {
+      const wanted = rewriteName(await rewriteNetwork(line))
+      if (wanted !== undefined) queue.push(wanted)
+    })
   }
   const engineDone = restriction === undefined ? followEngine().catch(onEngineEnd) : Promise.resolve()
   const end = () => queue.close()

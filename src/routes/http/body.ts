@@ -84,14 +84,19 @@ export function readBody(
   })
 }
 
-/** Returns a copy of a request whose body was consumed, so that the body can be read again. */
+/** Returns a copy of a request whose body was consumed, so that the body can be read again, or replaced. */
 export function withBody(request: IncomingMessage, body: Buffer): IncomingMessage {
   const again = new IncomingMessage(request.socket)
   again.complete = true
   again.method = request.method
   again.url = request.url
-  again.headers = request.headers
-  again.rawHeaders = request.rawHeaders
+  again.headers = { ...request.headers }
+  again.rawHeaders = [...request.rawHeaders]
+  const lengthAt = again.rawHeaders.findIndex((text, at) => at % 2 === 0 && /^content-length$/i.test(text))
+  if (lengthAt !== -1) {
+    again.headers['content-length'] = String(body.length)
+    again.rawHeaders[lengthAt + 1] = String(body.length)
+  }
   again.push(body)
   again.push(null)
   return again

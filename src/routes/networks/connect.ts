@@ -1,9 +1,9 @@
-import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { EngineApi } from '../../worker/engine/api.js'
 import { connectBodyShape } from '../../client/responses.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RouteContext } from '../context.js'
-import { forwardToEngine, forwardWithBody } from '../engine.js'
+import { forwardWithBody } from '../engine.js'
 import { sendNothing } from '../http/response.js'
 import { parseForEngine, readBody } from '../http/body.js'
 import { relay } from '../http/engine.js'
@@ -13,7 +13,10 @@ import { localNetworks } from '../local-networks.js'
 import { intercept, type RequestOf } from '../serve.js'
 
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
-export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
+export function connectRoutes(
+  app: FastifyInstance,
+  { env, backend: { engine, swarm }, names }: RouteContext,
+): void {
   /** Returns the IDs of the engine's networks that back the swarm network `ref`. Any other network has none. */
   const listBackingNetworks = async (ref: string): Promise<readonly string[]> => {
     if (swarm.attachments === undefined) return []
@@ -45,9 +48,17 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     )?.Id
   }
 
-  const connect = async (request: RequestOf<typeof networkOperations.connect>, reply: FastifyReply) => {
-    const bytes = await readBody(env, request.raw, request.routeOptions.bodyLimit)
+  /** Reads the body of a request, and resolves a Compose name in it. */
+  const readRequest = async ({ access, raw, routeOptions }: FastifyRequest) => {
+    const bytes = await readBody(env, raw, routeOptions.bodyLimit)
     const body = parseForEngine(bytes)
+    if (!connectBodyShape.validate(body)) return { bytes, body }
+    const resolved = { ...body, Container: await names.resolve(access, body.Container) }
+    return { bytes: Buffer.from(JSON.stringify(resolved)), body: resolved }
+  }
+
+  const connect = async (request: RequestOf<typeof networkOperations.connect>, reply: FastifyReply) => {
+    const { bytes, body } = await readRequest(request)
     const isConnected =
       connectBodyShape.validate(body) &&
       (await swarm.attachments?.connect(body.Container, request.params.id, body.EndpointConfig ?? {}))
@@ -56,8 +67,8 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
 
   const disconnect = async (request: RequestOf<typeof networkOperations.disconnect>, reply: FastifyReply) => {
     const backingNetworks = await listBackingNetworks(request.params.id)
-    if (backingNetworks.length === 0) return forwardToEngine(engine, request, reply)
-    const body = parseForEngine(await readBody(env, request.raw, request.routeOptions.bodyLimit))
+    const { bytes, body } = await readRequest(request)
+    if (backingNetworks.length === 0) return forwardWithBody(engine, request, reply, bytes)
     const container = connectBodyShape.validate(body) ? body.Container : undefined
     const backingNetwork =
       (container && (await findBackingNetwork(container, backingNetworks))) || backingNetworks.at(-1)

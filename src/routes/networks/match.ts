@@ -1,14 +1,10 @@
-import { runInNewContext } from 'node:vm'
-import { hasErrno, tryOr } from '../../env/expected-errors.js'
 import { badRequest, SwarmError } from '../../model/errors.js'
 import { predefinedNetworks } from '../../model/validation/names.js'
 import type { NetworkInspect } from '../convert/network.js'
 import { parseBooleanFilter, type Filters } from '../../model/filters.js'
+import { matchPatterns } from '../http/patterns.js'
 
 export const listFilterKeys = ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type']
-
-/** Time limit for matching all regular expressions of a filter with all networks. */
-const patternTimeoutMs = 50
 
 /**
  * Returns the networks that match the filters. Ignores `dangling`, which the caller must evaluate.
@@ -19,11 +15,11 @@ export function selectNetworks(
   networks: readonly NetworkInspect[],
   filters: Filters,
 ): readonly NetworkInspect[] {
-  const ids = patterns(
+  const ids = matchPatterns(
     filters.get('id'),
     networks.map(({ Id }) => Id),
   )
-  const names = patterns(
+  const names = matchPatterns(
     filters.get('name'),
     networks.map(({ Name }) => Name),
   )
@@ -53,40 +49,4 @@ export function wantsDangling(filters: Filters): boolean | undefined {
     throw badRequest(`invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`)
   }
   return isDangling
-}
-
-/**
- * Returns a predicate that tells which of `texts` match any of the regular expressions. Without any, all match.
- * @throws {SwarmError} InvalidArgument after the timeout, because a JavaScript regex can take exponential time.
- */
-function patterns(sources: readonly string[], texts: readonly string[]): (text: string) => boolean {
-  if (sources.length === 0) return () => true
-  const match = () => {
-    const expressions = sources.flatMap(compile)
-    return new Set(texts.filter((text) => expressions.some((expression) => expression.test(text))))
-  }
-  const isSimple = sources.every((source) => /^[\w.^$\- ]*$/.test(source))
-  const matching = isSimple ? match() : inLimitedTime(match)
-  if (matching !== undefined) return (text) => matching.has(text)
-  throw badRequest(
-    `invalid filter '${sources.join("', '")}': it takes too long to match; use a simpler expression`,
-  )
-}
-
-/** Returns undefined if `match` uses up its CPU time. V8's timeout also counts the time in which a busy host runs others. */
-function inLimitedTime<T>(match: () => T): T | undefined {
-  const start = process.cpuUsage()
-  while (process.cpuUsage(start).user / 1000 < patternTimeoutMs / 2) {
-    try {
-      return runInNewContext('match()', { match }, { timeout: patternTimeoutMs }) as T
-    } catch (error) {
-      if (!hasErrno(error, 'ERR_SCRIPT_EXECUTION_TIMEOUT')) throw error
-    }
-  }
-  return undefined
-}
-
-function compile(source: string): readonly RegExp[] {
-  // As in Docker, an invalid pattern matches nothing.
-  return tryOr([], () => [new RegExp(source)])
 }

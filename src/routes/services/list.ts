@@ -84,7 +84,7 @@ function countTasks(service: Service, tasks: readonly Task[], view: View): Servi
   for (const task of tasks) {
     const { jobIteration, desiredState } = task
     if (iteration !== undefined && jobIteration !== iteration) continue
-    if (isSeenRunning(task, getNode) && !awaitsPorts(task)) running++
+    if (isSeenRunning(task, getNode) && !awaitsPorts(task) && !task.status.isStopped) running++
     if (hasCompleted(task)) completed++
     if (desiredState === TaskState.Running) desiredGlobal++
     if (desiredState === TaskState.Complete && !hasCompleted(task)) desiredGlobal++

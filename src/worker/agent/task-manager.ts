@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
+import { abortable } from '../../env/abortable.js'
 import { backoffMs } from '../../env/backoff.js'
 import { Condition } from '../../env/condition.js'
-import type { Env } from '../../env/env.js'
-import { sleep } from '../../env/env.js'
+import { type Env, sleep } from '../../env/env.js'
 import type { ErrorBoundary } from '../../env/error-boundary.js'
 import { fieldGroup } from '../../model/field-group.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
@@ -65,6 +65,7 @@ const stepBackoff = { firstMs: 1000, maxMs: 30_000 }
 const attachTimeoutMs = 60_000
 
 const pausedText = "the container is paused: run 'docker unpause' on its node"
+const stoppedText = "the container was stopped through the API, and waits for 'docker start'"
 
 /**
  * Drives one task through its states, one step at a time. It runs until it is closed, because the desired state can
@@ -92,6 +93,10 @@ export class TaskManager {
   #isPaused = false
   /** True once the current `wait` step has seen the container run. The engine's events end that step. */
   #isSeenRunning = false
+  /** See `TaskReport.isStopped`. */
+  #isStopped: boolean
+  /** Settles when the engine has answered all calls of `keepStopped`. */
+  #stopRequests: Promise<unknown> = Promise.resolve()
   #closed = false
   readonly #statusChange = new Condition()
   #isAttached = false
@@ -109,6 +114,7 @@ export class TaskManager {
     this.#task = task
     this.#status = status
     this.#isAdopted = status.state >= TaskState.Preparing
+    this.#isStopped = status.isStopped === true
     this.#listening = new ListeningWatch(env, (portWait) => this.#reportServing(portWait))
     this.#health = new HealthTimer(env, {
       isRunning: async () =>
@@ -231,6 +237,43 @@ export class TaskManager {
     this.#wake()
   }
 
+  /** Whether a client may stop the container and start it again, as under Compose. Docker's swarm replaces the task. */
+  get canStayStopped(): boolean {
+    const { state } = this.#status
+    const hasStarted = state === TaskState.Starting || state === TaskState.Running
+    const { origin, jobIteration } = this.#task
+    return hasStarted && isDesired(this.#task) && origin?.fromCompose === true && jobIteration === undefined
+  }
+
+  /**
+   * Runs a client's request to stop the container. The task does not end, so no successor writes to its data while the
+   * client copies that. This lasts until `endStop`, or until `Controller.waitWhileStopped` resolves.
+   */
+  keepStopped<T>(stop: () => Promise<T>): Promise<T> {
+    this.#isStopped = true
+    this.#listening.stop()
+    this.#amend({}, this.#status.timestampMs)
+    const stopped = stop()
+    this.#stopRequests = Promise.allSettled([this.#stopRequests, stopped]).then(() => undefined)
+    this.#interruptWatch()
+    return stopped
+  }
+
+  /** Watches the container again after `keepStopped`. If it does not run, the task ends. */
+  endStop(): void {
+    if (!this.#isStopped) return
+    this.#isStopped = false
+    if (this.#status.state > TaskState.Running) return
+    const { isStopped: _isStopped, err: _err, timestampMs, ...status } = this.#status
+    this.#record(status, timestampMs)
+    this.recheckListening()
+    this.#interruptWatch()
+  }
+
+  #interruptWatch(): void {
+    if (watchesContainer(this.#step)) this.#abort.abort(new Error('a client stops or starts the container'))
+  }
+
   /** Call this when a client has attached to the task's container. */
   clientAttached(): void {
     this.#isAttached = true
@@ -337,6 +380,7 @@ export class TaskManager {
   async #act(step: Act): Promise<void> {
     const { signal } = this.#abort
     try {
+      if (this.#isStopped && watchesContainer(step)) return await this.#awaitStart(signal)
       // If the container was not yet listening on a port, resume checking. An agent restart interrupts the check.
       const mayListenLater =
         this.#status.portWait !== undefined || (this.#isAdopted && hasDialledPorts(this.#task))
@@ -388,6 +432,12 @@ export class TaskManager {
     } finally {
       this.#isSeenRunning = false
     }
+  }
+
+  async #awaitStart(signal: AbortSignal): Promise<void> {
+    await abortable(signal, this.#stopRequests)
+    await this.resolve()?.waitWhileStopped?.(signal)
+    if (!signal.aborted) this.endStop()
   }
 
   async #awaitClient(signal: AbortSignal): Promise<void> {
@@ -561,7 +611,9 @@ export class TaskManager {
 
   /** Replaces the status, but keeps `isolated`, `isHealthy`, the kinds of mounts, the markers and a running proxy's protections. */
   #record(next: Omit<TaskReport, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
-    const { data: nextData, proxy: nextProxy, ...status } = next
+    const { data: nextData, proxy: nextProxy, ...given } = next
+    const isStopped = this.#isStopped && given.state <= TaskState.Running
+    const status = isStopped ? { ...given, isStopped, err: stoppedText } : given
     if (status.state > TaskState.Running) this.#listening.stop()
     const { localMounts, shareMounts, markers, files } = this.#status.data ?? {}
     const data = fieldGroup({ localMounts, shareMounts, markers, files, ...nextData })
@@ -587,6 +639,11 @@ export class TaskManager {
     this.#statusChange.notify()
     this.#timeHealth()
   }
+}
+
+/** Whether the step takes an exit of the container for the end of the task. */
+function watchesContainer(step: Step): boolean {
+  return step.kind === 'act' && (step.action === 'start' || step.action === 'wait')
 }
 
 /** Whether somebody may wait for a status before RUNNING: `skep run` to attach, or a dependent service to start. */

@@ -74,6 +74,8 @@ export interface HostConfig {
   readonly OomScoreAdj?: number
   readonly Privileged?: boolean
   readonly ShmSize?: number
+  readonly VolumesFrom?: readonly string[] | null
+  readonly Links?: readonly string[] | null
   readonly PidMode?: string
   readonly IpcMode?: string
   readonly UsernsMode?: string

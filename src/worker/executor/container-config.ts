@@ -1,5 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { keptHostname } from '../../model/stacks/compose-service.js'
+import { composeLabels } from '../../model/stacks/container-names.js'
+import { stopTimeoutSeconds } from '../../model/tasks/task-predicates.js'
 import { withNamedVolumes } from '../../model/volumes/local-volumes.js'
 import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
 import { parseContainerOptions } from '../../model/services/container-options.js'
@@ -71,7 +73,7 @@ export function containerConfig(
     ...(hasCommand && { Entrypoint: entrypoint(spec) }),
     Cmd: spec.Args ?? null,
     Env: [...(spec.Env ?? []), ...genericResourceEnv(task.assignment?.genericResources ?? [])],
-    Labels: { ...spec.Labels, ...systemLabels(task) },
+    Labels: { ...spec.Labels, ...composeLabels(task), ...systemLabels(task) },
     Hostname,
     User: spec.User ?? '',
     WorkingDir: spec.Dir ?? '',
@@ -79,6 +81,8 @@ export function containerConfig(
     OpenStdin: spec.OpenStdin ?? false,
     ...(isInteractive(task) && { StdinOnce: true }),
     ...(spec.StopSignal !== undefined && { StopSignal: spec.StopSignal }),
+    // As under Compose, `docker stop` gives the container its `stop_grace_period`.
+    ...(task.origin?.fromCompose && { StopTimeout: stopTimeoutSeconds({ spec: task.spec }) }),
     ...(spec.Healthcheck !== undefined && { Healthcheck: spec.Healthcheck }),
     ExposedPorts: Object.fromEntries(ports.map((port) => [portKey(port), {}])),
     HostConfig: {

@@ -203,6 +203,11 @@ export interface Controller {
    * @param onPause learns whether the running container is paused, whenever that may have changed.
    */
   wait(signal: AbortSignal, onPause?: (isPaused: boolean) => void): Promise<void>
+  /**
+   * Resolves once the container no longer waits for a client to start it: it runs, it is gone, or its engine or host
+   * has restarted, which has probably ended that client too.
+   */
+  waitWhileStopped?(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
   shutdown(signal: AbortSignal): Promise<void>
   /** Deletes the secrets and configs of a task that has ended. Its container stays, for its logs. */

@@ -247,6 +247,32 @@ test('users on two managers with simulated engines', { skip: needs('cli') }, asy
     for (const name of ['shop_app', 'shop_db']) await ok(admin, 'DELETE', `/services/${name}`)
   })
 
+  await t.test("a container's name gives a deployer nothing", async () => {
+    const name = (spec: object, stack: string, value: string) => ({
+      ...spec,
+      Labels: { [stackLabel]: stack, 'skep.container-name': value },
+    })
+    const TaskTemplate = { ContainerSpec: { Image: 'db' } }
+    const statusOf = async (caller: typeof admin, container: string) =>
+      (await caller('GET', `/containers/${container}/json`)).status
+    const own = { Name: 'shop_named', TaskTemplate }
+    await ok(admin, 'POST', '/services/create', name({ Name: 'bank_db', TaskTemplate }, 'bank', 'vault'))
+    await ok(admin, 'POST', '/services/create', name(own, 'shop', 'shop-named-1'))
+    await eventually('the first name', async () => (await statusOf(admin, 'vault')) === 200)
+    await eventually('the second name', async () => (await statusOf(deployer, 'shop-named-1')) === 200)
+    assert.equal(await statusOf(deployer, 'vault'), 404)
+
+    const { Version } = await ok<{ Version: { Index: number } }>(admin, 'GET', '/services/shop_named')
+    await ok(
+      deployer,
+      'POST',
+      `/services/shop_named/update?version=${Version.Index}`,
+      name(own, 'shop', 'db'),
+    )
+    assert.equal(await statusOf(admin, 'db'), 404)
+    for (const service of ['bank_db', 'shop_named']) await ok(admin, 'DELETE', `/services/${service}`)
+  })
+
   await t.test("a deployer's update gets its verdict, and reports a task that dies", async () => {
     const file = join(dir, 'shop/compose.yaml')
     const deploy = (VERSION: number, labels = {}) => {

@@ -119,8 +119,13 @@ test('docker start does not reach the container of an ended task whose successor
     ['on-failure', TaskState.Complete, 400],
     ['on-failure', TaskState.Failed, 200],
     ['any', TaskState.Complete, 200],
+    ['any', TaskState.Shutdown, 400],
   ] as const) {
-    const task = aTask({ id: 'db01', spec: { RestartPolicy: { Condition } } })
+    const task = aTask({
+      id: 'db01',
+      desiredState: TaskState.Shutdown,
+      spec: { RestartPolicy: { Condition } },
+    })
     Object.assign(swarm, { tasks: [{ ...onNode('db01', state), task }] })
     assert.equal((await app.inject({ method: 'POST', url: '/containers/db01/start' })).statusCode, code)
   }

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { mapValues } from '../../../env/own.js'
+import { composeServiceLabel } from '../../../model/stacks/container-names.js'
 import type { Named } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 
@@ -42,7 +43,8 @@ export const adaptSwarmNames: Adaptation = (model, report) => {
       ...settings,
       aliases: [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])],
     }))
-    return { ...service, networks, depends_on: withValidKeys(service.depends_on ?? {}) }
+    const labels = { ...service.labels, ...(isRenamed && { [composeServiceLabel]: key }) }
+    return { ...service, labels, networks, depends_on: withValidKeys(service.depends_on ?? {}) }
   })
   const networks = mapValues(model.networks, (network) =>
     network.external === true ? network : { ...network, name: validName(network.name, longestName) },

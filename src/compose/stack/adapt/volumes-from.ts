@@ -1,5 +1,7 @@
 import type { MountModel, VolumeModel } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
+import { volumesFromLabel } from '../../../model/stacks/container-names.js'
+import { toServiceName } from './swarm-names.js'
 
 /** Replaces `volumes_from` with the other service's mounts. Anonymous volumes get a name so that they can be shared. */
 export const adaptVolumesFrom: Adaptation = (model, report) => {
@@ -32,12 +34,17 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     return [...new Map(all.map((mount) => [mount.target, mount])).values()]
   }
   const adapted = mapServices(model, (service, key) => {
-    if (service.volumes_from?.length)
-      report.note(
-        ['services', key, 'volumes_from'],
-        'shares the volumes that the file lists, but no VOLUME of an image',
-      )
-    return { ...service, volumes: listMounts(key) }
+    const { volumes_from: from = [] } = service
+    if (from.length === 0) return { ...service, volumes: listMounts(key) }
+    report.note(
+      ['services', key, 'volumes_from'],
+      'shares the volumes that the file lists, but no VOLUME of an image',
+    )
+    const entries = from.map((entry) =>
+      entry.replace(/^[^:]+/, (lender) => toServiceName(model.name, lender)),
+    )
+    const labels = { ...service.labels, [volumesFromLabel]: entries.join() }
+    return { ...service, labels, volumes: listMounts(key) }
   })
   return { ...adapted, volumes }
 }

@@ -6,6 +6,9 @@ import type { RevisionCause, Service } from '../../../model/objects.js'
 import { isSwitchedOff } from '../../../model/services/releases.js'
 import { isJob, getServiceMode } from '../../../model/services/service-mode.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
+import { confinedLabel } from '../../../model/access/access.js'
+import { containerNameLabel } from '../../../model/networks/network-labels.js'
+import { isActiveTask } from '../../../model/tasks/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import {
   checkKeepsProtection,
@@ -13,7 +16,7 @@ import {
   removedNetwork,
   withCommonAccessRules,
 } from '../../orchestrator/update/rollback-spec.js'
-import { sameRelease } from '../../orchestrator/dirty.js'
+import { isTaskDirty, sameRelease } from '../../orchestrator/dirty.js'
 import { recordImages } from '../../policy/local-images.js'
 import { currentRevision, keepRevision, listRevisions } from '../../policy/revisions.js'
 import { stopService, withoutEarlierReleases } from '../../policy/stop-service.js'
@@ -155,6 +158,22 @@ function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: Revisio
     ...(isNewRelease && isSwitchedOff(service) && withoutEarlierReleases),
     ...((isNewRelease || isJob(service.spec)) && { isComplete: undefined }),
   })
+  renameContainers(tx, findService(tx, service.id), service.spec)
+}
+
+/** Passes a new `skep.container-name` to the tasks that keep running, because their nodes resolve that name. */
+function renameContainers(tx: Tx, service: Service, before: ServiceSpec): void {
+  const name = service.spec.Labels?.[containerNameLabel]
+  if (name === before.Labels?.[containerNameLabel]) return
+  const isConfined = service.spec.Labels?.[confinedLabel] !== undefined
+  for (const task of tx.tasks.by('service', service.id)) {
+    // A deployer's name must not pass for an administrator's (see `findExplicitName`).
+    if (isConfined && !(confinedLabel in task.serviceAnnotations.labels)) continue
+    if (!isActiveTask(task) || isTaskDirty(service, task, tx.nodes.get(task.nodeId))) continue
+    const { [containerNameLabel]: _before, ...others } = task.serviceAnnotations.labels
+    const labels = name === undefined ? others : { ...others, [containerNameLabel]: name }
+    tx.update('tasks', task.id, { serviceAnnotations: { ...task.serviceAnnotations, labels } })
+  }
 }
 
 /**

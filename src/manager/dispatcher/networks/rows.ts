@@ -107,7 +107,7 @@ export function endpointRow(
   const { labels } = task.serviceAnnotations
   if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
   const accessRules = listAccessRuleIds(labels)
-  const isWanted = isDesired(task) && status.isolated !== true && !isOutOfService(node)
+  const isWanted = isDesired(task) && status.isolated !== true && !status.isStopped && !isOutOfService(node)
   const answers = !isOpeningPorts(task) && getPortFault(task) === undefined && status.proxy?.frozen !== true
   const serving = isWanted && isRunning(task) && answers
   // A task whose health check has given up gets connections if no other task serves, as under Compose.

@@ -2,6 +2,7 @@ import type { EngineVolume } from '../../../client/responses.js'
 import { ignoring } from '../../../env/expected-errors.js'
 import { confinedLabel, isNamedAfter } from '../../../model/access/access.js'
 import { isPlainVolume } from '../../../model/volumes/local-volumes.js'
+import { composeProjectLabel } from '../../../model/stacks/container-names.js'
 import { stackLabel } from '../../../model/stacks/stack.js'
 import { boundPath } from '../../engine/host-paths.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
@@ -36,7 +37,7 @@ export async function checkConfinedVolumes(
 }
 
 function faultOfOwn(volume: EngineVolume, stack: string): string | undefined {
-  const owner = volume.Labels?.[stackLabel] ?? volume.Labels?.['com.docker.compose.project'] ?? stack
+  const owner = volume.Labels?.[stackLabel] ?? volume.Labels?.[composeProjectLabel] ?? stack
   if (owner !== stack) return 'for another stack'
   return isPlainVolume(volume) ? undefined : 'with a driver or options'
 }

@@ -52,6 +52,10 @@ export class ContainerWatch {
     return this.#sawEnd
   }
 
+  get ranAtBreaks(): number | undefined {
+    return this.#ranAtBreaks
+  }
+
   /** Call this after starting the container, which may exit before the first inspection. */
   noteStart(): void {
     this.#ranAtBreaks = this.#host.events.breaks

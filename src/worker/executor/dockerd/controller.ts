@@ -487,6 +487,27 @@ export class DockerController implements Controller {
     }
   }
 
+  async waitWhileStopped(signal: AbortSignal): Promise<void> {
+    const { events } = this.#host
+    const isStopped = (container: ContainerInspect) => hasEnded(container) && !isCreated(container)
+    this.#outcome = undefined
+    try {
+      // Only a break in the events can hide a restart of the engine. A new skepd has missed all earlier events.
+      let checkedBreaks = this.#watch.ranAtBreaks
+      for (;;) {
+        const container = await this.#watch.until(
+          signal,
+          (current) => !isStopped(current) || events.breaks !== checkedBreaks,
+        )
+        if (!isStopped(container)) return
+        checkedBreaks = events.breaks
+        if (await this.#engineStep(signal, () => wasInterrupted(this.#host, container, false, signal))) return
+      }
+    } catch (error) {
+      if (!(error instanceof DestroyedError)) throw error
+    }
+  }
+
   /**
    * True if the container has exited only because of `docker restart`. Its task then goes on, because a replacement
    * would start beside it. An inspection waits for a start in progress, which holds the container's lock.

@@ -110,6 +110,11 @@ export class SimController implements Controller {
     await this.#reportEnd(container, signal)
   }
 
+  async waitWhileStopped(signal: AbortSignal): Promise<void> {
+    const container = this.#find()
+    if (container !== undefined) await this.#until(container, signal, () => container.state !== 'exited')
+  }
+
   /** Stops the container if it is unhealthy, then checks how it exited. @throws {TaskError} if it failed. */
   async #reportEnd(container: SimContainer, signal: AbortSignal): Promise<void> {
     const unhealthy = container.state === 'running' && container.health === 'unhealthy'
