@@ -97,7 +97,10 @@ function currentIpam({ spec: { IPAM: requested = {} }, ipam }: Network): IPAM {
   const Config = ipam.configs.map(({ subnet: Subnet, range: IPRange = '', gateway: Gateway }) =>
     omitEmpty({ Subnet, IPRange, Gateway, AuxiliaryAddresses: auxiliary.get(Subnet) ?? {} }),
   )
-  return { ...requested, Driver: ipam.driver, Config }
+  const current = { ...requested, Driver: ipam.driver, Config }
+  if (Object.keys(requested.Options ?? {}).length === 0) return current
+  // Behaviour: moby daemon/libnetwork/cnmallocator/networkallocator.go shows this option only beside others.
+  return { ...current, Options: { 'com.docker.network.ipam.serial': 'true', ...requested.Options } }
 }
 
 function nullIfEmpty(map: StringMap | undefined): StringMap | null {

@@ -566,5 +566,6 @@ test("a task shows the options of its network's driver and of its IPAM driver", 
   const spec = { Driver: 'overlay', Options: { c: 'd' }, IPAM: { Options: { a: 'b' } } }
   const text = encodeAttachedNetwork(aNetwork({ id: 'one', spec, ipam: { driver: 'default', configs: [] } }))
   assert.ok(text.includes('"DriverConfiguration":{"Name":"overlay","Options":{"c":"d"}}'), text)
-  assert.ok(text.endsWith('"IPAMOptions":{"Driver":{"Name":"default","Options":{"a":"b"}}}}'), text)
+  const options = '{"com.docker.network.ipam.serial":"true","a":"b"}'
+  assert.ok(text.endsWith(`"IPAMOptions":{"Driver":{"Name":"default","Options":${options}}}}`), text)
 })

@@ -141,6 +141,8 @@ test('networks', async (t) => {
   const { send, store } = await client(t)
   const config = {
     'IPAM.Driver': 'default',
+    // As in Docker, a network with other options gains this one.
+    'IPAM.Options': { key: 'value', 'com.docker.network.ipam.serial': 'false' },
     'IPAM.Config[].Subnet': '10.1.0.0/16',
     'IPAM.Config[].IPRange': '10.1.2.0/24',
     'IPAM.Config[].Gateway': '10.1.2.1',
