@@ -53,6 +53,7 @@ import type { TunnelRequest } from '../wire/calls/manager-calls.js'
 import type { CalleeOf } from '../wire/rpc/index.js'
 import { inspectThrough, markThrough } from '../wire/calls/inspect-data.js'
 import type { WhyUnreachable } from './policy/reachable-manager.js'
+import { retiredFilesLoop } from './retired-files-loop.js'
 import { versionLoop } from './version-loop.js'
 
 /** The part of the Raft driver that a manager uses. */
@@ -441,6 +442,7 @@ export class Manager implements ManagerContext {
         [initCheck(this.view), ...parts.flatMap((part) => part.deploymentCheck?.(this) ?? [])],
         parts,
       ),
+      retiredFilesLoop,
       versionLoop,
       encryptionLoop,
       acknowledgementLoop(this),

@@ -32,7 +32,7 @@ export function secretRoutes(app: FastifyInstance): void {
     kind: 'secret',
     operations: secretOperations,
     filters: ['id', 'name', 'names', 'label'],
-    list: (view) => view.secrets.list(),
+    list: (view) => view.secrets.by('state', 'current'),
     find: findSecret,
     encode: encodeSecret,
   })
@@ -40,7 +40,7 @@ export function secretRoutes(app: FastifyInstance): void {
     kind: 'config',
     operations: configOperations,
     filters: ['id', 'name', 'label'],
-    list: (view) => view.configs.list(),
+    list: (view) => view.configs.by('state', 'current'),
     find: findConfig,
     encode: encodeConfig,
   })

@@ -47,6 +47,13 @@ const publishedPorts = ({ spec, endpoint }: Service) =>
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
     .map(publishedText)
 
+/** A retired secret or config has given up its name and its stack. The key `retired` of `state` finds it. */
+const fileIndexes = {
+  name: indexBy((file: Secret | Config) => (file.isRetired ? undefined : file.spec.Name), lowerCase),
+  stack: byValue((file: Secret | Config) => (file.isRetired ? undefined : getStackName(file))),
+  state: byValue((file: Secret | Config) => (file.isRetired ? 'retired' : 'current')),
+}
+
 /**
  * The secondary indexes of each table. Names are indexed in lower case, because they must be unique regardless of case.
  * Nodes are the exception: their name is the host name, which need not be unique.
@@ -59,8 +66,8 @@ const indexes = {
     csr: byValue(({ certificate }: Node) => certificate?.csrPem),
   },
   networks: { name: byName<Network>(), stack: byStack<Network>() },
-  secrets: { name: byName<Secret>(), stack: byStack<Secret>() },
-  configs: { name: byName<Config>(), stack: byStack<Config>() },
+  secrets: fileIndexes,
+  configs: fileIndexes,
   volumes: { name: byName<Volume>() },
   localVolumes: {
     /** Finds every node's instance of a local volume. The key is a `volumeKey`, such as `volume db_data`. */

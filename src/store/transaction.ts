@@ -160,7 +160,7 @@ export class Draft {
   }
 
   #checkName(table: TableName, object: { readonly id: string }): void {
-    if (!isUniquelyNamed(table)) return
+    if (!isUniquelyNamed(table) || 'isRetired' in object) return
     const name = (object as { readonly spec?: { readonly Name?: string } }).spec?.Name
     if (name === undefined) return
     const others: readonly { readonly id: string }[] = this.#head[table].by('name', name.toLowerCase())

@@ -217,8 +217,9 @@ export interface Control {
    */
   createSecret(args: { readonly spec: SecretSpec }): Promise<{ readonly id: string }>
   /**
-   * Replaces the labels of a secret. `spec.Data` may be omitted.
-   * @throws {SwarmError} InvalidArgument if the name or the data differs.
+   * Replaces the labels of a secret. `spec.Data` may be omitted. If a stack's secret gets other data, a new object
+   * takes over its name (`replace-file.ts`).
+   * @throws {SwarmError} InvalidArgument if the name differs, or the data of any other secret.
    * Behaviour: moby/swarmkit manager/controlapi/secret.go, UpdateSecret.
    */
   updateSecret(args: {
@@ -239,8 +240,9 @@ export interface Control {
    */
   createConfig(args: { readonly spec: ConfigSpec }): Promise<{ readonly id: string }>
   /**
-   * Replaces the labels of a config. `spec.Data` may be omitted.
-   * @throws {SwarmError} InvalidArgument if the name or the data differs.
+   * Replaces the labels of a config. `spec.Data` may be omitted. If a stack's config gets other data, a new object
+   * takes over its name (`replace-file.ts`).
+   * @throws {SwarmError} InvalidArgument if the name differs, or the data of any other config.
    * Behaviour: moby/swarmkit manager/controlapi/config.go, UpdateConfig.
    */
   updateConfig(args: {

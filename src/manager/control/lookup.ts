@@ -2,6 +2,7 @@ import { badRequest, notFound, type SwarmError } from '../../model/errors.js'
 import type { Config, Meta, Network, Node, Secret, Service, Task, Volume } from '../../model/objects.js'
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
+import type { ReadTable } from '../../store/table.js'
 import { isOneOff } from '../../model/services/one-off.js'
 
 /**
@@ -51,12 +52,19 @@ export function findTask(view: View, ref: string): Task {
 
 /** Matches names case-insensitively. @throws like `findService`. */
 export function findSecret(view: View, ref: string): Secret {
-  return find('secret', view.secrets, ref, view.secrets.by('name', ref.toLowerCase()))
+  return findFile('secret', view.secrets, ref)
 }
 
 /** Matches names case-insensitively. @throws like `findService`. */
 export function findConfig(view: View, ref: string): Config {
-  return find('config', view.configs, ref, view.configs.by('name', ref.toLowerCase()))
+  return findFile('config', view.configs, ref)
+}
+
+/** Finds a retired secret or config only by its full ID. */
+function findFile<T extends Secret | Config>(kind: string, table: ReadTable<T, 'name'>, ref: string): T {
+  const get = (id: string) => table.get(id)
+  const byIdPrefix = (prefix: string) => table.byIdPrefix(prefix).filter(({ isRetired }) => !isRetired)
+  return find(kind, { get, byIdPrefix }, ref, table.by('name', ref.toLowerCase()))
 }
 
 /** @throws like `findService`. */

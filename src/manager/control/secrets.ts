@@ -3,14 +3,7 @@ import { hidden } from '../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../model/errors.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { checkSecretOrConfigName } from '../../model/validation/names.js'
-import {
-  canonical,
-  ConfigSpecSchema,
-  SecretSpecSchema,
-  type ConfigSpec,
-  type SecretSpec,
-  type WithName,
-} from '../../model/spec/index.js'
+import { canonical, ConfigSpecSchema, SecretSpecSchema, type ConfigSpec, type SecretSpec, type WithName } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
 import { dropEarlierReleases, servicesNeeding } from '../policy/good-release.js'
@@ -18,9 +11,10 @@ import { checkVersion, type ControlContext, type ControlPart } from './context.j
 import type { WriteArgs } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
 import type { Tx } from '../../store/store.js'
+import { hasSameContent, hasSameData, replaceFile } from './replace-file.js'
 
 /**
- * Secrets and configs are both named data. Only their labels can change.
+ * Secrets and configs are both named data. An object's data never changes.
  * Behaviour: moby/swarmkit manager/controlapi/secret.go, config.go.
  */
 type Kind = 'secret' | 'config'
@@ -64,11 +58,30 @@ export function checkedConfig(sent: ConfigSpec): WithName<ConfigSpec> {
   return { ...spec, Name: spec.Name }
 }
 
-export function updateFile(tx: Tx, kind: Kind, { id: ref, version, spec }: WriteArgs<'updateSecret'>): void {
+export function updateFile(
+  context: ControlContext,
+  tx: Tx,
+  kind: Kind,
+  { id: ref, version, spec }: WriteArgs<'updateSecret'>,
+): void {
   const file = findFile(tx, kind, ref)
+  if (isEditByStack(file, spec)) {
+    const checked = kind === 'secret' ? checkedSecret(spec) : checkedConfig(spec)
+    checkVersion(file, version)
+    replaceFile(context, tx, kind, file, checked)
+    return
+  }
   checkOnlyLabelsChange(file, spec)
   checkVersion(file, version)
   tx.update(`${kind}s`, file.id, { spec: relabelled(file.spec, spec) })
+}
+
+/** Whether an update brings new content from the stack that owns the object. One without data changes only labels. */
+function isEditByStack(file: Secret | Config, next: SecretSpec): boolean {
+  const stack = getStackName(file)
+  if (stack === undefined || stack !== getStackName({ spec: next }) || next.Name !== file.spec.Name)
+    return false
+  return (next.Data ?? '') !== '' && !hasSameContent(file.spec, next)
 }
 
 const findFile = (tx: Tx, kind: Kind, ref: string) => (kind === 'secret' ? findSecret : findConfig)(tx, ref)
@@ -81,9 +94,7 @@ function checkSize(kind: Kind, base64 = ''): void {
 }
 
 function checkOnlyLabelsChange({ spec: current }: Secret | Config, next: SecretSpec | ConfigSpec): void {
-  const isSameData =
-    (next.Data ?? '') === '' ||
-    Buffer.from(next.Data ?? '', 'base64').equals(Buffer.from(current.Data ?? '', 'base64'))
+  const isSameData = (next.Data ?? '') === '' || hasSameData(current, next)
   if ((next.Name ?? '') !== current.Name || !isSameData) {
     throw badSpec('only updates to Labels are allowed')
   }
@@ -106,9 +117,10 @@ export function obstacleToFileRemoval(
   parts: readonly ControlPart[],
   tx: Tx,
   kind: Kind,
-  { id, spec: { Name } }: Secret | Config,
+  { id, spec: { Name }, isRetired }: Secret | Config,
 ): string | undefined {
-  const others = kind === 'secret' ? parts.flatMap((part) => part.secretUsers?.(tx, Name) ?? []) : []
+  const others =
+    kind === 'secret' && !isRetired ? parts.flatMap((part) => part.secretUsers?.(tx, Name) ?? []) : []
   const names = [...new Set([...servicesNeeding(tx, kind, id), ...others])].map((service) =>
     tx.visibility.includes(getStackName(service)) ? service.spec.Name : hidden,
   )

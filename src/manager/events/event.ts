@@ -39,9 +39,13 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
       if (after !== undefined && after.lastAddress !== before?.lastAddress) return undefined
       return made('network', { name: getObjectName(after ?? before) })
     case 'secrets':
-      return made('secret', { name: getObjectName(after ?? before) })
-    case 'configs':
-      return made('config', { name: getObjectName(after ?? before) })
+    case 'configs': {
+      // To clients, a retired object has been removed.
+      const [wasListed, isListed] = [before, after].map((file) => file !== undefined && !file.isRetired)
+      const event = made(table === 'secrets' ? 'secret' : 'config', { name: getObjectName(after ?? before) })
+      if (wasListed === isListed) return isListed ? event : undefined
+      return { ...event, action: isListed ? 'create' : 'remove' }
+    }
     case 'tasks': {
       const attributes = taskAttributes(before, after)
       return attributes && made('task', attributes)

@@ -36,6 +36,15 @@ export function recentSpecs(view: View): readonly WithName<ServiceSpec>[] {
   return [...ofServices, ...ofStacks]
 }
 
+/** Returns all specs to which a rollback of a service or of a stack can return. */
+export function rollbackTargets(view: View): readonly ServiceSpec[] {
+  return [
+    ...view.revisions.list().map(({ spec }) => spec),
+    ...view.services.list().flatMap(({ previousSpec }) => previousSpec ?? []),
+    ...view.deployments.list().flatMap(({ services }) => services),
+  ]
+}
+
 /** Returns the revision number of the service's current spec, and when it took effect (Unix ms). */
 export function currentRevision(
   view: Pick<View, 'revisions'>,

@@ -146,8 +146,8 @@ export function recovered({ view }: Manager, { nodeId, state }: Membership): Rec
     })),
     nodes: view.nodes.size,
     services: view.services.size,
-    secrets: view.secrets.size,
-    configs: view.configs.size,
+    secrets: view.secrets.countBy('state', 'current'),
+    configs: view.configs.countBy('state', 'current'),
     networks: view.networks.list().filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] !== 'true')
       .length,
   }

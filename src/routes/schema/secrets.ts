@@ -61,7 +61,7 @@ function dataOperations<Kind extends keyof typeof kinds>(kind: Kind) {
       since,
       id: `${tag}Update`,
       summary: `Update a ${kind}`,
-      description: `Changes the labels. The body must contain the current name. To change the data, create another ${kind}.`,
+      description: `Changes the labels. The body must contain the current name. If the ${kind} and the body have the same stack label, other data creates a new ${kind} under that name. The old one leaves the lists, and services keep it until an update gives them the new ID. Any other change of the data is refused.`,
       query: { version: versionArgument },
       required: ['version'],
       body: spec,

@@ -175,11 +175,11 @@ function encodeObject(manager: ManagerReader, table: WatchedTable, id: string): 
     }
     case 'secrets': {
       const secret = view.secrets.get(id)
-      return secret && encodeSecret(secret).toString()
+      return secret === undefined || secret.isRetired ? undefined : encodeSecret(secret).toString()
     }
     case 'configs': {
       const config = view.configs.get(id)
-      return config && encodeConfig(config).toString()
+      return config === undefined || config.isRetired ? undefined : encodeConfig(config).toString()
     }
     case 'volumes': {
       const volume = view.volumes.get(id)

@@ -209,6 +209,51 @@ export async function session(t: TestContext, docker: DockerCli, realContainers:
     assert.match(await docker.fails('secret rm demo-sec'), /secret demo-sec not found/)
   })
 
+  await t.test("a stack's config and secret are edited, deployed and rolled back", async () => {
+    const stack = file(
+      'edited.yaml',
+      `services:
+  app:
+    image: busybox:latest
+    command: sleep 100000
+    stop_signal: SIGKILL
+    configs: [{ source: conf, target: /app.conf }]
+    secrets: [key]
+    deploy: { update_config: { monitor: 100ms }, rollback_config: { monitor: 100ms } }
+configs:
+  conf: { file: ./app.conf }
+secrets:
+  key: { file: ./key }
+`,
+    )
+    const deploy = (conf: string, key: string) => {
+      file('app.conf', conf)
+      file('key', key)
+      return docker.ok(`stack deploy --detach=false -q --prune --resolve-image never -c ${stack} edited`)
+    }
+    /** Checks the files of the service's only container, and returns its ID. */
+    const containerWith = async (contents: string) => {
+      const container = (await docker.ok('ps -q --filter name=edited_app')).trim()
+      assert.match(container, /^\w+$/)
+      if (realContainers)
+        assert.equal(await docker.ok(`exec ${container} cat /app.conf /run/secrets/key`), contents)
+      return container
+    }
+    const listed = (kind: string) => docker.ok(`${kind} ls --format {{.Name}}`)
+
+    await deploy('one ', 'a')
+    const first = await containerWith('one a')
+    await deploy('two ', 'b')
+    assert.notEqual(await containerWith('two b'), first)
+    assert.deepEqual([await listed('config'), await listed('secret')], ['edited_conf\n', 'edited_key\n'])
+    await docker.ok('service rollback -q edited_app')
+    const rolledBack = await containerWith('one a')
+    await deploy('one ', 'a')
+    assert.equal(await containerWith('one a'), rolledBack)
+    await docker.ok('stack rm edited')
+    assert.deepEqual([await listed('config'), await listed('secret')], ['', ''])
+  })
+
   await t.test('overlay network and published port', async () => {
     assert.match(await docker.ok('network create -d overlay --attachable demo-net'), id)
     assert.match(await docker.ok('network ls'), /demo-net +overlay +swarm/)

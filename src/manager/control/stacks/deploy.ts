@@ -72,8 +72,8 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
   yield* configs.changes
   yield* secrets.changes
-  const sent = stack.services.map((spec) => withIds(tx, spec, configs, secrets))
   const isRollback = args.rollbackTo !== undefined
+  const sent = stack.services.map((spec) => withIds(tx, spec, configs, secrets, isRollback))
   const specs = isRollback ? keepProtections(tx, name, sent) : sent
   const switchedOff = tx.services.by('stack', name).filter(isSwitchedOff)
   const staysStopped = isRollback ? findStoppedByUser(tx, name, specs, lastGood) : []
@@ -145,7 +145,13 @@ function keepProtections(tx: Tx, stack: string, earlier: readonly ServiceSpec[])
   return specs
 }
 
-function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: PlacedFiles): ServiceSpec {
+function withIds(
+  tx: Tx,
+  spec: ServiceSpec,
+  configs: PlacedFiles,
+  secrets: PlacedFiles,
+  isRollback: boolean,
+): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const { Configs = [], Secrets = [], ...container } = task.ContainerSpec ?? {}
   const renamed = siteSecrets(spec.Labels).map(
@@ -163,11 +169,13 @@ function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: Place
       ContainerSpec: {
         ...container,
         Configs: Configs.map((reference) => {
-          const { id, name } = configs.find(reference.ConfigName ?? '')
+          const earlierId = isRollback ? reference.ConfigID : undefined
+          const { id, name } = configs.find(reference.ConfigName ?? '', earlierId)
           return { ...reference, ConfigID: id, ConfigName: name }
         }),
         Secrets: Secrets.map((reference) => {
-          const { id, name } = secrets.find(reference.SecretName ?? '')
+          const earlierId = isRollback ? reference.SecretID : undefined
+          const { id, name } = secrets.find(reference.SecretName ?? '', earlierId)
           return { ...reference, SecretID: id, SecretName: name }
         }),
       },

@@ -14,6 +14,8 @@ import type { ControlContext } from '../context.js'
 import type { StackChange } from '../interface.js'
 import { checkedConfig, checkedSecret } from '../secrets.js'
 import { nameConflict } from './ownership.js'
+import { rollbackTargets } from '../../policy/revisions.js'
+import { hasSameContent } from '../replace-file.js'
 
 export interface PlacedFiles {
   readonly changes: readonly StackChange[]
@@ -22,9 +24,10 @@ export interface PlacedFiles {
   /**
    * Returns the ID and actual name of a config or secret. The actual name may end with a hash of the data.
    * @param name the name without the hash.
+   * @param earlierId the object that a rollback prefers, because the name may have other data by now.
    * @throws {SwarmError} NotFound.
    */
-  readonly find: (name: string) => { readonly id: string; readonly name: string }
+  readonly find: (name: string, earlierId?: string) => { readonly id: string; readonly name: string }
 }
 
 const hashedPattern = /\.[0-9a-f]{8}$/
@@ -45,10 +48,8 @@ export function placeFiles(
   const changes = specs.map((sent): StackChange => {
     const spec = kind === 'config' ? checkedConfig(sent) : checkedSecret(sent)
     const { Name: base } = spec
-    const versions = tx[table]
-      .list()
-      .filter((object) => getStackName(object) === stack && isVersionOf(object.spec.Name, base))
-    const same = versions.find((object) => hasSameData(object.spec, spec))
+    const versions = tx[table].by('stack', stack).filter((object) => isVersionOf(object.spec.Name, base))
+    const same = versions.find((object) => hasSameContent(object.spec, spec))
     // An explicit name from the Compose file gets no hash suffix.
     const name = same?.spec.Name ?? (isNamedAfter(stack, base) ? hashedName(tx, stack, spec) : base)
     if (same === undefined) {
@@ -64,8 +65,9 @@ export function placeFiles(
   return {
     changes,
     placed: new Set([...placed.values()].map(({ id }) => id)),
-    find: (name) => {
-      const object = placed.get(name) ?? tx[table].by('name', name.toLowerCase())[0]
+    find: (name, earlierId) => {
+      const object =
+        tx[table].get(earlierId) ?? placed.get(name) ?? tx[table].by('name', name.toLowerCase())[0]
       if (object === undefined) throw new SwarmError('NotFound', `${kind} ${name} not found`)
       return { id: object.id, name: object.spec.Name }
     },
@@ -97,15 +99,11 @@ export function* dropUnusedFiles(
 ): Generator<StackChange> {
   const table = kind === 'config' ? 'configs' : 'secrets'
   const candidates = tx[table]
-    .list()
-    .filter((object) => getStackName(object) === stack && hashedPattern.test(object.spec.Name))
+    .by('stack', stack)
+    .filter((object) => hashedPattern.test(object.spec.Name))
     .filter(({ id }) => !placed.has(id) && tx.services.by(kind, id).length === 0)
   if (candidates.length === 0) return
-  const earlier = [
-    ...tx.revisions.list().map(({ spec }) => spec),
-    ...tx.services.list().flatMap(({ previousSpec }) => previousSpec ?? []),
-    ...tx.deployments.list().flatMap(({ services }) => services),
-  ]
+  const earlier = rollbackTargets(tx)
   const kept = new Set(earlier.flatMap(referencesOf[kind]))
   const specs = [...earlier, ...tx.services.by('http', 'site').map(({ spec }) => spec)]
   const ofSites = new Set(
@@ -116,10 +114,6 @@ export function* dropUnusedFiles(
     tx.remove(table, id)
     yield { kind, name: spec.Name, action: 'remove' }
   }
-}
-
-function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
-  return a.Data === b.Data && isDeepStrictEqual(a.Templating, b.Templating)
 }
 
 /** Appends a hash of the data to the name. The hash is an HMAC, so that the name does not reveal a weak secret. */

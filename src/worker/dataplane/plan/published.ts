@@ -1,13 +1,6 @@
 import { addressesOverlap, isIpv6, taskAddress, taskAddress6 } from '../addresses.js'
 import type { PortMapping } from '../local-endpoint.js'
-import type {
-  DataPathEndpoint,
-  DataPathNetwork,
-  DataPathService,
-  NetworkTable,
-  PublishOptions,
-  ServiceNetworkOptions,
-} from '../../../model/networks/data-path.js'
+import type { DataPathEndpoint, DataPathNetwork, DataPathService, NetworkTable, PublishOptions, ServiceNetworkOptions } from '../../../model/networks/data-path.js'
 import { portText } from '../../../model/networks/host-ports.js'
 import { parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'

@@ -183,6 +183,20 @@ test("each deployment presents the current data of the stack's secret", async ()
   assert.equal(f.store.view.secrets.size, 2, 'a rollback needs the old one')
 })
 
+test("an update of the stack's secret renews a site's certificate, unless it is for other hosts", async () => {
+  const { f } = await swarm()
+  const { id } = await f.control.createSecret({ spec: certificate('shop_cert', 'a.test') })
+  await f.addService(site('shop_web', 'a.test:80', 'secret:shop_cert'))
+  const { version } = f.get('secrets', id)
+  await assert.rejects(
+    f.control.updateSecret({ id, version, spec: certificate('shop_cert', 'b.test') }),
+    /is for b.test, not for a.test/,
+  )
+  const renewed = certificate('shop_cert', 'a.test')
+  await f.control.updateSecret({ id, version, spec: renewed })
+  assert.ok(atob(renewed.Data).startsWith(collectSites(f.store.view).certificates[0]?.chainPem ?? 'none'))
+})
+
 // A deployer could otherwise create a secret with that name, and the proxy would present it for any host.
 test('a deployment keeps an old certificate that a site names in upper case', async () => {
   const { f, deploy } = await swarm()
@@ -205,7 +219,12 @@ test('a deployer needs a grant for each name in its routes and in its certificat
     })
     tx.create('stacks', { id: 'shop', grants: ['host=a.test'], images: [] })
   })
-  const ci = authorizingControl(f.env, f.store, {}, { name: 'ci', from: '', fingerprint: 'key' })
+  const ci = authorizingControl(
+    f.env,
+    f.store,
+    { parts: [httpsOnManager] },
+    { name: 'ci', from: '', fingerprint: 'key' },
+  )
   const create = (routes: string, tls?: string) => ci.createService({ spec: site('shop_web', routes, tls) })
   await assert.rejects(ci.createNetwork({ spec: { Name: proxyNetwork.name, Labels } }), {
     code: 'PermissionDenied',
@@ -217,6 +236,11 @@ test('a deployer needs a grant for each name in its routes and in its certificat
   await assert.rejects(create('a.test:80', 'secret:other'), /skep user grant shop secret=other/)
   await ci.createSecret({ spec: certificate('shop_cert', 'a.test') })
   await create('a.test:80', 'secret:shop_cert')
+  const { id, version } = f.store.view.secrets.by('name', 'shop_cert')[0] ?? assert.fail()
+  await assert.rejects(
+    ci.updateSecret({ id, version, spec: certificate('shop_cert', 'a.test', 'bank.test') }),
+    /only an administrator can change the data of secret shop_cert, because a site uses it/,
+  )
   await assert.rejects(ci.removeNetwork({ id: proxyNetwork.id }))
 })
 

@@ -462,6 +462,24 @@ test('a secret gets new labels, and new data only under a new name', async () =>
   })
 })
 
+test('a rollback gets the data that a config had before `docker stack deploy` replaced it', async () => {
+  const fixture = new Fixture()
+  const spec = { Name: 'shop_conf', Labels: ours, Data: data('one') }
+  const { id } = await fixture.control.createConfig({ spec })
+  await fixture.deployStack(withConfig('one'))
+  const { services } = stackHistory(fixture.store.view, 'shop')[0] ?? assert.fail()
+  const { version } = fixture.get('configs', id)
+  await fixture.control.updateConfig({ id, version, spec: { ...spec, Data: data('two') } })
+  const mountedData = () => {
+    const { Configs = [] } = fixture.store.view.services.list()[0]?.spec.TaskTemplate?.ContainerSpec ?? {}
+    return Configs.map(({ ConfigID = '' }) => fixture.get('configs', ConfigID).spec.Data)
+  }
+  await fixture.deployStack(stack({ services }))
+  assert.deepEqual(mountedData(), [data('two')])
+  await fixture.deployStack(stack({ services }), { rollbackTo: 1 })
+  assert.deepEqual(mountedData(), [data('one')])
+})
+
 test('ports are checked in the final state of the stack', async () => {
   const fixture = new Fixture()
   await fixture.addIngress()
