@@ -94,7 +94,7 @@ const EndpointSchema = Type.Unsafe<DataPathEndpoint>(
     isGivenUp: FlagSchema,
     ports: Type.Optional(Type.Array(PortConfigSchema)),
     publishOptions: Type.Optional(
-      Type.Object({ ingress: Type.String(), publishAddr: Type.Array(Type.String()), isIpv4Only: FlagSchema }),
+      Type.Object({ ingress: Type.String(), publishAddr: Type.Array(Type.String()) }),
     ),
     missingAliases: Type.Optional(Type.Array(Type.String())),
     routes: Type.Optional(
@@ -114,7 +114,6 @@ const ServiceSchema = Type.Unsafe<DataPathService>(
     names: Type.Array(Type.String()),
     stack: Type.Optional(Type.String()),
     forcedUpdates: Type.Optional(Type.Number()),
-    isIpv4Only: Type.Optional(Type.Literal(true)),
     isOneContainer: Type.Optional(Type.Literal(true)),
     virtualIps: Type.Array(AddressSchema),
     ports: Type.Array(PortConfigSchema),

@@ -168,6 +168,21 @@ const notified = {
 for (const [what, damage] of Object.entries(notified))
   test(`a notification leads to the repair of ${what}`, { skip }, () => assertRepaired(damage))
 
+test('a port has only IPv4 while a rule in DOCKER-USER of either family restricts it', { skip }, async () => {
+  const hasIpv6 = () => sh('ss -ltn').includes('[::]:8080 ')
+  assert.equal(hasIpv6(), true)
+  for (const iptables of ['iptables', 'ip6tables']) {
+    timers.skip(60_000)
+    sh(`${iptables} -N DOCKER-USER; ${iptables} -A DOCKER-USER -p tcp --dport 8080 -j DROP`)
+    await eventually('IPv6 to close', () => !hasIpv6())
+    sh(`${iptables} -R DOCKER-USER 1 -p tcp --dport 5432 -j DROP`)
+    await eventually('IPv6 to open', hasIpv6)
+    await timers.quiet()
+    sh(`${iptables} -F DOCKER-USER`)
+    await timers.quiet()
+  }
+})
+
 const silent = {
   'a sysctl without notifications': 'sysctl -w net.ipv4.conf.docker_gwbridge.route_localnet=1',
   'a sysctl of a network': `${inside} sysctl -w net.ipv4.conf.all.send_redirects=1`,

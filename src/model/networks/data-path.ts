@@ -157,8 +157,6 @@ export interface DataPathService {
   readonly forcedUpdates?: number
   /** Set if the service stands for one container of Compose. Inside its tasks, `names` resolve to the task itself. */
   readonly isOneContainer?: true
-  /** Set if other hosts reach the ports only over IPv4, unless `publishAddr` says otherwise. Only in the ingress network. */
-  readonly isIpv4Only?: true
   /** Empty in endpoint mode `dnsrr`, where names resolve directly to the containers. */
   readonly virtualIps: readonly string[]
   /** The ports that all nodes publish for the service. Empty except in the ingress network. */
@@ -181,8 +179,7 @@ export interface ServiceNetworkOptions {
 }
 
 /** The settings that decide which clients reach a published port. They can change while a task runs. */
-export type PublishOptions = Pick<ServiceNetworkOptions, 'ingress' | 'publishAddr'> &
-  Pick<DataPathService, 'isIpv4Only'>
+export type PublishOptions = Pick<ServiceNetworkOptions, 'ingress' | 'publishAddr'>
 
 export interface NetworkTable {
   readonly network: DataPathNetwork

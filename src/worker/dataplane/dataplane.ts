@@ -1,16 +1,9 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import Type from 'typebox'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { systemFiles } from '../../env/system-files.js'
-import type {
-  DataPathDescription,
-  DataPathEndpoint,
-  DataPathNetwork,
-  NetworkTable,
-  NetworkTables,
-} from '../../model/networks/data-path.js'
+import type { DataPathDescription, DataPathEndpoint, DataPathNetwork, NetworkTable, NetworkTables } from '../../model/networks/data-path.js'
 import { hasTunnels } from '../../model/networks/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
@@ -43,15 +36,7 @@ import { planOverlay } from './plan/overlay.js'
 import { computeMtu, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
-import {
-  toClaim,
-  collide,
-  haveMoved,
-  meshAddresses,
-  stalledProxies,
-  type HeldPorts,
-  type PublishedPort,
-} from './plan/published.js'
+import { toClaim, collide, haveMoved, meshAddresses, stalledProxies, type HeldPorts, type PublishedPort } from './plan/published.js'
 import { HeldRecordSchema, PortBinder } from './ports/binder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'
@@ -61,6 +46,9 @@ import { DataPathNetworkSchema } from './attach/network-records.js'
 import { SavedGateway } from './saved-gateway.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
+import { Iptables } from './apply/iptables.js'
+import { unknownUserRules, type UserRules } from './plan/user-rules.js'
+import Type from 'typebox'
 
 export interface KernelDataPathOptions {
   readonly env: Env
@@ -146,6 +134,8 @@ export class KernelDataPath implements DataPath {
   #routedSubnets: readonly string[] = []
   #onHostRead: () => void = () => undefined
   #hostIpv6 = false
+  /** Undefined if the next plan of the host must read them. */
+  #userRules: UserRules | undefined
   /** The arguments of the `findUnderlay` call that produced `#underlay`. */
   #lastQuery: HostQuery | undefined
   #tables: NetworkTables | undefined
@@ -194,6 +184,7 @@ export class KernelDataPath implements DataPath {
       parts: () => this.#parts,
       partIds: () => this.#partIds(),
       refreshHost: () => this.#refreshHost(),
+      setUserRules: (rules) => this.#setUserRules(rules),
       maintain: () => this.#maintain(),
     })
     this.#parts = new Parts(env, kernel, (id) => this.#plan(id), this.#watch)
@@ -729,6 +720,12 @@ export class KernelDataPath implements DataPath {
     await this.#apply(isSame ? sharedParts : this.#partIds())
   }
 
+  async #setUserRules(rules: UserRules | undefined): Promise<void> {
+    if (isDeepStrictEqual(rules, this.#userRules)) return
+    this.#userRules = rules
+    await this.#apply([hostPart])
+  }
+
   /** Periodically checks the state that kernel notifications do not cover. */
   async #maintain(): Promise<void> {
     for (const [id, { untilMs }] of this.#failedOpens)
@@ -768,7 +765,8 @@ export class KernelDataPath implements DataPath {
       endpoints.filter(({ networkId }) => networkId === gatewayNetworkId).map(({ sandbox }) => sandbox),
     )
     const local = [...this.#networks.values(), ...endpoints.filter(({ sandbox }) => sandboxes.has(sandbox))]
-    return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, ...local)
+    const userRules = this.#userRules ?? unknownUserRules
+    return this.#inputOf(usable, this.#tables, this.#silent, this.#underlay, userRules, ...local)
   }
 
   readonly #inputOf = memoize(
@@ -777,15 +775,28 @@ export class KernelDataPath implements DataPath {
       tables: NetworkTables | undefined,
       silent: ReadonlySet<string>,
       underlay: Underlay,
+      userRules: UserRules,
       ...local: readonly (DataPathNetwork | LocalEndpoint)[]
     ): MeshInput => {
       const endpoints = local.filter((endpoint) => 'sandbox' in endpoint)
       const { idleTimeouts } = this.#facts
-      return { gateway, tables, silent, underlay, networks: this.#networks, endpoints, idleTimeouts }
+      return {
+        gateway,
+        tables,
+        silent,
+        underlay,
+        networks: this.#networks,
+        endpoints,
+        idleTimeouts,
+        userRules,
+      }
     },
   )
 
   async #planHost(): Promise<DesiredNamespace | undefined> {
+    // Nothing watches the rules of an unused host. If iptables fails, the repair of the host's rules reports that.
+    if (this.#isUnused) this.#userRules = undefined
+    else this.#userRules ??= await new Iptables(this.#kernel).readUserRules().catch(() => undefined)
     const [tables, underlay, input] = [this.#tables, this.#underlay, this.#meshInput()]
     const isIncomplete = tables === undefined
     const hadTunnel = this.#tunnel.isNeeded

@@ -156,14 +156,14 @@ describe('strangers', { skip: needs(...siteNeeds) }, () => {
   test('a new number, other nodes and IPv6 lead only to the release that has them', async (t) => {
     await create('number', 'closed', '-p 8063:8080')
     await create('mode', 'closed', '-p 8065:8080 -l skep.ingress=local')
-    await create('family', 'closed', '-p 8066:8080')
+    await create('family', 'closed', '-p 8066:8080 -l skep.publish-addr=0.0.0.0')
     const overIpv6 = async () =>
       (await bed.swarm.outside.isRefused(bed.host(1).address6, 8066)) ? 'failed' : 'connected'
     for (const port of [8063, 8065, 8066]) await gets(outside(1, port), 'closed')
     poll(t, [outside(1, 8064), outside(2, 8065)], outside(1, 8066))
     await updateHalf('number', '--publish-rm 8080 --publish-add 8064:8080')
     await updateHalf('mode', '--label-rm skep.ingress')
-    await updateHalf('family', '--label-add skep.publish-addr=0.0.0.0,::')
+    await updateHalf('family', '--label-rm skep.publish-addr')
     await gets(outside(1, 8064), 'open')
     await gets(outside(2, 8065), 'open')
     await gets(outside(1, 8066), 'open')

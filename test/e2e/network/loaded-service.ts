@@ -41,7 +41,7 @@ export function useLoadedService(everyMs: number) {
     const create = 'service create --detach --no-resolve-image --network back'
     await docker(`${create} --name client --constraint node.hostname==node-2 busybox sleep 100000`)
     await docker(
-      `${create} --name web --constraint node.hostname!=node-2 --replicas 3 -p ${port}:80 -l skep.publish-addr=0.0.0.0,:: ` +
+      `${create} --name web --constraint node.hostname!=node-2 --replicas 3 -p ${port}:80 ` +
         '--update-monitor 100ms whoami',
     )
     const second = bed.hosts.host(2)

@@ -16,7 +16,7 @@ test('every kind of network works on every engine over links with an MTU of 1280
     await bed.manager.ok(`network create -d overlay${flags} ${name}`)
   const joined = Object.keys(networks).map((name) => `--network ${name}`)
   await bed.manager.ok(
-    `service create -q -d --name web --mode global --hostname {{.Node.Hostname}} ${joined.join(' ')} -p 8080:80 -l skep.publish-addr=0.0.0.0,:: whoami`,
+    `service create -q -d --name web --mode global --hostname {{.Node.Hostname}} ${joined.join(' ')} -p 8080:80 whoami`,
   )
 
   for (const host of all) {

@@ -26,8 +26,6 @@ interface Client {
   readonly host?: Host
 }
 
-const bothFamilies = '-l skep.publish-addr=0.0.0.0,::'
-
 suite(
   'the network between hosts with different engines',
   { skip: needs('cli', 'engine', 'current-docker', 'podman', 'nftables') },
@@ -36,7 +34,7 @@ suite(
     before(async () => {
       bed = await NetworkBed.create()
       await bed.manager.ok('network create -d overlay --attachable --ipv6 app')
-      const ports = `-p 8080:80 -p 8080:80/udp ${bothFamilies}`
+      const ports = '-p 8080:80 -p 8080:80/udp'
       await bed.manager.ok(
         `service create -q -d --name web --mode global --network name=app,alias=site --hostname {{.Node.Hostname}} ${ports} whoami`,
       )
@@ -207,7 +205,7 @@ suite(
     })
 
     test('IPv6 clients reach a server that listens only for IPv4, also while skepd is suspended', async () => {
-      await create(`--name old --mode global -p 8099:80 ${bothFamilies} -e IPV4_ONLY=1`)
+      await create('--name old --mode global -p 8099:80 -e IPV4_ONLY=1')
       const { all } = bed.hosts
       for (const host of all) await bed.balances(host, 8099)
       for (const host of all) bed.skepd(host).signal('SIGSTOP')
@@ -222,6 +220,13 @@ suite(
       } finally {
         for (const host of all) bed.skepd(host).signal('SIGCONT')
       }
+      // These clients would bypass DOCKER-USER, so a rule there closes the port for them.
+      const host = bed.hosts.host(1)
+      const rule = 'DOCKER-USER -i eth0 -p tcp --dport 8099 -j DROP'
+      host.run(`iptables -I ${rule}`)
+      await eventually('IPv6 to close', () => bed.outside.isRefused(host.address6, 8099))
+      host.run(`iptables -D ${rule}`)
+      await eventually('IPv6 to open', () => bed.outside.ask(host.address6, 8099))
       await bed.manager.ok('service rm old')
     })
 
@@ -284,7 +289,7 @@ suite(
     })
 
     test('a service without tasks refuses at once', async () => {
-      await create(`--name empty --replicas 0 --network app -p 8081:80 ${bothFamilies}`)
+      await create('--name empty --replicas 0 --network app -p 8081:80')
       const [{ Endpoint }] = (await bed.manager.json('service inspect empty')) as [
         { Endpoint: { VirtualIPs: { Addr: string }[] } },
       ]
@@ -313,12 +318,12 @@ suite(
       const on = '--constraint node.hostname==node-2 --network app --hostname'
       await create(`${on} host --name host -p mode=host,target=80,published=8090`)
       await create(`${on} local --name local --label skep.ingress=local -p 8091:80`)
-      await create(`${on} snat --name snat --label skep.ingress=snat -p 8092:80 ${bothFamilies}`)
+      await create(`${on} snat --name snat --label skep.ingress=snat -p 8092:80`)
       await create(`${on} some --name some --label skep.publish-addr=127.0.0.1,fd77::/64 -p 8093:80`)
       const no = 'refused'
       const desired = {
         8090: [no, no, `host ${outside4}`, `host ${gateway}`, no, no],
-        8091: [no, no, `local ${outside4}`, no, no, no],
+        8091: [no, no, `local ${outside4}`, `local ${gateway}`, no, no],
         8092: numbers.flatMap((number) => [`snat ${nodeAddress(number)}`, `snat ${nodeAddress(number)}`]),
         8093: numbers.flatMap(() => [no, `some ${gateway}`]),
       }

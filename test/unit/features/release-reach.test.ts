@@ -20,6 +20,8 @@ const release = (Image: string, Labels: Labels = {}, PublishedPort = 8060, Targe
   aSpec({ Labels, EndpointSpec: { Ports: [{ PublishedPort, TargetPort }] } }, { Image })
 const at = (addresses: string) => ({ 'skep.publish-addr': addresses })
 const loopback = at('127.0.0.1')
+/** The host's firewall restricts the port, so it has IPv6 only if a label says so. */
+const userRules = [[' ! -s 192.0.2.0/24 -p tcp -m tcp --dport 8060 -j DROP']]
 
 /** Creates a service with the task `old`. The test takes the orchestrator's part. All tasks run on the node `far`. */
 async function aService(first: ServiceSpec) {
@@ -68,6 +70,7 @@ async function aService(first: ServiceSpec) {
       gatewayEndpoints: [],
       router: '',
       ipv6: false,
+      userRules,
     }
     // The plan caches by identity, and the index changes its table in place.
     const { network, endpoints, services } = ingress

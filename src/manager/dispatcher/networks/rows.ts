@@ -43,7 +43,7 @@ import {
 import { TaskState } from '../../../model/tasks/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/services/template.js'
 import { releaseWithPort } from '../../policy/good-release.js'
-import { ownPublishOptions, servicePublishOptions } from '../../policy/publish-options.js'
+import { ownPublishOptions } from '../../policy/publish-options.js'
 import { sameEndpoint } from '../../policy/same-spec.js'
 
 /**
@@ -228,14 +228,12 @@ export function serviceRow(
   const stack = ingress ? undefined : getStackName({ spec })?.slice(0, maxDnsNameLength)
   const forcedUpdates = ingress ? (spec.TaskTemplate?.ForceUpdate ?? 0) : 0
   const isOneContainer = ownName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1
-  const isIpv4Only = ingress && servicePublishOptions(service).isIpv4Only
   return {
     id,
     names: [...new Set([spec.Name, ...aliases, ownName ?? ''])].filter((name) => name !== ''),
     ...(stack !== undefined && { stack }),
     ...(forcedUpdates > 0 && { forcedUpdates }),
     ...(isOneContainer && { isOneContainer }),
-    ...(isIpv4Only && { isIpv4Only }),
     virtualIps: endpoint.virtualIPs.flatMap((virtualIp) =>
       virtualIp.networkId === networkId && virtualIp.addr !== '' ? [withoutPrefix(virtualIp.addr)] : [],
     ),

@@ -1,10 +1,12 @@
 import type { DesiredIptablesRule } from '../plan/desired.js'
 import { firstError, CommandError, type CommandRunner } from './command-runner.js'
+import type { UserRules } from '../plan/user-rules.js'
 
 /** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other programs share. */
 export class Iptables {
   readonly #runner: CommandRunner
   #refused: string | undefined
+  #userRules: UserRules = []
 
   constructor(runner: CommandRunner) {
     this.#runner = runner
@@ -13,6 +15,16 @@ export class Iptables {
   /** The reason why `ip6tables` does not work on this host, if the last `repair` needed it. IPv4 works regardless. */
   get refused(): string | undefined {
     return this.#refused
+  }
+
+  /** The rules that the last comparison has found in DOCKER-USER. */
+  get userRules(): UserRules {
+    return this.#userRules
+  }
+
+  async readUserRules(): Promise<UserRules> {
+    await this.#compare([])
+    return this.#userRules
   }
 
   /**
@@ -65,7 +77,9 @@ export class Iptables {
         return [{ command, present, ...compare(present, ours) }]
       }),
     )
-    return compared.flat()
+    const comparisons = compared.flat()
+    this.#userRules = comparisons.map(({ present }) => selectUserRules(present))
+    return comparisons
   }
 
   /** Lists the current rules. Returns undefined if the program is unusable, in which case Skep adds no rules. */
@@ -97,6 +111,11 @@ const isOwn = (line: string) => line.includes(` ${comment} -j `)
 
 /** The chain in which Docker's users restrict their containers' traffic. */
 const userChain = 'DOCKER-USER'
+
+function selectUserRules(lines: readonly string[]): readonly string[] {
+  const start = `-A ${userChain}`
+  return lines.filter((line) => line.startsWith(`${start} `)).map((line) => line.slice(start.length))
+}
 
 /**
  * Returns the jumps that stand in for Docker's own jump to DOCKER-USER. A firewall reload deletes that jump until the

@@ -2,13 +2,7 @@ import { hostPrefix, isIpv6, minIpv6Mtu, taskSubnet, taskSubnet6 } from '../addr
 import type { Gateway } from '../gateway.js'
 import { getNamespaceName } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
-import type {
-  DataPathNetwork,
-  DataPathNode,
-  DataPathService,
-  NetworkTable,
-  NetworkTables,
-} from '../../../model/networks/data-path.js'
+import type { DataPathNetwork, DataPathNode, DataPathService, NetworkTable, NetworkTables } from '../../../model/networks/data-path.js'
 import { isGone } from './balancing.js'
 import { gatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'
@@ -22,6 +16,7 @@ import { computeMtu, type Underlay } from './underlay.js'
 import { hostMac, uplinkDevice, uplinkMac } from './uplink.js'
 import { vxlanReceiverRules } from './vxlan-senders.js'
 import { heldBy, type DesiredEntries, type DesiredNamespace } from './desired.js'
+import type { UserRules } from './user-rules.js'
 
 /** The input for the plans of the host's namespace and of the gateway namespace. */
 export interface MeshInput {
@@ -38,6 +33,7 @@ export interface MeshInput {
   readonly gateway: Gateway
   /** Whether the kernel supports per-connection idle timeouts. */
   readonly idleTimeouts: boolean
+  readonly userRules?: UserRules
 }
 
 /** Whether this node can exchange IPv6 connections to published ports with other nodes. */
@@ -64,6 +60,7 @@ const basisOf = memoize((input: MeshInput) => {
     gatewayEndpoints,
     router: gateway.subnets[0].router,
     ipv6,
+    userRules: input.userRules,
   })
   return { gatewayEndpoints, ingress, ipv6, ports }
 })

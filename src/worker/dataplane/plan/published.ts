@@ -8,6 +8,7 @@ import { byId, selectTargets, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { memoize } from '../../../env/memoize.js'
+import { isRestricted, type UserRules } from './user-rules.js'
 
 /** A host port that Skep wants to reserve for containers. */
 export interface HostPortClaim {
@@ -80,6 +81,7 @@ export interface PublishedInput extends Peers {
   readonly router: string
   /** Whether this node can send IPv6 through the routing mesh. */
   readonly ipv6: boolean
+  readonly userRules?: UserRules | undefined
 }
 
 export const toClaim = ({ protocol, hostPort, hostAddr }: PortMapping): ClaimedPort => ({
@@ -122,16 +124,15 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
     const endpoints = byService.get(service.id) ?? []
     const listAddresses = (some: readonly DataPathEndpoint[]) =>
       serviceTargets(input, localByTask, ingress.network, service, some)
-    const ports = servicePorts(service, listAddresses(endpoints).join(' '), input.router)
-    if (endpoints.every((endpoint) => endpoint.ports === undefined && endpoint.publishOptions === undefined))
-      return ports
+    const ports = servicePorts(service, listAddresses(endpoints).join(' '), input.router, input.userRules)
+    if (endpoints.every((endpoint) => endpoint.ports === undefined && endpoint.publishOptions === undefined)) return ports
     return ports.map((port) => {
       const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
       const ownPorts = takers.flatMap((endpoint) =>
         listAddresses([endpoint]).map((address) => [address, ownPort(endpoint, port)] as const),
       )
       return {
-        ...narrowPort(port, service, takers),
+        ...narrowPort(port, service, takers, input.userRules),
         targets: listAddresses(takers),
         ownPorts: new Map(ownPorts),
       }
@@ -147,21 +148,21 @@ function narrowPort(
   port: PublishedPort,
   service: DataPathService,
   endpoints: readonly DataPathEndpoint[],
+  userRules: UserRules | undefined,
 ): PublishedPort {
   const places: PublishedPlace[] = [port]
   let { hidesClient } = port
   for (const endpoint of endpoints) {
     if (!endpoint.serving && endpoint.phase === undefined) continue
     // Even the service's options may name other addresses for the task's own port.
-    const own: PublishOptions = endpoint.publishOptions ?? { ...service, ...service.options }
-    places.push(
-      publishedAt(own, findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)),
-    )
+    const own: PublishOptions = endpoint.publishOptions ?? service.options
+    const at = findAddresses(own.publishAddr)(port.port, ownPort(endpoint, port), port.protocol)
+    places.push(publishedAt(port, at, userRules))
     // A server that checks its clients' addresses may trust those of the nodes.
     if (own.ingress !== 'snat') hidesClient = false
   }
   const lists = new Map(places.filter(({ at }) => at.length > 0).map(({ at }) => [at.join(), at]))
-  const isIpv4Only = places.some((place) => place.at.length === 0 && place.isIpv4Only)
+  const isIpv4Only = places.some((place) => place.isIpv4Only)
   const [at = [], ...limits] = lists.values()
   if (isIpv4Only && at.length > 0) limits.push(['0.0.0.0', '::1'])
   return { ...port, at, hidesClient, ...(limits.length > 0 && { limits }), ...(isIpv4Only && { isIpv4Only }) }
@@ -183,29 +184,38 @@ const indexOf = memoize((ports: DataPathService['ports']) =>
 
 /** @param joined the target addresses as one space-separated string, so that it works as a memoization key. */
 const servicePorts = memoize(
-  (service: DataPathService, joined: string, router: string): readonly PublishedPort[] => {
+  (
+    service: DataPathService,
+    joined: string,
+    router: string,
+    userRules?: UserRules,
+  ): readonly PublishedPort[] => {
     const targets = joined === '' ? [] : joined.split(' ')
     const { balancing, idleMs, publishAddr, ingress: mode } = service.options
     const publishAddrsFor = publishAddrsOfPorts(publishAddr)
-    return (
-      service.ports
-        .filter(({ PublishMode }) => PublishMode !== 'host')
-        .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
-          protocol: parseProtocol(Protocol),
-          port: PublishedPort,
-          ...publishedAt(service, publishAddrsFor(PublishedPort, TargetPort, parseProtocol(Protocol))),
-          isHostMode: false,
-          ...(service.forcedUpdates !== undefined && { forcedUpdates: service.forcedUpdates }),
-          to: { host: router, port: PublishedPort },
-          targetPort: TargetPort,
-          targets,
-          balancing,
-          ...(idleMs !== undefined && { idleMs }),
-          hidesClient: mode === 'snat',
-        }))
-        // Drops invalid ports, because a single one would make nftables refuse all rules.
-        .filter(({ port, targetPort }) => isPort(port) && isPort(targetPort))
-    )
+    const ports: PublishedPort[] = []
+    for (const {
+      PublishMode,
+      Protocol,
+      PublishedPort: port = 0,
+      TargetPort: targetPort = 0,
+    } of service.ports) {
+      // A single invalid port would make nftables refuse all rules.
+      if (PublishMode === 'host' || !isPort(port) || !isPort(targetPort)) continue
+      const claim = { protocol: parseProtocol(Protocol), port, to: { host: router, port } }
+      ports.push({
+        ...claim,
+        ...publishedAt(claim, publishAddrsFor(port, targetPort, claim.protocol), userRules),
+        isHostMode: false,
+        ...(service.forcedUpdates !== undefined && { forcedUpdates: service.forcedUpdates }),
+        targetPort,
+        targets,
+        balancing,
+        ...(idleMs !== undefined && { idleMs }),
+        hidesClient: mode === 'snat',
+      })
+    }
+    return ports
   },
 )
 
@@ -213,11 +223,14 @@ type PublishedPlace = Pick<HostPortClaim, 'at' | 'isIpv4Only'>
 
 /** Returns where a port answers. @param at the port's entries in `skep.publish-addr`. */
 function publishedAt(
-  { isIpv4Only }: Pick<PublishOptions, 'isIpv4Only'>,
+  { protocol, port, to }: Pick<HostPortClaim, 'protocol' | 'port' | 'to'>,
   at: readonly string[],
+  userRules: UserRules = [],
 ): PublishedPlace {
   if (at.includes('0.0.0.0') && at.includes('::')) return { at: [] }
-  return { at, ...(isIpv4Only && { isIpv4Only }) }
+  if (at.length === 0 && isRestricted(userRules, { protocol, port, address: to.host }))
+    return { at, isIpv4Only: true }
+  return { at }
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Applied, Namespace } from '../apply/namespace.js'
 import type { CommandRunner } from '../apply/command-runner.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
 import type { DesiredNamespace } from '../plan/desired.js'
+import type { UserRules } from '../plan/user-rules.js'
 import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Throttle, type ThrottleOptions } from './throttle.js'
@@ -38,6 +39,8 @@ export interface DriftTarget {
   partIds(): readonly string[]
   /** Rereads the host's addresses, checks firewalld, and reapplies the configuration that depends on them. */
   refreshHost(): Promise<void>
+  /** Follows the rules in DOCKER-USER. @param rules undefined if `iptables` has failed. */
+  setUserRules(rules: UserRules | undefined): Promise<void>
   /** Runs the data plane's other periodic maintenance, such as checking that the IPv6 proxy is still running. */
   maintain(): Promise<void>
 }
@@ -147,6 +150,8 @@ export class DriftWatch implements PartObserver {
     })
     if (id !== hostPart) return
     this.invalidateHost()
+    // DOCKER-USER may have changed between the first plan and this subscription.
+    this.#iptablesCheck.request()
     this.#findLegacyTables()
   }
 
@@ -226,10 +231,9 @@ export class DriftWatch implements PartObserver {
     const host = this.#watched.get(hostPart)
     if (host?.desired.iptables === undefined) return
     // If iptables fails, treat that as drift. The repair then reports the error and is retried.
-    const differences = await this.#iptables
-      .differences(host.desired.iptables)
-      .catch((error: unknown) => [error])
-    if (differences.length > 0) this.#invalidate(hostPart, 'iptables')
+    const differences = await this.#iptables.differences(host.desired.iptables).catch(() => undefined)
+    if (differences === undefined || differences.length > 0) this.#invalidate(hostPart, 'iptables')
+    await this.#target.setUserRules(differences === undefined ? undefined : this.#iptables.userRules)
   }
 
   #findLegacyTables(): void {

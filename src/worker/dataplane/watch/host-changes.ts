@@ -41,7 +41,9 @@ export class HostRouting {
 /** Whether an iptables-nft event affects a chain that Skep adds rules to, or a chain that those rules jump to. */
 export function changesIptables(event: NftEvent): boolean {
   if (event.kind === 'commit' || !/^ip6? filter$/.test(event.table)) return false
-  return event.kind === 'table' || /^(INPUT$|OUTPUT$|FORWARD$|DOCKER-ISOLATION-)/.test(event.chain)
+  return (
+    event.kind === 'table' || /^(INPUT$|OUTPUT$|FORWARD$|DOCKER-USER$|DOCKER-ISOLATION-)/.test(event.chain)
+  )
 }
 
 /**

@@ -1,6 +1,7 @@
 import { portText } from '../../../model/networks/host-ports.js'
 import { CommandError, type CommandRunner } from '../../dataplane/apply/command-runner.js'
 import type { MappedPort } from '../../dataplane/interface.js'
+import { containsPort, parsePortMatch } from '../../dataplane/plan/user-rules.js'
 import { isOnLoopback } from '../../dataplane/ports/listening-sockets.js'
 
 /** Matches rules for the containers' own requests, for one container, or for one published port. */
@@ -25,20 +26,14 @@ export async function findMissedRules(runner: CommandRunner, ports: readonly Map
   return mapped.flatMap(({ protocol, port, targetPort }) => {
     const own = rules.filter((rule) => (rule.protocol ?? protocol) === protocol)
     const missed = own.find(({ closes, ranges }) => closes && ranges.includes(String(targetPort)))
-    const isNamed = own.some(({ ranges }) => ranges.some((range) => contains(range, port)))
+    const isNamed = own.some(({ ranges }) => ranges.some((range) => containsPort(range, port)))
     return missed && !isNamed ? { rule: missed.text, port: portText({ protocol, port }) } : []
   })
 }
 
-/** Parses a line of `iptables -S`. `ranges` are its destination ports, such as `80` and `8000:8010`. */
+/** Parses a line of `iptables -S`. */
 const parseRule = (line: string) => ({
   text: line.replace('-A DOCKER-USER ', ''),
-  protocol: / -p (\w+)/.exec(line)?.[1],
+  ...parsePortMatch(line),
   closes: / -j (DROP|REJECT)( |$)/.test(line) && !otherTraffic.test(line),
-  ranges: line.match(/(?<=[^!] --(dports?|ctorigdstport) )\S+/g)?.flatMap((list) => list.split(',')) ?? [],
 })
-
-function contains(range: string, port: number): boolean {
-  const [first = 0, last = first] = range.split(':').map(Number)
-  return first <= port && port <= last
-}

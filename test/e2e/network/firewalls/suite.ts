@@ -11,18 +11,26 @@ import { recorded, skip } from './recording.js'
 const deliberate = (name: ProfileName) => ({
   'task → host port of its host': `seen as 172.${name === 'mtu-1400' ? 30 : 18}.0.x`,
   'task → mesh port of its host': 'answered',
-  ...Object.fromEntries(meshOverIpv6(name).map((probe) => [probe, 'rejected'])),
+  ...meshOverIpv6(name),
 })
 
-/** Returns the IPv6 probes of the routing mesh that pass the firewall. Docker lets them hang, and Skep refuses them. */
-function meshOverIpv6(name: ProfileName): readonly string[] {
+/**
+ * Returns the results of the routing mesh's IPv6 probes that pass INPUT. The recorded Docker lets them hang. Skep
+ * answers them, unless DOCKER-USER restricts the port.
+ */
+function meshOverIpv6(name: ProfileName): Record<string, string> {
   const docker = recorded(name)
-  const opensPort80 = ['ufw', 'ufw-docker', 'firewalld', 'nftables'].includes(name)
-  // Skep refuses the first packet, so the size of the request does not matter.
-  const isOpen = (probe: string) =>
-    (opensPort80 && / 80:81(, large)?$/.test(probe)) ||
-    docker[probe.replace(/mesh port [\d:]+(, large)?/, 'host port 9081:81')]?.startsWith('seen as')
-  return Object.keys(docker).filter((probe) => probe.includes('IPv6 → mesh') && isOpen(probe))
+  const inputOpensPort80 = ['ufw', 'ufw-docker', 'firewalld', 'nftables'].includes(name)
+  const restrictsOtherPorts = ['docker-user', 'iptables-legacy'].includes(name)
+  const results: Record<string, string> = {}
+  for (const probe of Object.keys(docker).filter((text) => text.includes('IPv6 → mesh'))) {
+    const isPort80 = / 80:81(, large)?$/.test(probe)
+    const ofHostPort = docker[probe.replace(/mesh port [\d:]+/, 'host port 9081:81')]
+    if (!(inputOpensPort80 && isPort80) && !ofHostPort?.startsWith('seen as')) continue
+    const isRestricted = name === 'ufw-docker' || (restrictsOtherPorts && !isPort80)
+    results[probe] = isRestricted ? 'rejected' : 'answered'
+  }
+  return results
 }
 
 /** `skep status` is slow to notice a fault, so only one profile for each kind of fault waits for it. */

@@ -139,7 +139,7 @@ export class IsolationBed {
         .map((protocol) => `-p published=${port},target=80,protocol=${protocol},mode=${mode}`)
         .join(' ')
     const services = {
-      plain: `--network plain ${except(3)} ${publish(ports.host, 'host')} ${onSkep(`${publish(ports.mesh)} -l skep.publish-addr=0.0.0.0,::`)}`,
+      plain: `--network plain ${except(3)} ${publish(ports.host, 'host')} ${onSkep(publish(ports.mesh))}`,
       secret: `--network secret ${except(3)} ${onSkep(`${publish(ports.vpn)} -l skep.publish-addr=vpn0`)}`,
       closed: `--network closed ${except(3)} ${onSkep('--endpoint-mode vip')}`,
       other: `--network other --endpoint-mode dnsrr`,

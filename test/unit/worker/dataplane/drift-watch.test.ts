@@ -36,6 +36,7 @@ test('without notifications, each sweep compares the host, and the networks take
         failures: new Map(),
         refused: [],
       }),
+      setUserRules: () => Promise.resolve(),
       partIds: () => [...networks, 'host'],
       refreshHost: async () => void hostLooks++,
       maintain: async () => undefined,
@@ -116,6 +117,7 @@ async function watching(t: TestContext) {
     done.push(...objects.map((object) => `${verb} ${object}`))
     return []
   }
+  const userRules: unknown[] = []
   const watch = new DriftWatch(env, runner, {
     parts: () => ({
       ...state,
@@ -125,6 +127,7 @@ async function watching(t: TestContext) {
       noteRepairs: (id, differences) => note(`${id}:`, differences),
     }),
     partIds: () => state.ids,
+    setUserRules: async (rules) => void userRules.push(rules),
     refreshHost: async () => void done.push('read host'),
     maintain: () => state.maintain(),
   })
@@ -138,7 +141,8 @@ async function watching(t: TestContext) {
   observe('host', host)
   observe('web', web)
   assert.deepEqual(await within(), ['read host'])
-  return { root, kernel, env, runner, state, watch, observe, within }
+  runner.take()
+  return { root, kernel, env, runner, state, userRules, watch, observe, within }
 }
 
 test('a notification leads to the cheapest repair that covers it, and to none if nothing differs', async (t) => {
@@ -279,7 +283,7 @@ test('a sysctl that cannot be read leads to a comparison', async (t) => {
 })
 
 test("a change of iptables is repaired only if Skep's rules differ", async (t) => {
-  const { kernel, runner, observe, within } = await watching(t)
+  const { kernel, runner, userRules, observe, within } = await watching(t)
   const change = (chain = 'FORWARD') => {
     kernel.notify('netfilter', undefined, ...transaction(2, 'filter', chain))
     return within()
@@ -293,6 +297,7 @@ test("a change of iptables is repaired only if Skep's rules differ", async (t) =
   ])
   runner.outputs['iptables -w'] = new Error('locked')
   assert.deepEqual(await change(), ['repair host'])
+  assert.deepEqual([userRules[0], userRules.at(-1)], [[[], []], undefined])
   observe('host', emptyNamespace)
   assert.deepEqual(await change(), [])
 })

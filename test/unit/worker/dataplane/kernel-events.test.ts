@@ -258,6 +258,7 @@ test("an nftables event concerns Skep's iptables rules, another firewall, or nei
       [true, true, 2, 2, 'filter'],
       [true, false, 6, 10, 'filter', 'FORWARD'],
       [true, false, 3, 2, 'filter', 'DOCKER-ISOLATION-STAGE-2'],
+      [true, false, 6, 2, 'filter', 'DOCKER-USER'],
       [false, false, 6, 2, 'filter', 'MY-INPUT'],
       [false, false, 6, 2, 'nat', 'INPUT'],
       [false, true, 6, 2, 'filter', 'myForward'],

@@ -155,7 +155,6 @@ test('a service has its ports in the ingress network, and its aliases in the oth
   assert.deepEqual(row('ingress', true), {
     id: 'web',
     names: ['web'],
-    isIpv4Only: true,
     virtualIps: ['10.0.9.9'],
     ports,
     options,
@@ -173,9 +172,6 @@ test('a service has its ports in the ingress network, and its aliases in the oth
   const [ingress, net] = [overlay('ingress', 1, { Ingress: true }), overlay('net', 1)].map(networkRow)
   assert.ok(endpoint !== undefined && ingress !== undefined && net !== undefined)
   assert.equal(serviceRow(unseen, net), undefined, 'the allocator has not seen it')
-  const compose = { serviceName: 'web', overlapsUpdates: false, overlapsRollbacks: false }
-  for (const withIpv6 of [{ compose }, { spec: { ...spec, Labels: { 'skep.http.proxy': 'true' } } }])
-    assert.equal(serviceRow({ ...service, ...withIpv6 }, ingress)?.isIpv4Only, undefined)
   const onHost = { ...endpoint, ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] }
   assert.equal(serviceRow({ ...service, endpoint: onHost }, ingress), undefined)
 })
