@@ -4,6 +4,7 @@ import { fieldGroup } from '../field-group.js'
 import { optionNames, type ContainerOptions } from '../labels/container-options.js'
 import { readLabel } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'
+import { argv, inline } from '../text/shell.js'
 
 /** Parses the container options in a service's labels. @throws {SwarmError} InvalidArgument for a bad value. */
 export function parseContainerOptions(labels: Readonly<Record<string, string>>): ContainerOptions {
@@ -31,16 +32,26 @@ export function parseContainerOptions(labels: Readonly<Record<string, string>>):
  */
 export function mustAllowOptions(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): void {
   const allowed = readLabel(getCluster(view)?.spec.Labels, 'skep.allow')
+  const refused: string[] = []
   for (const option of optionNames) {
     const name = `skep.${option}`
     const value = spec.Labels?.[name]
     if (value === undefined || value === before?.Labels?.[name] || allowed.includes(option)) continue
     // A label such as `skep.privileged=false` enables nothing, so it is always allowed.
-    if (Object.keys(parseContainerOptions({ [name]: value })).length === 0) continue
-    throw new SwarmError(
-      'PermissionDenied',
-      `label ${name}=${value} is not allowed in this swarm, only ${allowed.join(', ') || 'none of its kind'}: leave it out, or change the swarm's label skep.allow ('skep label skep.allow=…')`,
-      { details: { field: `Labels[${name}]` } },
-    )
+    if (Object.keys(parseContainerOptions({ [name]: value })).length > 0) refused.push(option)
   }
+  if (refused.length === 0) return
+
+  // The command keeps the options that are allowed now, and adds all that this service lacks.
+  const needed = optionNames.filter((option) => allowed.includes(option) || refused.includes(option))
+  const command = argv(
+    'skep label',
+    `skep.allow=${needed.length === optionNames.length ? 'all' : needed.join()}`,
+  )
+  const label = `skep.${refused[0]}`
+  throw new SwarmError(
+    'PermissionDenied',
+    `label ${label}=${spec.Labels?.[label]} is not allowed in this swarm: leave it out, or allow it with ${inline(command)}`,
+    { details: { field: `Labels[${label}]` } },
+  )
 }

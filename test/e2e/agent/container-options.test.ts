@@ -62,7 +62,7 @@ test('labels of a service have the effect of flags of docker run', { skip: needs
     async () => {
       assert.match(
         await docker.fails('service update --label-add skep.privileged=true web'),
-        /label skep\.privileged=true is not allowed in this swarm, only devices, .*: leave it out, or change/,
+        /label skep\.privileged=true is not allowed in this swarm: leave it out, or allow it with 'skep .*label skep\.allow=all'/,
       )
       const swarm = (await skepd.request('GET', '/swarm')).json() as {
         readonly Version: { readonly Index: number }

@@ -17,22 +17,21 @@ const specWith = (allow?: string) => ({
   Labels: allow === undefined ? {} : { 'skep.allow': allow },
 })
 
-const refusal = (label: string, allowed: string) =>
-  `label ${label} is not allowed in this swarm, only ${allowed}: leave it out, or change the swarm's label skep.allow ('skep label skep.allow=…')`
+const refusal = (label: string, setting: string) =>
+  `label ${label} is not allowed in this swarm: leave it out, or allow it with 'skep label skep.allow=${setting}'`
 
 test('by default, services can use all options except privileges; the swarm can change that', async () => {
   const usual = await inSwarm()
   await usual.addService(aSpec({ Labels: { ...devices, 'skep.privileged': 'false' } }))
-  const allowed = 'devices, gpus, ipc, pid, security-opt, shm-size'
   const create = (fixture: Fixture, labels: Record<string, string>) =>
     fixture.control.createService({ spec: aSpec({ Name: 'other', Labels: labels }) })
-  await assertFails(create(usual, privileged), 'PermissionDenied', refusal('skep.privileged=true', allowed))
+  await assertFails(create(usual, privileged), 'PermissionDenied', refusal('skep.privileged=true', 'all'))
   await create(await inSwarm('all'), privileged)
   await create(await inSwarm('privileged, devices'), { ...privileged, ...devices })
   await assertFails(
-    create(await inSwarm('none'), devices),
+    create(await inSwarm('none'), { ...devices, ...privileged }),
     'PermissionDenied',
-    refusal('skep.devices=/dev/fuse', 'none of its kind'),
+    refusal('skep.devices=/dev/fuse', 'devices,privileged'),
   )
 })
 
@@ -45,14 +44,14 @@ test('after a stricter setting of the swarm, services keep their options but can
   await assertFails(
     fixture.update(service, aSpec({ Labels: more })),
     'PermissionDenied',
-    refusal('skep.pid=host', 'devices'),
+    refusal('skep.pid=host', 'devices,pid'),
   )
   await fixture.update(service, aSpec())
   // A rollback cannot restore a forbidden option that the service has dropped.
   await assertFails(
     fixture.update(service, aSpec(), { rollback: 'previous' }),
     'PermissionDenied',
-    refusal('skep.privileged=true', 'devices'),
+    refusal('skep.privileged=true', 'devices,privileged'),
   )
   assert.deepEqual(fixture.service(service.id).spec.Labels, {})
 })
