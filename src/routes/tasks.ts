@@ -2,7 +2,6 @@ import type { FastifyInstance } from 'fastify'
 import { byText } from '../env/order.js'
 import { findNode, findService, findTask } from '../manager/control/lookup.js'
 import { taskName, type Task } from '../model/objects.js'
-import { getRelease } from '../model/services/releases.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { runsAsDesired } from '../model/tasks/task-predicates.js'
 import { TaskState, taskStateName } from '../model/tasks/task-state.js'
@@ -88,8 +87,8 @@ function selectTasks(
   const isUpToDate = (task: Task) => {
     const service = view.services.get(task.serviceId)
     if (service === undefined) return false
-    // `docker service scale` then waits for the replicas of the release that still runs.
-    if (hidesPause(service)) return getRelease(service, task) !== service
+    // `docker service scale` then waits for all replicas, whichever release they have.
+    if (hidesPause(service)) return true
     return !isTaskDirty(service, task, view.nodes.get(task.nodeId))
   }
   const selected = candidates(view, serviceIds, nodeIds).filter(

@@ -3,7 +3,14 @@ import { hidden } from '../../model/access/visibility.js'
 import { badSpec, clusterError } from '../../model/errors.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { checkSecretOrConfigName } from '../../model/validation/names.js'
-import { canonical, ConfigSpecSchema, SecretSpecSchema, type ConfigSpec, type SecretSpec, type WithName } from '../../model/spec/index.js'
+import {
+  canonical,
+  ConfigSpecSchema,
+  SecretSpecSchema,
+  type ConfigSpec,
+  type SecretSpec,
+  type WithName,
+} from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { referencesOf } from '../../store/index-keys.js'
 import { dropEarlierReleases, servicesNeeding } from '../policy/good-release.js'

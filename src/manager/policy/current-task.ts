@@ -33,7 +33,7 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
 
 /** Returns the release that a slot heals with. */
 export function releaseOfSlot(service: Service, current: Task | undefined): Release {
-  if (current === undefined) {
+  if (current === undefined || current.requested?.fallBack) {
     // Until a release has proved good, a new slot gets what the others have.
     if (service.good === undefined) return service.slotReleases?.[0] ?? service
     // It may get data that a newer release than the good one has upgraded.

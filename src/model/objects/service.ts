@@ -107,7 +107,7 @@ export interface UpdateStatus {
   readonly rollbackReason?: string
   /** If the update was paused by its deadline: what its new task was waiting for at that time. */
   readonly stalledBy?: string
-  /** Set if the last write during a pause has scaled the service, and no replica needs the failed release. */
+  /** Set if the last write during a pause has scaled the service, and every replica has a release that runs. */
   readonly isScaled?: true
   /** Replaces `message` in Skep's own status, if Docker's text names a task by its ID. */
   readonly plainMessage?: string

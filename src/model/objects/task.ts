@@ -128,6 +128,8 @@ export interface TaskData {
 export interface RequestedActions {
   /** The orchestrator must replace the task without a delay, whatever its restart policy says. */
   readonly retry?: true
+  /** Goes with `retry`. The next task gets the last good release, because a user has scaled the paused service. */
+  readonly fallBack?: true
   /** A user has restarted the service. The task keeps running until the rollout reaches its slot. */
   readonly restart?: true
   /** The rebalancer began to move the task at `sinceMs` (cluster time). It stops once its replacement runs there. */

@@ -3,7 +3,13 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { systemFiles } from '../../env/system-files.js'
-import type { DataPathDescription, DataPathEndpoint, DataPathNetwork, NetworkTable, NetworkTables } from '../../model/networks/data-path.js'
+import type {
+  DataPathDescription,
+  DataPathEndpoint,
+  DataPathNetwork,
+  NetworkTable,
+  NetworkTables,
+} from '../../model/networks/data-path.js'
 import { hasTunnels } from '../../model/networks/encryption.js'
 import { errorText, wrongState } from '../../model/errors.js'
 import type { NodeCondition } from '../../model/nodes/node-condition.js'
@@ -36,7 +42,15 @@ import { planOverlay } from './plan/overlay.js'
 import { computeMtu, tunnelMtu, type Underlay } from './plan/underlay.js'
 import type { DesiredNamespace } from './plan/desired.js'
 import { memoize } from '../../env/memoize.js'
-import { toClaim, collide, haveMoved, meshAddresses, stalledProxies, type HeldPorts, type PublishedPort } from './plan/published.js'
+import {
+  toClaim,
+  collide,
+  haveMoved,
+  meshAddresses,
+  stalledProxies,
+  type HeldPorts,
+  type PublishedPort,
+} from './plan/published.js'
 import { HeldRecordSchema, PortBinder } from './ports/binder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { hostListeners } from './ports/host-listeners.js'

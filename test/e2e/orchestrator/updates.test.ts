@@ -129,6 +129,14 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     assert.equal((await skep({ skepd }, ['status', 'grows'])).code, 1)
   })
 
+  test('scaling also succeeds if the paused release crashes', async () => {
+    await create('crashes', '--replicas', '2', ...quick, ...forever)
+    const crashing = '--container-label-add skep.sim.exit=1@10ms --update-monitor 1s'
+    assert.match(await docker.fails(`service update ${crashing} crashes`), /paused/)
+    assert.match(await docker.ok('service scale crashes=3'), /verify: Service crashes converged\n$/)
+    assert.equal(await docker.ok('service ls --filter name=crashes --format {{.Replicas}}'), '3/3\n')
+  })
+
   test('start-first with a health check: at least one replica runs at any time', async () => {
     const health = ['--health-cmd', 'true', '--health-interval', '1s']
     const label = ['--container-label', 'skep.sim.health=healthy@700ms']

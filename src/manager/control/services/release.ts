@@ -1,9 +1,9 @@
 // Decides how a new spec changes a service's last good release, its previous spec and its update.
 import { isDeepStrictEqual } from 'node:util'
-import type { Release, Service } from '../../../model/objects.js'
+import type { Release, Service, Task } from '../../../model/objects.js'
 import type { ServiceSpec, WithName } from '../../../model/spec/index.js'
 import { getStackName } from '../../../model/stacks/stack.js'
-import { hasFailed, isLive } from '../../../model/tasks/task-predicates.js'
+import { hasFailed, isLive, isServing } from '../../../model/tasks/task-predicates.js'
 import { isPaused, isRollback, isUpdating } from '../../../model/services/update-state.js'
 import type { Patch } from '../../../store/action.js'
 import type { Tx } from '../../../store/store.js'
@@ -20,6 +20,8 @@ import {
 } from '../../orchestrator/update/good-release.js'
 import { hasChanged, runningDeployment } from '../../policy/deployments.js'
 import { findCurrentTask, releaseOfSlot } from '../../policy/current-task.js'
+import { isUnproven } from '../../../model/services/releases.js'
+import { isUnstable } from '../../orchestrator/restart-policy.js'
 
 type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: string | undefined }
 
@@ -50,9 +52,11 @@ export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service
   const resumes = asksForRetry(service.spec, spec)
     ? isPaused(service) || isRollback(service)
     : hasFaultPassed(tx, service, tx.clusterMs)
+  const isScaling = isPaused(service) && !resumes && !sameValue(Mode, service.spec.Mode)
+  if (isScaling) replaceFailedReplicas(tx, service, good)
   return {
     spec,
-    ...(isPaused(service) && noteScaling(tx, service, spec)),
+    ...(isPaused(service) && noteScaling(tx, service, isScaling)),
     // A task that has yet to pull its image needs the new login.
     ...(registryAuth !== service.registryAuth && {
       ...next,
@@ -77,15 +81,31 @@ function isReturning(tx: Tx, service: Service): boolean {
   return isRollback(service) || runningDeployment(tx, getStackName(service))?.attempt.isRollback === true
 }
 
+/**
+ * Gives the last good release to the replicas that fail with a newer one, because a user who scales asks for a number
+ * of working replicas. Leaves them alone if the newer release may have changed the service's data.
+ */
+function replaceFailedReplicas(tx: Tx, service: Service, good: Service['good']): void {
+  if (good === undefined || good.versionOnData !== undefined || good.specVersion === service.specVersion)
+    return
+  for (const slot of listSlots(tx, service)) {
+    const task = findCurrentTask(slot)
+    if (task === undefined || !isUnproven(service, task)) continue
+    const isFailing = hasFailed(task) || task.verdict === 'failed' || isUnstable(task, tx.clusterMs)
+    if (isFailing) tx.update('tasks', task.id, { requested: { retry: true, fallBack: true } })
+  }
+}
+
 /** Sets or clears `isScaled` for a write that leaves an update paused. */
-function noteScaling(tx: Tx, service: Service, { Mode }: ServiceSpec): Patch<Service> {
+function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Service> {
   if (service.updateStatus === undefined) return {}
   const { isScaled: _before, ...status } = service.updateStatus
+  const canRun = (task: Task | undefined) =>
+    releaseOfSlot(service, task) !== service ||
+    (task !== undefined && isServing(task) && !isUnstable(task, tx.clusterMs))
   // An added slot has no current task.
   const currentTasks = [undefined, ...listSlots(tx, service).map(findCurrentTask)]
-  const isScaled =
-    !sameValue(Mode, service.spec.Mode) &&
-    currentTasks.every((current) => releaseOfSlot(service, current) !== service)
+  const isScaled = isScaling && currentTasks.every(canRun)
   return { updateStatus: { ...status, ...(isScaled && { isScaled }) } }
 }
 

@@ -2,7 +2,13 @@ import { hostPrefix, isIpv6, minIpv6Mtu, taskSubnet, taskSubnet6 } from '../addr
 import type { Gateway } from '../gateway.js'
 import { getNamespaceName } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
-import type { DataPathNetwork, DataPathNode, DataPathService, NetworkTable, NetworkTables } from '../../../model/networks/data-path.js'
+import type {
+  DataPathNetwork,
+  DataPathNode,
+  DataPathService,
+  NetworkTable,
+  NetworkTables,
+} from '../../../model/networks/data-path.js'
 import { isGone } from './balancing.js'
 import { gatewayFirewall, type PublishedContainer } from './firewall.js'
 import { replyRoutes } from './mesh-replies.js'

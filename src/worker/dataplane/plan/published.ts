@@ -1,6 +1,13 @@
 import { addressesOverlap, isIpv6, taskAddress, taskAddress6 } from '../addresses.js'
 import type { PortMapping } from '../local-endpoint.js'
-import type { DataPathEndpoint, DataPathNetwork, DataPathService, NetworkTable, PublishOptions, ServiceNetworkOptions } from '../../../model/networks/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathService,
+  NetworkTable,
+  PublishOptions,
+  ServiceNetworkOptions,
+} from '../../../model/networks/data-path.js'
 import { portText } from '../../../model/networks/host-ports.js'
 import { parseIp, parseIpSubnet } from '../../../model/networks/ip.js'
 import { publishAddrsOfPorts } from '../../../model/labels/publish-addr.js'
@@ -125,7 +132,8 @@ export function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
     const listAddresses = (some: readonly DataPathEndpoint[]) =>
       serviceTargets(input, localByTask, ingress.network, service, some)
     const ports = servicePorts(service, listAddresses(endpoints).join(' '), input.router, input.userRules)
-    if (endpoints.every((endpoint) => endpoint.ports === undefined && endpoint.publishOptions === undefined)) return ports
+    if (endpoints.every((endpoint) => endpoint.ports === undefined && endpoint.publishOptions === undefined))
+      return ports
     return ports.map((port) => {
       const takers = endpoints.filter((endpoint) => isPort(ownPort(endpoint, port)))
       const ownPorts = takers.flatMap((endpoint) =>

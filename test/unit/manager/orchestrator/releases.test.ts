@@ -87,7 +87,8 @@ for (const Order of ['stop-first', 'start-first']) {
       )
       assert.deepEqual(s.serving(), old(2 - lost))
       await s.update(scaledTo(3))
-      assert.deepEqual([s.serving(), s.state()], [old(3 - lost), state])
+      const isStillStarting = lost > 0 && image === 'hangs'
+      assert.deepEqual([s.serving(), s.state()], [old(isStillStarting ? 2 : 3), state])
       await s.release('app:2')
       assert.deepEqual([s.serving(), s.state()], [['app:2', 'app:2', 'app:2'], 'completed'])
     })
@@ -507,7 +508,7 @@ test('scaling continues a paused update once its fault has passed', async (t) =>
   assert.deepEqual([s.serving(), s.state()], [['exits', 'exits', 'exits'], 'completed'])
 })
 
-test("scaling hides a paused update from Docker's CLI, unless a replica has the failed release", async (t) => {
+test("scaling hides a paused update from Docker's CLI, and replaces the replicas that fail", async (t) => {
   const s = await start(t, 2)
   const showsPause = () => encodeService(s.h.service(s.id)).includes('"State":"paused"')
   await s.release('missing')
@@ -516,8 +517,20 @@ test("scaling hides a paused update from Docker's CLI, unless a replica has the 
   await s.update((spec) => ({ ...spec, Labels: { team: 'web' } }))
   assert.equal(showsPause(), true)
   await s.release('exits')
+  assert.deepEqual(s.serving(), old(2))
   await s.update(scaledTo(4))
-  assert.equal(showsPause(), true)
+  assert.deepEqual([showsPause(), s.state(), s.serving()], [false, 'paused', old(4)])
+  await s.release('exits')
+  await s.update(scaledTo(2))
+  assert.deepEqual([showsPause(), s.state(), s.serving()], [false, 'paused', old(2)])
+})
+
+test('scaling starts no old release on data that the failed one has had, and the pause stays visible', async (t) => {
+  const s = await start(t, 2, withData)
+  const showsPause = () => encodeService(s.h.service(s.id)).includes('"State":"paused"')
+  await s.release('exits')
+  await s.update(scaledTo(3))
+  assert.deepEqual([showsPause(), s.serving()], [true, old(1)])
   await s.update(scaledTo(0))
   assert.equal(showsPause(), false)
 })
