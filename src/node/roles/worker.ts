@@ -46,9 +46,11 @@ export class WorkerRole {
     this.#env = env
     this.#membership = membership
     this.#options = options
+    this.#containers = new ContainerCache(env, options.engine, this.#closed.signal)
     const context: WorkerContext = {
       ...options,
       env,
+      containers: this.#containers,
       managers: membership.managers,
       stopping: this.#stopping.signal,
       sink: {
@@ -59,7 +61,6 @@ export class WorkerRole {
       requireUnused: (...args) => this.agent.requireUnused(...args),
     }
     this.parts = options.parts.map((newPart) => newPart(context))
-    this.#containers = new ContainerCache(env, options.engine, this.#closed.signal)
     this.#inspector = new DataInspector(env, options.engine, this.#containers, membership.nodeId)
     this.agent = new Agent(env, {
       nodeId: membership.nodeId,

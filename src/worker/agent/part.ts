@@ -5,6 +5,7 @@ import type { NetworkTables } from '../../model/networks/data-path.js'
 import type { Sites } from '../../model/services/sites.js'
 import type { NodeDescription } from '../../model/spec/node-spec.js'
 import type { Callee, Handler } from '../../wire/rpc/index.js'
+import type { ContainerCache } from '../engine/container-cache.js'
 import type { HostEngine } from '../engine/index.js'
 import type { Dependencies, Executor, ProxyContainer, ProxyLink } from '../executor/interface.js'
 import type { NodeVolumes } from '../transfer/volumes/node-volumes.js'
@@ -42,6 +43,7 @@ export interface PartHost {
 /** The node, as its features use it. */
 export interface WorkerContext extends PartHost {
   readonly executor: Executor
+  readonly containers: ContainerCache
   readonly managers: Pick<Callee, 'call'> & { calleeNear(nodeId: string): Callee }
   /** Aborts when the node begins to stop or to leave. */
   readonly stopping: AbortSignal

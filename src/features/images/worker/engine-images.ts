@@ -2,6 +2,7 @@ import type { Env } from '../../../env/env.js'
 import { filtersQuery } from '../../../model/filters.js'
 import { EngineApi, fullId, transferImage } from '../../../worker/engine/api.js'
 import { infoShape, type EngineInfo } from '../../../client/responses.js'
+import type { ContainerCache } from '../../../worker/engine/container-cache.js'
 import type { HostEngine } from '../../../worker/engine/index.js'
 import type { Platform } from '../../../model/spec/index.js'
 
@@ -44,9 +45,12 @@ export function nodePlatform(architecture: string, OS: string): Platform {
 export class EngineImages {
   readonly #env: Env
   readonly #api: EngineApi
+  readonly #containers: ContainerCache | undefined
   #info: { readonly value: EngineInfo; readonly atMs: number } | undefined
 
-  constructor(env: Env, engine: HostEngine) {
+  /** @param containers if absent, each call of `idsInUse` lists all containers. */
+  constructor(env: Env, engine: HostEngine, containers?: ContainerCache) {
+    this.#containers = containers
     this.#env = env
     this.#api = new EngineApi(engine)
   }
@@ -77,7 +81,8 @@ export class EngineImages {
 
   /** Returns the IDs of the images that have a container, even a stopped one. */
   async idsInUse(): Promise<ReadonlySet<string>> {
-    return new Set((await this.#api.listContainers()).map(({ ImageID = '' }) => fullId(ImageID)))
+    const containers = await (this.#containers?.list() ?? this.#api.listContainers())
+    return new Set(containers.map(({ ImageID = '' }) => fullId(ImageID)))
   }
 
   async info(): Promise<EngineInfo> {

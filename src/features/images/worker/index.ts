@@ -1,12 +1,15 @@
 import { join } from 'node:path'
 import type { NewWorkerPart } from '../../../worker/agent/part.js'
 import { fetchBlobCall, requestImageCall } from '../calls.js'
+import type { FetchBlob } from './transfer-job.js'
 import { NodeImages } from './node-images.js'
 
-export const imagesOnWorker: NewWorkerPart = ({ env, engine, swarmDirectory, managers, stopping }) => {
-  const store = new NodeImages(env, engine, join(swarmDirectory, 'images'), async (request, signal) => {
+export const imagesOnWorker: NewWorkerPart = (context) => {
+  const { env, engine, containers, swarmDirectory, managers, stopping } = context
+  const fetchBlob: FetchBlob = async (request, signal) => {
     return (await managers.calleeNear(request.source).open(fetchBlobCall, request, { signal })).output
-  })
+  }
+  const store = new NodeImages(env, engine, join(swarmDirectory, 'images'), fetchBlob, containers)
   stopping.addEventListener('abort', () => store.stop())
   return {
     calls: () => store.handlers,

@@ -13,6 +13,7 @@ import { ImageSource, type EngineImage, type FindOptions, type PinnedOptions } f
 import { BlobStore, type ImageEnv } from './blob-store.js'
 import { TransferJob, type TransferContext, type FetchBlob } from './transfer-job.js'
 import { EngineCache } from './engine-cache.js'
+import type { ContainerCache } from '../../../worker/engine/container-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
 import { readPlatform, receiveUpload, imageLimit } from './image-archive.js'
@@ -67,10 +68,10 @@ export class NodeImages extends ImageSource {
   readonly #stores = { running: 0, lastEndMs: -Infinity }
 
   /** @param directory for the blobs and other files. It is created on first use. */
-  constructor(env: ImageEnv, engine: HostEngine, directory: string, fetch: FetchBlob) {
+  constructor(env: ImageEnv, engine: HostEngine, directory: string, fetch: FetchBlob, containers?: ContainerCache) {
     super()
     this.#env = env
-    this.#images = new EngineImages(env, engine)
+    this.#images = new EngineImages(env, engine, containers)
     this.#link =
       engine instanceof SimulatedEngine
         ? new SimulatedLink(engine.world)
