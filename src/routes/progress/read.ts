@@ -57,15 +57,23 @@ export function readDeploymentProgress(env: Env, manager: CallerManager, id: str
     if (untracked === undefined) throw notFound('deployment', id)
     return toDeployment(untracked)
   }
-  const reached =
-    found.attempt.state === 'running' &&
-    stages.findLast((stage) => judgeDeployment(view, found, manager.clock.nowMs(), stage).state === 'done')
+  const reached = found.attempt.state === 'running' && findReachedStage(view, found, manager.clock.nowMs())
   const isLatest = listDeployments(view, found.stack).at(-1)?.attempt?.id === id
   return {
     ...toDeployment(found),
     ...(reached && { reached }),
     ...(isLatest && { stack: stackAfter(env, manager, found) }),
   }
+}
+
+/** Returns the last stage that all services of a deployment have reached. Each stage includes the earlier ones. */
+function findReachedStage(view: CallerManager['view'], deployment: Attempted, nowMs: number): Stage | undefined {
+  let reached: Stage | undefined
+  for (const stage of stages) {
+    if (judgeDeployment(view, deployment, nowMs, stage).state !== 'done') break
+    reached = stage
+  }
+  return reached
 }
 
 /** Describes how a stack is doing under its latest deployment. */

@@ -66,12 +66,8 @@ export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
   return state === 'converged' || state === 'complete' || state === 'scheduled' || state === 'stopped'
 }
 
-/**
- * Caches each service's state. The key is its task array, which the store replaces whenever one of the tasks changes.
- */
-const cacheOf = memoize(
-  (_tasks: readonly Task[], ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}),
-)
+/** Caches each service's state, until the service or one of the inputs is another object. */
+const cacheOf = memoize((_service: Service, ..._inputs: readonly unknown[]): { state?: ServiceState } => ({}))
 
 /**
  * Computes a service's state from the tasks that should be running. Older tasks only help to explain a delay.
@@ -83,7 +79,9 @@ export function serviceState(view: View, service: Service, nowMs: number): Servi
   const facts = slotFacts(view, service, nowMs)
   const image = view.localImages.get(getLocalDigest(service.spec))
   const awaited = [isAwaited(view, service, 'completed'), isAwaited(view, service, 'healthy')]
-  const cache = cacheOf(tasks, service, view.nodes.list(), image, ...awaited)
+  // The store keeps a list of several tasks until one of them changes, but builds a shorter list for each call.
+  const tasksKey = tasks.length > 1 ? tasks : tasks[0]
+  const cache = cacheOf(service, tasksKey, view.nodes.list(), image, ...awaited)
   // Always recompute a `failing` state, because it is the only one that can change merely because time has passed.
   if (cache.state === undefined || cache.state.state === 'failing') cache.state = determine(view, facts)
   return cache.state

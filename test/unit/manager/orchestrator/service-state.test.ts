@@ -338,3 +338,11 @@ test('the reason explains in one sentence what the tasks wait for, or why they f
     'web.1: no room',
   )
 })
+
+test('the state of an unchanged service is computed once, however many tasks it has', async () => {
+  for (const replicas of [1, 2]) {
+    const { h, now, becomes } = await withService(replicated('web', replicas))
+    assert.equal(await becomes('converged'), now())
+    await h.stop()
+  }
+})
