@@ -172,6 +172,16 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     assert.match(cheapest([work]).engineCalls.join(), /^(GET \/containers\/json)?$/)
   })
 
+  test('without listings still finds a container that writes to a volume', async () => {
+    const describe = () => call('GET', '/skep/v1/paths?paths=shop_data')
+    await host.docker.ok('create --name intruder --volume shop_data:/data whoami')
+    assert.doesNotMatch(await describe(), /intruder/)
+    await host.docker.ok('start intruder')
+    assert.match(await describe(), /intruder/)
+    await host.docker.ok('kill intruder')
+    await eventually('the end of the writer', async () => !(await describe()).includes('intruder'))
+  })
+
   async function countBytes(call: string): Promise<number> {
     return (await host.request('GET', call.slice('GET '.length))).text.length
   }
