@@ -67,7 +67,11 @@ export function readDeploymentProgress(env: Env, manager: CallerManager, id: str
 }
 
 /** Returns the last stage that all services of a deployment have reached. Each stage includes the earlier ones. */
-function findReachedStage(view: CallerManager['view'], deployment: Attempted, nowMs: number): Stage | undefined {
+function findReachedStage(
+  view: CallerManager['view'],
+  deployment: Attempted,
+  nowMs: number,
+): Stage | undefined {
   let reached: Stage | undefined
   for (const stage of stages) {
     if (judgeDeployment(view, deployment, nowMs, stage).state !== 'done') break

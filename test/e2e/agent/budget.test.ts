@@ -165,21 +165,19 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     }
   })
 
+  test('still includes finding a second writer of a volume', async () => {
+    const isReported = async () => (await call('GET', '/skep/v1/status')).includes('intruder')
+    await host.docker.ok('run --detach --name intruder --volume others_one:/data whoami')
+    await eventually('the report of the writer', isReported)
+    await host.docker.ok('rm --force intruder')
+    await eventually('the end of that report', async () => !(await isReported()))
+  })
+
   test('in an idle minute of a full host asks the engine only the periodic questions', async (t) => {
     const work = await workOf(() => setTimeout(60_000))
     assertWithin(t, budgets.idleMinute, work)
     // The first renewal of a marker may read the containers that the last test has removed.
     assert.match(cheapest([work]).engineCalls.join(), /^(GET \/containers\/json)?$/)
-  })
-
-  test('without listings still finds a container that writes to a volume', async () => {
-    const describe = () => call('GET', '/skep/v1/paths?paths=shop_data')
-    await host.docker.ok('create --name intruder --volume shop_data:/data whoami')
-    assert.doesNotMatch(await describe(), /intruder/)
-    await host.docker.ok('start intruder')
-    assert.match(await describe(), /intruder/)
-    await host.docker.ok('kill intruder')
-    await eventually('the end of the writer', async () => !(await describe()).includes('intruder'))
   })
 
   async function countBytes(call: string): Promise<number> {

@@ -68,7 +68,13 @@ export class NodeImages extends ImageSource {
   readonly #stores = { running: 0, lastEndMs: -Infinity }
 
   /** @param directory for the blobs and other files. It is created on first use. */
-  constructor(env: ImageEnv, engine: HostEngine, directory: string, fetch: FetchBlob, containers?: ContainerCache) {
+  constructor(
+    env: ImageEnv,
+    engine: HostEngine,
+    directory: string,
+    fetch: FetchBlob,
+    containers?: ContainerCache,
+  ) {
     super()
     this.#env = env
     this.#images = new EngineImages(env, engine, containers)
