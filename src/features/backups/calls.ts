@@ -20,12 +20,13 @@ const SnapshotSchema = Type.Object({
   pathCount: WholeNumber,
 })
 /**
- * The most snapshots in a reply. Even a backup per minute stays below it, because frequent jobs are pruned more often.
+ * The maximum number of snapshots in a reply. Even a backup per minute stays below it, because frequent jobs are pruned
+ * more often.
  */
 export const maxSnapshots = 15_000
 
 const Draft = Type.Object({ id: SnapshotId, bytes: Bytes })
-/** A call ends an earlier one with the same `job`, which may come from a leader that has died. */
+/** A call cancels an earlier call with the same `job`, whose leader may have died. */
 const task = { job: Text, repository }
 const dataCopy = {
   ...task,
@@ -38,7 +39,10 @@ const dataCopy = {
 const pause = Type.Object({ keys: Type.Array(Text), maxMs: WholeNumber })
 export type PauseRequest = Spec<typeof pause>
 
-/** A lease lets a node's tasks use data with `skep.failover`. `key` is its `volumeKey`, and `delayMs` that label. */
+/**
+ * A lease lets a node's tasks use data with `skep.failover`. `key` is its `volumeKey`, and `delayMs` is the value of
+ * that label.
+ */
 export const LeasesSchema = Type.Array(
   Type.Object({ key: Type.String({ maxLength: 8192 }), delayMs: WholeNumber }),
 )
@@ -50,7 +54,7 @@ const long = {
   timeoutMs: maxTransferMs,
   perPeer: 64,
 }
-/** The limits of quick calls. They still allow time to pull restic's image. */
+/** The timeouts of quick calls. They still allow time to pull restic's image. */
 const short = { ...long, timeoutMs: 10 * 60_000 }
 
 /** Calls from managers to nodes about backups. `NodeBackups` describes each call. All are safe to retry. */
@@ -142,7 +146,7 @@ export const backupCalls = {
   }),
 }
 
-/** A node reports the leases that it has saved and its watchdog enforces. The reply has its renewed leases. */
+/** A node reports the leases that it has saved, and that its watchdog enforces. The reply renews them. */
 export const renewLeasesCall = defineCall({
   name: 'renew-leases',
   callers: ['manager', 'worker'],

@@ -74,7 +74,10 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
       mustExist: target.url === existingCluster(view).backupTarget?.url && hasBackups(view, swarmRepository),
     })
 
-  /** Like `openTarget`, but read-only if a restored swarm finds the original swarm's backups there. */
+  /**
+   * Tests a target like `openTarget`, but writes nothing if this is a restored swarm and the original's backups are
+   * there.
+   */
   async function tryTarget(view: View, target: BackupTarget) {
     const query = {
       repository: repositoryAccess(target, swarmRepository),
@@ -86,7 +89,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     return isOriginal ? { isEmpty: false } : openTarget(view, target)
   }
 
-  /** Tries the swarm's target, and stores it again with a change. */
+  /** Tests the swarm's target with a change, and then stores it. */
   async function renewTarget(
     access: FastifyRequest['access'],
     change: Partial<BackupTarget>,
@@ -95,7 +98,7 @@ export function backupRoutes(app: FastifyInstance, { env, backend: { swarm }, ev
     const getTarget = (view: View) => ({ ...requiredTarget(view), ...change })
     const before = (await access.manager()).view
     const { isEmpty } = await (takesOver ? openTarget : tryTarget)(before, getTarget(before))
-    // The trial takes time, so the target may have changed.
+    // Testing the target takes time, so it may have changed meanwhile.
     const { view, control } = await access.manager()
     await control.setBackupTarget({ target: getTarget(view), isEmpty, takesOver })
   }
@@ -266,7 +269,8 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     formatTime(parseSchedule({ schedule, timezone: 'UTC' }).after(unixMs)),
   )
   const isLost = (copy: LocalVolume) => copy.newerOn === undefined && isMissing(view, copy)
-  // The status stays quiet until a backup fails, but this list must not invite anybody to delete the data.
+  // The status reports a stale dump only when a backup fails. This list must show it earlier, because users read it
+  // before they delete data.
   const staleDump = (plan: BackupPlan) =>
     awaitsStart(view, plan) ? `${plan.id} does not run, so no dump has its latest writes` : undefined
   const buildState = (

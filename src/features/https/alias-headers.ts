@@ -1,9 +1,12 @@
 import { isOlderThan } from '../../model/api-version.js'
 
-/** Without this flag of an entry point, PHP reads a client's `X.Forwarded.For` as the proxy's header (CVE-2026-88011). */
+/**
+ * A flag for Traefik's entry points. Without it, PHP mistakes a client's `X.Forwarded.For` for the proxy's
+ * `X-Forwarded-For` (CVE-2026-88011).
+ */
 export const aliasFlag = 'http.aliasheadersstrategy'
 
-/** An older Traefik does not start with the flag. */
+/** Older versions of Traefik refuse to start with the flag. */
 export const knowsAliasFlag = (version: string | undefined): boolean =>
   version !== undefined && !isOlderThan(version, '3.7.12')
 

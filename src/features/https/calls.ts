@@ -14,7 +14,7 @@ const SiteProbeSchema = Type.Object({
 export type SiteProbe = Spec<typeof SiteProbeSchema>
 
 const ProxyResponseSchema = Type.Object({
-  /** Why none of the requested tasks answered, as a phrase to put after "the proxy". */
+  /** Why none of the requested tasks responded, as a phrase to put after "the proxy". */
   fault: Type.Optional(Type.String()),
   /** Absent without a response. */
   status: Type.Optional(Type.Integer({ minimum: 0, maximum: 999 })),
@@ -30,7 +30,7 @@ export const probeCall = defineNodeCall({
 })
 
 const Count = Type.Integer({ minimum: 0, maximum: 2 ** 48 })
-/** `unanswered` counts those `errors` for which a lost host may be to blame, such as 502 and 504. */
+/** `unanswered` counts the `errors` that a lost host may have caused, such as 502 and 504. */
 const CountsSchema = Type.Object({ requests: Count, errors: Count, unanswered: Count })
 export type Counts = Spec<typeof CountsSchema>
 
@@ -41,7 +41,7 @@ export function sumCounts(parts: readonly Counts[]): Counts {
   return { requests: sum('requests'), errors: sum('errors'), unanswered: sum('unanswered') }
 }
 
-/** Returns what counters have gained. Counters that have fallen have started again at 0. */
+/** Returns the increase of each counter. A counter that has fallen was reset to 0 in between. */
 export function countsSince(before: Counts, now: Counts): Counts {
   const gain = (key: keyof Counts) => now[key] - before[key]
   const gained = { requests: gain('requests'), errors: gain('errors'), unanswered: gain('unanswered') }
@@ -57,7 +57,7 @@ const TrafficReportSchema = Type.Object({
       judged: CountsSchema,
     }),
   ),
-  /** The nodes that do not answer this one on the data path. */
+  /** The nodes that this node cannot reach on the data path. */
   silent: Type.Array(Type.String()),
 })
 export type TrafficReport = Spec<typeof TrafficReportSchema>
@@ -73,9 +73,9 @@ export const trafficCall = defineNodeCall({
 const VisitsSchema = Type.Object({
   requests: Count,
   errors: Count,
-  /** Permanent redirects and refusals. A proxy gives these by itself, so they do not show that a site works. */
+  /** Permanent redirects and refusals. The proxy itself sends these, so they do not show that a site works. */
   bounced: Count,
-  /** A lower bound for the longest wait for a task's successor. 0 if no request waited. */
+  /** A lower bound for the longest time that a request waited for a replacement task. 0 if none waited. */
   longestWaitMs: Count,
 })
 /** The responses that a site's visitors got, from its tasks or from a proxy itself. */

@@ -153,7 +153,7 @@ function targetText({ target, isReadOnly }: BackupList): string {
   return `Target: ${target}${isReadOnly ? ", read-only until 'skep backup take-over'" : ''}`
 }
 
-/** Follows the backup of the swarm that a change of the target requests, or says why there is none. */
+/** Changing the target requests a backup of the swarm. This follows that backup, or prints why there is none. */
 async function watchSwarm(client: DaemonClient): Promise<void> {
   const response = await call(client, 'GET /skep/v1/backups')
   if (response.target === '' || response.isReadOnly) print(response, [targetText(response)])

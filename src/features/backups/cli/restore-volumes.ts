@@ -56,7 +56,7 @@ interface RestoreOptions {
   readonly format: 'text' | 'json'
 }
 
-/** Restores the data that the names stand for, replica by replica, until one fails. @returns the exit code. */
+/** Restores the named data, one replica at a time, and stops at the first failure. @returns the exit code. */
 async function restoreNamed(
   api: DaemonClient,
   wanted: readonly string[],

@@ -4,8 +4,8 @@ import { isInTarget } from '../../../cli/volume/restore-lost.js'
 import { groupBy } from '../../../env/group-by.js'
 
 /**
- * Looks names up, and returns their volumes and paths in one group for each replica, because a snapshot belongs to one.
- * If only a part of a service's or stack's data has a backup, it names the rest, and leaves that out.
+ * Resolves names to volumes and paths, grouped by replica, because each snapshot belongs to one replica. If only some
+ * of a service's or stack's data has a backup, it reports the rest and leaves it out.
  * @param replica the value of `--replica`. The result has its full name.
  */
 export async function findSavedData(api: Api, wanted: readonly string[], replica: string) {
@@ -27,7 +27,7 @@ export async function findSavedData(api: Api, wanted: readonly string[], replica
     for (const name of unsaved) console.error(`! ${name} has no backup, and is left out`)
     return data.filter((name) => !unsaved.includes(name))
   })
-  // Replicas can share a volume. It goes with the one that has most of the names.
+  // A volume that replicas share goes to the replica that has the most of the wanted names.
   const count = (saved: readonly string[]) => saved.filter((name) => names.includes(name)).length
   const replicas = backups.toSorted((a, b) => count(b.saved) - count(a.saved))
   const findReplica = (name: string) => replicas.find(({ saved }) => saved.includes(name))?.name

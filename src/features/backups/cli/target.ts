@@ -19,15 +19,15 @@ interface TargetFlags {
   readonly image?: string | undefined
 }
 
-/** Returns a target as the API takes it, without its key. */
+/** Builds a backup target from the command's flags, in the API's form and without its key. */
 export async function readTarget(client: DaemonClient, url: string, flags: TargetFlags) {
   const credentials = flags.credentials === undefined ? '' : readFileSync(flags.credentials, 'utf8')
   return { url, credentials, image: await pinImage(client, flags.image || defaultResticImage) }
 }
 
 /**
- * Sets the target, which keeps the former image by default. A new key is on disk before the swarm uses it, and is
- * deleted if the daemon refuses.
+ * Sets the backup target, and keeps its restic image unless the user names another. A new key is written to disk before
+ * the swarm uses it, and is deleted if the daemon refuses it.
  */
 export async function setTarget(
   client: DaemonClient,

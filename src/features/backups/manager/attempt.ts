@@ -44,7 +44,7 @@ import { withProgress } from './progress.js'
 
 const pollMs = 50
 const beforeTimeoutMs = 3 * 3600_000
-/** The longest wait for built images to reach the leader, and for a replica to start. */
+/** The maximum wait for built images to reach the leader, and for a replica to start. */
 const maxWaitMs = 120_000
 /** How often the swarm's backup starts over after a deployment. Without a limit, it might never finish. */
 const maxSwarmCopies = 3
@@ -59,17 +59,19 @@ export interface AttemptResult {
   readonly stoppedMs?: number
   readonly snapshot?: SavedSnapshot
   readonly isAppendOnly?: boolean
-  /** Set if the snapshot was published, but lacks something, or if a stopped replica has not returned. */
+  /** Set if the snapshot was published but is incomplete, or if a replica that was stopped has not started again. */
   readonly error?: string
 }
 
-/** Lets the tasks start again that a job has stopped. */
+/** Releases a job's locks on volumes, so that the tasks that it has stopped can start again. */
 export function releaseLocks(tx: Tx, jobId: string): void {
   for (const { id } of tx.localVolumes.by('lockOwner', jobId))
     tx.update('localVolumes', id, { lock: undefined })
 }
 
-/** One attempt of a backup job. It does not survive the leader: the next one releases its locks, and starts again. */
+/**
+ * One attempt of a backup job. It ends with its leader: the next leader releases its locks and starts a new attempt.
+ */
 export class BackupAttempt {
   /** Whether this attempt has stopped or paused tasks. */
   hasStopped = false
@@ -80,7 +82,7 @@ export class BackupAttempt {
   readonly #target: BackupTarget
   readonly #task: { readonly job: string; readonly repository: Repository }
   readonly #signal: AbortSignal
-  /** When the last copy of data began. It has all earlier writes. */
+  /** When the last copy began. The snapshot contains all writes before that time. */
   #copiedAt = { atMs: 0, clusterMs: 0 }
 
   constructor(
@@ -114,7 +116,7 @@ export class BackupAttempt {
     return { ...result, snapshot: { id: published.id, generation, subject, ...this.#copiedAt } }
   }
 
-  /** Waits a while for the replica that a failed attempt has stopped. Call it after releasing the locks. */
+  /** Waits, up to a limit, until the replica that a failed attempt has stopped runs again. Release the locks first. */
   async awaitReturn(): Promise<void> {
     if (this.hasStopped && this.#plan.kind === 'data') await this.#waitForReplica(this.#plan)
   }
@@ -160,7 +162,8 @@ export class BackupAttempt {
       await getCallee(ownNodeId).call(backupCalls.create, this.#task.repository, { signal: this.#signal })
     }
     if (rules.before !== undefined) await this.#runBefore(plan, rules.before)
-    // With `stop` and `pause`, this copy is only a base for the next one, which then has little to do.
+    // With `stop` and `pause`, this first copy runs while the service does. The second one then saves only the changes,
+    // which keeps the downtime short.
     const firstAtMs = env.monotonicMs()
     const first = await this.#saveCopies(plan, this.#signal)
     if (rules.mode === 'live') return first
@@ -236,8 +239,8 @@ export class BackupAttempt {
       if (fault !== undefined) throw new Error(`${volumeKey(copy)} on ${copy.hostname} ${fault}`)
       return { type: copy.type, source: names[at]?.source ?? copy.source, path: snapshotPath(copy) }
     })
-    // Retention counts within one set of tags. So copies of a new or empty directory never push out those of the old
-    // one.
+    // restic applies its retention rules to each set of tags. Tagging by directory keeps the snapshots of a new or
+    // empty directory from replacing those of the old one.
     const directories = facts
       .map(({ marker, hasFiles }) => (hasFiles === false ? 'empty' : (marker?.id ?? '')))
       .toSorted()
@@ -261,7 +264,7 @@ export class BackupAttempt {
       return this.#callee.call(backupCalls.savePaused, { ...args, ...age, pause }, options)
     })
     if (draft.bytes > 0) return draft
-    // The store forgets its successes when the target changes, so ask the repository.
+    // The store forgets earlier backups when the target changes, so ask the repository.
     const query = { repository: this.#task.repository, tag: replicaTag(id), paths: [] }
     const newest = (await this.#callee.call(backupCalls.list, query, { signal })).at(-1)
     if ((newest?.bytes ?? 0) === 0) return draft
@@ -284,7 +287,7 @@ export class BackupAttempt {
 
   #waitForReplica(plan: DataPlan): Promise<void> {
     return this.#waitAWhile(() => {
-      // The task of a new release may wait beside the one that runs.
+      // The slot may also have a waiting task of a new release, besides the running one.
       const tasks = listActiveTasks(this.#context.store.view, plan)
       return tasks.length === 0 || tasks.some(isRunning)
     })

@@ -33,13 +33,13 @@ import { keepsDump, skipForDump } from './restored-dumps.js'
 const retryBackoff = { firstMs: 30_000, maxMs: 3600_000 }
 /** The wall clock can step, so the loop does not rely on one long timer. */
 const recheckMs = 10_000
-/** A frequent job has its repository checked after this many backups, because only a check deletes old ones. */
+/** The repository of a frequent job is checked after this many backups, because only a check deletes old snapshots. */
 const backupsPerCheck = 288
 /** A data backup also triggers a backup of the swarm if the last one is this old, even if `summarizeState` is unchanged. */
 const swarmEveryMs = 3600_000
 
 interface RunningAttempt {
-  /** The attempt ends when its `fingerprintPlan` changes. */
+  /** The `fingerprintPlan` of the job when the attempt began. The attempt ends if that changes. */
   readonly basis: string
   readonly plan: BackupPlan
   /** Monotonic time. */
@@ -55,12 +55,12 @@ export function backupLoop(
   return ({ env, store, newQueue }) => {
     const context: BackupContext = { env, store, obstaclesOn, getCallee, ownNodeId }
     const queue = newQueue()
-    /** The jobs whose record could not be updated. A job whose plan fails must still release its data. */
+    /** Retries the jobs whose record could not be updated. Even a job that cannot be planned must release its locks. */
     const records = newQueue()
     /** By job ID. */
     const attempts = new Map<string, RunningAttempt>()
     const fairQueue = new FairQueue()
-    /** The `summarizeState` the swarm when its last backup began. */
+    /** The result of `summarizeState` when the swarm's last backup began. */
     let savedOutline = ''
 
     function tryStart(plan: BackupPlan, target: BackupTarget): boolean {
@@ -205,7 +205,9 @@ export function backupLoop(
   }
 }
 
-/** Sums up what a rebuilt swarm must know to use the newest data: the specs that wrote it, and where it is. */
+/**
+ * Summarizes the state that a rebuilt swarm needs to use the newest data: the specs that wrote it, and its location.
+ */
 function summarizeState(view: View): string {
   return JSON.stringify([
     view.services.list().map(({ id, specVersion }) => [id, specVersion]),
@@ -220,7 +222,7 @@ function summarizeState(view: View): string {
 
 const hasAccessRules = (service: Service | undefined) => listAccessRules(service?.spec.Labels).length > 0
 
-/** Requests a backup of the swarm once its access rules have changed, so that a rebuild lets nobody back in. */
+/** Requests a backup of the swarm after its access rules change, so that a rebuild cannot restore revoked access. */
 function followAccess(tx: Tx): void {
   const { spec, joinTokens } = existingCluster(tx)
   const sites = tx.services.list().filter(hasAccessRules)
@@ -252,7 +254,7 @@ function yieldsToMove(view: View, plan: BackupPlan): boolean {
     .some((move) => !hasEnded(move) && move.restore?.snapshot.repository === plan.repository)
 }
 
-/** Whether to request a run now. All runs that were missed, as without a leader, result in a single one. */
+/** Whether a run is due. Several missed runs, for example while there was no leader, result in a single one. */
 function isDue(
   { scheduledAfterMs, failure, isRequested, run }: BackupJob,
   plan: BackupPlan,
@@ -267,8 +269,8 @@ function isDue(
 }
 
 /**
- * Whether a node reported missing restic packs. A false report only triggers a check of a repository that it can write
- * to.
+ * Whether a node has reported missing restic packs. A node that lies only causes a check of a repository to which it
+ * can write anyway.
  */
 function hasLostPacks(error: unknown): boolean {
   return error instanceof Error && hasReason(error.cause, 'packs-lost')

@@ -1,5 +1,5 @@
-// The target says which backups exist. The table `backups` can lag behind it: a restored swarm has an older table, and a
-// leader can die between a backup and its record.
+// The backup target is the authority on which backups exist. The table `backups` can lag behind it: a restored swarm
+// has an older table, and a leader can die after a backup and before recording it.
 import { isMissing } from '../../../manager/data/copies.js'
 import { wholeCluster, type LoopFactory } from '../../../manager/loop/loop.js'
 import type { ManagerContext } from '../../../manager/part.js'
@@ -47,9 +47,7 @@ export async function listSnapshots(
 }
 type Snapshot = Awaited<ReturnType<typeof listSnapshots>>[number]
 
-/**
- * Corrects the table from the target as soon as data is missing, because remedies and failovers read only the table.
- */
+/** Updates the table from the target as soon as data is missing, because remedies and failovers read only the table. */
 export function catalogueLoop({ getCallee, nodeId }: ManagerContext): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store

@@ -2,11 +2,11 @@ import { mayStartTransfer } from '../../../manager/transfer/fair-queue.js'
 import { overlaps, parseServiceName } from '../../../model/volumes/local-volumes.js'
 import type { BackupPlan } from './plans.js'
 
-/** Decides which backups run side by side. */
+/** Decides which backups may run concurrently. */
 
-/** After this time, a job is slow, and others start beside it. */
+/** A job that has run for this long counts as slow, and no longer keeps other jobs from starting. */
 const slowMs = 60_000
-/** A frequent job waits at most its period divided by this for each running job, so that it misses no run. */
+/** A frequent job waits for each running job at most this part of its period (one sixth), so that it misses no run. */
 const waitsPerPeriod = 6
 /** Limits one stack's concurrent jobs on a node, so that it cannot use up the node's memory or calls. */
 const maxPerStack = 8
@@ -29,7 +29,8 @@ export function mayStartJob(
   if (running.some((other) => conflicts(plan, other.plan))) return false
   const sharesRepository = (other: RunningJob) => other.plan.repository === plan.repository
   const siblings = running.filter(sharesRepository)
-  // A due check needs the repository to itself, so start no further backup there, unless a running one is slow.
+  // A check needs exclusive use of the repository. While one is due, start no other backup there, unless a running one
+  // is slow.
   if (checkWaits && siblings.length > 0 && siblings.every(({ ageMs }) => ageMs < slowMs)) return false
   const neighbours = running.filter((other) => getQueueName(other.plan) === getQueueName(plan))
   const transferLimits = { maxConcurrent: 1, waitPerTransferMs: Math.min(slowMs, periodMs / waitsPerPeriod) }

@@ -26,7 +26,7 @@ import { listRestoreAttempts, createRestore } from './writes.js'
 const recheckMs = 5000
 const preflightEveryMs = 30_000
 const retryMs = 60_000
-/** A host that has answered within this time counts as alive in the status. */
+/** The status shows a host as alive if it has responded within this time. */
 const aliveMs = 10_000
 
 /** One period in which a node is down. Times are this leader's monotonic ones, so no clock step shortens a wait. */
@@ -39,14 +39,20 @@ interface Outage {
   readonly triedAtMs: Map<string, number>
 }
 
-/** The most nodes that get a preflight check. The others are assumed to fit, and the restore still checks its target. */
+/**
+ * The maximum number of nodes that get a preflight check. The others are assumed to fit, and a restore checks its
+ * target anyway.
+ */
 const maxPreflights = 16
 
-/** The timer of `skep.failover`: keeps replicas ready, and begins a restore when a node has been silent for long enough. */
+/**
+ * Control loop for `skep.failover`. It keeps replicas ready to fail over, and starts a restore once their node has been
+ * down for the label's delay.
+ */
 export function failoverLoop(manager: ManagerContext): LoopFactory {
   return ({ newQueue }) => {
     const queue = newQueue()
-    /** The running probes and offers, by node ID. */
+    /** The running probes of hosts and offers of leases, by node ID. */
     const probes = newQueue()
     const offers = newQueue()
     /** Runs `preflightCandidates`, by replica. */
@@ -217,7 +223,7 @@ export function failoverLoop(manager: ManagerContext): LoopFactory {
 }
 
 /**
- * Looks for a node with the room, ports and host paths that a replica needs, and records those that lack them.
+ * Looks for a node with the free space, ports and host paths that a replica needs, and records those that lack them.
  * @throws {SwarmError} if a node cannot tell now.
  */
 async function preflightCandidates(

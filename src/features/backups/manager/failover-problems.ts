@@ -26,7 +26,7 @@ import {
 } from './failover.js'
 import { isRebuilding } from './plans.js'
 
-/** A replica may be unable to fail over for this long, as while another node reboots, before that is a problem. */
+/** A replica that cannot fail over becomes a problem only after this time. Another node may just be rebooting. */
 const toleratedMs = 10 * 60_000
 
 export const lostWritesId = ({ id }: VolumeMove): string => problemId('failover', id)
@@ -76,8 +76,8 @@ function lostWrites(view: View, move: VolumeMove): Problem | readonly [] {
 }
 
 /**
- * Says where the writes that a failover has lost may still be. A prune can bypass Skep, so only the node knows for
- * sure.
+ * Tells the user where the writes that a failover has lost may still be. Only the old node knows for sure, because
+ * `docker volume prune` can bypass Skep.
  */
 function suggestRecovery(view: View, from: NodeRef, names: readonly string[]): Remedy {
   const node = nodeArgument(view, from)

@@ -40,7 +40,8 @@ const findBackupKey: KeyFinder = ({ view, cluster: { backupTarget: target } }) =
 
 /**
  * Returns the backup target with the new key, or undefined if the swarm has none.
- * @throws {SwarmError} InvalidArgument if the key is missing, or not new; FailedPrecondition before a take-over.
+ * @throws {SwarmError} InvalidArgument if the key is missing, or not new; FailedPrecondition if a restored swarm has
+ * not taken over its target yet.
  */
 function rekeyedTarget(view: View, key: string | undefined) {
   const target = existingCluster(view).backupTarget
@@ -70,7 +71,7 @@ export const backupKeyPart: KeyPart = {
     if (step === 'backups') await createRepository(view, backupKey, ownNode)
   },
   replaceKeys(_env, tx, { step, backupKey }) {
-    // The first step only checks the key, so that a bad one stops no rotation halfway.
+    // The rotation's first step only checks the key, so that a bad key cannot stop the rotation halfway.
     const target = step === 'root' || step === 'backups' ? rekeyedTarget(tx, backupKey) : undefined
     if (target !== undefined && step === 'backups') writeBackupTarget(tx, { target, isEmpty: true })
   },

@@ -119,7 +119,10 @@ export const leaseLoop: LoopFactory = ({ env, store: { view }, newQueue }) => {
   }
 }
 
-/** Whether a user has removed `skep.failover`. That skips the wait for the lease, if the host is known to be off. */
+/**
+ * Whether the user has removed `skep.failover`. A user who knows that the host is off can skip the lease's wait that
+ * way.
+ */
 function isWaived(view: View, { holders }: DataLease): boolean {
   const services = holders.flatMap((replica) => serviceOfReplica(view, replica) ?? [])
   return services.length > 0 && services.every(({ spec }) => spec.Labels?.['skep.failover'] === undefined)

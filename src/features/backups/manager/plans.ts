@@ -75,8 +75,8 @@ export type BackupPlan = JobName & { readonly schedule: string } & (
 export type DataPlan = Extract<BackupPlan, { kind: 'data' }>
 
 /**
- * Identifies the directories that a plan saves, and whether their copy is consistent. It changes with a restore, so a
- * failover cannot bring back what a user has replaced.
+ * Identifies the directories that a plan saves, and whether its mode gives a consistent copy. A restore changes the
+ * result, so a failover cannot bring back data that a user has replaced.
  */
 export function getBackupSubject({ copies, rules }: DataPlan): string {
   const directories = copies.map(({ source, marker }) => `${source} ${marker?.id ?? ''}`).toSorted()
@@ -183,12 +183,12 @@ export function listActiveTasks(view: View, { id, copies }: DataPlan): readonly 
   return tasks.filter((task) => replicaName(task) === id && isActiveTask(task))
 }
 
-/** Whether a job cannot run `skep.backup.before` until a user starts its replica. */
+/** Whether a job must wait for a user to start its replica, because `skep.backup.before` needs a running container. */
 export function awaitsStart(view: View, plan: BackupPlan): boolean {
   return plan.kind === 'data' && plan.rules.before !== undefined && listActiveTasks(view, plan).length === 0
 }
 
-/** Lists a replica's data that may have a backup, and that a restore of the swarm has not found again. */
+/** Lists a replica's volumes that are still missing after a restore of the swarm, and that may have a backup. */
 export function awaitedRestores(view: View, plan: BackupPlan): readonly LocalVolume[] {
   const copies = plan.kind === 'data' ? plan.copies : []
   return copies.filter(
@@ -208,14 +208,20 @@ export function isRebuilding(view: View): boolean {
 export const rebuildingText =
   "the swarm was restored, and only reads its backups until 'skep backup take-over'"
 
-/** @throws {SwarmError} FailedPrecondition while a restored swarm lacks data. Its state must not become the newest. */
+/**
+ * @throws {SwarmError} FailedPrecondition while a restored swarm lacks data. A backup of that incomplete state would
+ * hide the last complete one.
+ */
 export function checkTakeOver(view: View): void {
   const [copy] = backupPlans(view).flatMap((plan) => awaitedRestores(view, plan))
   if (copy !== undefined)
     throw wrongState(`the swarm cannot take over before it has ${volumeKey(copy)} again: see 'skep status'`)
 }
 
-/** Whether the swarm's state has new keys, while the target still has the key that an attacker may know. */
+/**
+ * Whether the swarm's keys have been rotated, while the backup target still has its old key, which an attacker may
+ * know.
+ */
 export function awaitsBackupKey(view: View): boolean {
   const rotation = getCluster(view)?.keyRotation
   return rotation !== undefined && !hasReached(rotation, 'backups')
@@ -228,7 +234,10 @@ export function computePeriod({ schedule }: BackupPlan, afterMs: number): number
   return cronSchedule.after(nextMs) - nextMs
 }
 
-/** Whether the target has had a backup in this repository. Skep must then not create it again, which would hide a loss. */
+/**
+ * Whether this repository has ever had a backup. If so, Skep must not create it again, because that would hide its
+ * loss.
+ */
 export function hasBackups(view: View, repository: string): boolean {
   return view.backups.unsorted().some((job) => job.repository === repository && job.last !== undefined)
 }
@@ -307,7 +316,7 @@ export function outermost(names: readonly string[]): readonly string[] {
   return names.filter((name) => !names.some((other) => isBelow(name, other)))
 }
 
-/** Makes a job run as soon as possible, and once more if it is running. */
+/** Makes a job run as soon as possible. A running job runs again when it has finished. */
 export function requestBackup(tx: Tx, plan: BackupPlan): void {
   const { id, dueSinceMs = tx.clusterMs } = ensureBackupJob(tx, plan)
   tx.update('backups', id, { isRequested: true, scheduledAfterMs: tx.nowMs, dueSinceMs })

@@ -61,7 +61,7 @@ export function backupProblems({ view, nowMs }: ProblemFacts): readonly Problem[
   ]
 }
 
-/** Notes the repositories that only grow. */
+/** Warns about repositories whose old snapshots cannot be deleted. */
 export function growthWarnings(view: View): readonly Warning[] {
   const names = view.backups.list().flatMap(({ repository, last }) => (last?.isAppendOnly ? repository : []))
   const text = `the backup target does not let Skep delete old backups in ${names.toSorted().join(', ')}: see "A target that refuses deletions" in docs/reference/backups.md`
@@ -122,7 +122,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
     {
       id: problemId('backup', id, job?.dueSinceMs),
       topic: problemId('backup', id),
-      // A replica that does not run writes nothing, so an acknowledgement may last.
+      // A stopped replica writes nothing new, so this gets a kind whose acknowledgement does not expire.
       kind: awaitsStart(view, plan) ? 'no-backup' : 'backup',
       text: `${age}: the ${subject} ${job?.failure ? 'failed' : 'is overdue'}: ${fault}`,
       remedies: [remedy],
@@ -132,7 +132,7 @@ function faultOfJob(view: View, plan: BackupPlan, nowMs: number): readonly Probl
   ]
 }
 
-/** Finds the data that once had backups, and has lost its label or, with a new target, all of them. */
+/** Finds data that had backups, but has lost its `skep.backup` label, or has no backup on a new target. */
 function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   if (plans.length === 0) return []
   return replicaData(view, skipFailing).flatMap(({ replica, service: { spec } }): Problem | readonly [] => {
@@ -155,7 +155,7 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
   })
 }
 
-/** Finds the services whose label promises a backup that nothing will make. */
+/** Finds the services that have a backup label, but for which no backup will be made. */
 function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   const planned = groupBy(plans, ({ id }) => parseServiceName(id))
   const hasTarget = getCluster(view)?.backupTarget !== undefined

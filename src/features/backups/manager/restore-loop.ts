@@ -60,7 +60,7 @@ export function restoreLoop(
   }
 }
 
-/** Makes a backup that has failed, or that has waited for the restore, wait for its schedule instead. */
+/** Postpones a backup to its next scheduled time, if it has failed or has been waiting for the restore. */
 function postponeBackup(tx: Tx, id: string, { state, recovery }: VolumeMove): void {
   if (state !== 'installing' && recovery?.step !== 'starting') return
   const { isRequested, failure } = tx.backups.get(id) ?? {}
@@ -68,7 +68,7 @@ function postponeBackup(tx: Tx, id: string, { state, recovery }: VolumeMove): vo
   skipForDump(tx, id)
 }
 
-/** Cancels a restore whose lost node is back, and fails one that must not wait for its lost target. */
+/** Cancels a restore if its lost node has returned. Fails it if its target node is down and it must not wait. */
 function giveWay(tx: Tx, move: VolumeMove): void {
   const { id, from, to, failover } = move
   if (hasEnded(move)) return
@@ -116,7 +116,7 @@ function recover(
 ): RestoreRecovery {
   const { step, sinceMs, restarted } = recovery
   const now = { step, sinceMs, restarted }
-  // A user who has restored the data again, and without the jobs, must not get them from the earlier restore.
+  // If a user has restored the same data again without rerunning jobs, the earlier restore must not rerun them either.
   const overrules = (other: VolumeMove) =>
     other.restore?.replica === restore.replica &&
     !other.restore?.rerunsJobs &&
@@ -143,7 +143,7 @@ function recover(
   if (isRebuilding(tx)) return { ...now, step: 'deferred' }
   if (step !== 'saving') {
     requestBackup(tx, backup)
-    // The failures of the outage say nothing about the restored data.
+    // Backups that failed during the outage say nothing about the restored data, so forget their failures.
     tx.update('backups', backup.id, { failure: undefined, dueSinceMs: tx.clusterMs })
     return { ...now, step: 'saving' }
   }

@@ -1,4 +1,5 @@
-// `skep.backup.before` overwrites a restored dump, and Skep cannot see when the user has loaded it.
+// Protects a restored dump. The next `skep.backup.before` would overwrite it, and Skep cannot see whether the user has
+// loaded it yet.
 import { hasRestoredDump } from '../../../manager/data/leases.js'
 import type { VolumeMove } from '../../../model/objects.js'
 import type { Tx, View } from '../../../store/store.js'

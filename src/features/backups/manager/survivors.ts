@@ -10,9 +10,10 @@ import type { InspectData } from '../../../wire/calls/inspect-data.js'
 import { errorWithRemedies, option, otherStep } from '../../../model/problems/remedies.js'
 
 /**
- * Asks the disks before a backup replaces data that counts as lost. Its host may have joined again as a new node.
+ * Asks the nodes whether they still have data that counts as lost, before a restore replaces it. Its host may have
+ * joined again as a new node.
  * @param restore `atMs` is the time of the backup.
- * @throws {SwarmError} FailedPrecondition if a node still has such files, or may have them and does not answer.
+ * @throws {SwarmError} FailedPrecondition if a node still has the files, or may have them and does not respond.
  */
 export async function mustBeLost(
   view: View,

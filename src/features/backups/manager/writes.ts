@@ -109,7 +109,7 @@ export function startBackup(tx: Tx, { name, check }: WriteArgs<'startBackup'>): 
 
 /**
  * Begins a restore, whether a user, a rebuild or `skep.failover` asks for it.
- * @throws {SwarmError} if the store shows an obstacle.
+ * @throws {SwarmError} if the restore is not possible in the swarm's current state.
  */
 export function createRestore(env: Env, tx: Tx, args: RestoreArgs): { id: string } {
   const { names, as, node, snapshot } = args
@@ -125,7 +125,10 @@ export function createRestore(env: Env, tx: Tx, args: RestoreArgs): { id: string
   return createMove(tx, { id: newId(env), ...move, ...(outage && { outage }) })
 }
 
-/** Decides what a restore replaces, and where. @throws {SwarmError} if the store shows an obstacle. */
+/**
+ * Decides what a restore replaces, and where.
+ * @throws {SwarmError} if the restore is not possible in the swarm's current state.
+ */
 export function planRestore(
   view: View,
   { names, as, node, replica, snapshot, rerunsJobs }: RestoreArgs,
@@ -157,7 +160,7 @@ export function planRestore(
   if (resident !== undefined)
     throw wrongState(`${resident} has its own data there on ${to.hostname}: choose another node`)
 
-  // A directory takes its subdirectories along, so their tasks must stop too.
+  // Restoring a directory also replaces its subdirectories, so the tasks that mount those must stop too.
   const below = view.localVolumes
     .unsorted()
     .filter((copy) => copy.nodeId === target.id && replaced.some((name) => isBelow(copy.source, name)))
@@ -273,7 +276,7 @@ export function fittingNodes(view: View, replica: string, names: readonly string
 /**
  * Chooses where data is restored. It prefers, in this order: its own node, the node with the replica's other data or
  * with a directory above or below it, a node with the old host name, and the node with the least data. The last two
- * must have room and a working network, because the scheduler avoids the other nodes.
+ * must have free space and a working network, because the scheduler avoids the other nodes.
  */
 function chooseNode(
   view: View,

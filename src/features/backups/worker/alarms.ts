@@ -58,7 +58,7 @@ export class Alarms {
   async #ring(name: string, alarm: Alarm): Promise<void> {
     const results = await Promise.allSettled(alarm.containerIds.map((id) => this.#actions[alarm.action](id)))
     if (this.#alarms.get(name)?.alarm !== alarm) return
-    // A kill repeats, because the engine may be about to finish a start.
+    // The kill is repeated, because the engine may just be starting the container.
     if (alarm.action === 'kill' || results.some(({ status }) => status === 'rejected'))
       this.#schedule(name, alarm, repeatMs)
     else this.#alarms.delete(name)

@@ -21,7 +21,10 @@ import { EngineVolumes, helperLabel } from '../../../worker/transfer/volumes/eng
 export type RunCommand = (command: readonly string[], options: CommandOptions) => Promise<number>
 
 export interface ResticNeeds {
-  /** Files that a task can change, or that come from a stack's repository. No link is followed in them. */
+  /**
+   * Mounts whose files a task can change, or that come from a stack's repository. restic must follow no symlink in
+   * them.
+   */
   readonly taskMounts?: readonly EngineMount[]
   /** Files of skepd. */
   readonly ownMounts?: readonly EngineMount[]
@@ -37,16 +40,19 @@ export type ResticSandbox = <T>(
   work: (run: RunCommand) => Promise<T>,
 ) => Promise<T>
 
-/** The path at which a container has the target, if that is a directory. */
+/** Where the container mounts the backup target, if that is a local directory. */
 export const targetDirectory = '/target'
 const cacheVolume = 'skep-backup-cache'
 const interruptTimeoutMs = 5000
-/** The memory for a list. Other commands need more as the repository grows, and get half of the host's. */
+/**
+ * The memory limit for listing snapshots. Other commands need more as the repository grows, so they get half of the
+ * host's memory.
+ */
 const listMemoryBytes = 512 * 2 ** 20
 
 /**
  * The container's main process. It ends after two idle minutes, in case skepd has been killed. It deletes the caches
- * that were not used for a month, and kills a restic whose cache outgrows the free room on its disk.
+ * that were not used for a month, and kills a restic whose cache outgrows the free space on its disk.
  */
 const mainScript = `
 find /cache -mindepth 2 -maxdepth 2 -type d -mtime +30 -exec rm -rf {} +
@@ -144,7 +150,7 @@ function buildContainerSpec(
     Env: [
       `RESTIC_CACHE_DIR=/cache/${path.replaceAll('/', '-')}`,
       'RESTIC_PROGRESS_FPS=1',
-      // Go then collects its garbage before the kernel kills it.
+      // This makes Go collect garbage before the container reaches its memory limit.
       `GOMEMLIMIT=${Math.floor(0.8 * memoryBytes)}`,
     ],
     Labels: { [helperLabel]: owner },
@@ -169,13 +175,13 @@ function buildContainerSpec(
 }
 
 /**
- * Confines restic to the files of tasks. restic opens files by their paths, and a task can swap any directory for a
- * link meanwhile: to restic's environment, its SSH key, its cache or a target directory.
+ * Confines restic to the files of tasks. restic opens files by path, and a task can replace any directory with a
+ * symlink meanwhile. Such a link could expose restic's environment, its SSH key, its cache or the backup target.
  */
 
 /**
  * Returns the mounts to create, with sources that have no links. A path within another mount gets no mount of its own,
- * because a task could redirect its mount point, for example onto restic's programs.
+ * because a task could redirect its mount point, for example onto restic's executables.
  * @throws {SwarmError} as `resolveHostPath`.
  */
 export async function resolveMounts(
@@ -211,7 +217,7 @@ export async function sealMounts(
       cause,
     )
   }
-  // An engine in a virtual machine names a process that is another one here.
+  // If the engine runs in a virtual machine, the PID that it reports belongs to another process on this host.
   if ((await readFile(`${root}/etc/hostname`, 'utf8').catch(refuse)).trim() !== hostname)
     refuse(new Error('its container is not on this host'))
   for (const { Type, Source = '', Target } of mounts) {

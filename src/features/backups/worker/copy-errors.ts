@@ -1,4 +1,4 @@
-/** Judges the error lines of `restic backup`, which ends with the same code whatever its copy lacks. */
+/** Classifies the error lines of `restic backup`. Its exit code is the same for harmless and for serious errors. */
 
 /** Errors for a file that changed while restic read it. A symlink saved without its target would break every restore. */
 const races = [
@@ -14,12 +14,14 @@ const harmless = [
   /"\},"during":"scan",/,
   // The repository had lost data, and restic has stored it again.
   /(storing the file again|run `repair index` to try to repair it)"\},"during":"archival",/,
-  // These are about the connection, and about no file.
+  // Errors about the connection to the target. They concern no file.
   /^\w+\(\S*( \d+,?)*\) (returned error, retrying|operation successful) after |^subprocess ssh: /,
   /^\{"message_type":"exit_error","code":3,/,
 ]
 
-/** `race`: another copy will probably be whole. `flaw`: the copy lacks a file that exists. */
+/**
+ * `race`: a file changed during the copy, so a retry will probably succeed. `flaw`: the copy lacks a file that exists.
+ */
 export type CopyError = 'harmless' | 'race' | 'flaw'
 
 export function judgeCopyError(line: string): CopyError {

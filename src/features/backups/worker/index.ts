@@ -9,7 +9,7 @@ import { NodeBackups } from './node-backups.js'
 import { Pauses } from './pauses.js'
 import { processWatchdog } from './watchdog.js'
 
-/** The parts of a host that a simulation replaces. */
+/** The dependencies on the host, which simulations replace. */
 interface HostTools {
   readonly sandbox?: ResticSandbox | undefined
   readonly freezer?: Freezer

@@ -13,9 +13,9 @@ import type { Alarm, NamedAlarms, Watchdog } from './alarms.js'
 import { listContainerIds, dataUsers, usesData } from './data-users.js'
 
 /**
- * Deadlines as fractions of a lease's `delayMs`, counted from the last request that the leader has answered. skepd
- * stops the tasks at `stop`, and the watchdog kills them at `kill`. The leader waits for the whole delay. If neither
- * skepd nor the watchdog remembers that request, `unknown` is its assumed age, which leaves time for a renewal.
+ * Deadlines as fractions of a lease's `delayMs`, counted from the last renewal. skepd stops the tasks at `stop`, and
+ * the watchdog kills them at `kill`. The leader waits for the whole delay. If neither skepd nor the watchdog remembers
+ * the last renewal, its age is assumed to be `unknown`, which leaves time for another one.
  */
 const fractions = { unknown: 1 / 4, stop: 1 / 2, kill: 3 / 4 } as const
 const renewEveryMs = 5000
@@ -27,7 +27,9 @@ const expiredText = 'its node had lost the leader for half the time of skep.fail
 interface ActiveLease extends Lease {
   /** Monotonic time. */
   readonly sinceMs: number
-  /** False if it comes from an earlier process. Running tasks may then go on, but none starts. */
+  /**
+   * False for a lease that an earlier skepd process has left. Running tasks may then continue, but no new task starts.
+   */
   readonly isRenewed: boolean
 }
 
@@ -122,7 +124,7 @@ export class Leases {
   async #activate(leases: readonly ActiveLease[]): Promise<boolean> {
     const { env, tasks } = this.#context
     const ended = this.#active.filter(({ key }) => !leases.some((lease) => lease.key === key))
-    // The data may have failed over, and the assignments that say so may come later.
+    // The data may have failed over to another node, and the assignments that say so may not have arrived yet.
     const doubted = ended.flatMap((lease) => (this.#isValid(lease) ? [] : lease.key))
     for (const user of dataUsers(tasks(), doubted))
       if (user.status.state < TaskState.Running) user.stop(expiredText)

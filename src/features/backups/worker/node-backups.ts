@@ -43,7 +43,7 @@ export class NodeBackups {
   readonly #sandbox: ResticSandbox
   /** The running call of each job. */
   readonly #jobs = new Map<string, { readonly abort: AbortController; restic?: Restic }>()
-  /** The last `#create` of each repository, until it ends. */
+  /** The running `#create` of each repository. */
   readonly #creations = new Map<string, Promise<unknown>>()
 
   /** @param sandbox runs restic. */
@@ -126,7 +126,7 @@ export class NodeBackups {
 
   /**
    * Creates a stack's repository unless it exists. Only the leader calls this, and the calls are serialized, because
-   * concurrent runs of `restic init` would damage it.
+   * concurrent runs of `restic init` would damage the repository.
    */
   async #create(repository: Repository, signal: AbortSignal): Promise<null> {
     const name = getRepositoryUrl(repository)
@@ -141,7 +141,10 @@ export class NodeBackups {
     return null
   }
 
-  /** Tests a new target. Refuses one with another swarm's backups, which newer backups would hide. */
+  /**
+   * Tests a new target. Refuses one that has another swarm's backups, because this swarm's newer backups would hide
+   * them.
+   */
   #open({ repository, swarmId, mustExist }: BackupArgs<'open'>, signal: AbortSignal) {
     return this.#sandbox(repository, { onlyLists: true }, signal, (run) =>
       withDeadline(this.#env, openTimeoutMs, async (late) => {

@@ -64,7 +64,7 @@ export class Pauses {
    */
   async during(request: PauseRequest, signal: AbortSignal, work: () => Promise<unknown>): Promise<number> {
     const { env } = this.#context
-    // The watchdog's start must not use up the time of the pause.
+    // Start the watchdog first, so that its start does not count towards the time limit of the pause.
     await this.#watchdog({})
     const tasks = await this.#claim(request, signal)
     const paused: string[] = []
@@ -79,7 +79,7 @@ export class Pauses {
         await withAnySignal([signal, late], (either) => abortable(either, work())).catch((error: unknown) => {
           throw late.aborted ? tooLong(request) : error
         })
-        // A user who had paused a container may have let it run again.
+        // A container that a user had paused may have been unpaused meanwhile.
         for (const id of listContainerIds(tasks).filter((other) => !paused.includes(other)))
           if (await this.#freezer.isActive(id)) throw wrongState(disturbedText)
       }),

@@ -12,18 +12,18 @@ import { judgeCopyError, type CopyError } from './copy-errors.js'
 import { Splitter } from './splitter.js'
 
 /**
- * A snapshot starts as a draft, and counts only once it is published. The host name tells them apart, because restic
- * can change it beside other backups, while a change of tags needs an exclusive lock.
+ * A snapshot starts as a draft, and counts only once it is published. The snapshot's host name marks a draft, because
+ * restic can change it while other backups run. Changing a tag would need an exclusive lock.
  */
 const [draftHost, publishedHost] = ['unfinished', 'skep']
 const grouping = ['--group-by', 'paths,tags']
 const retention = '--keep-within 6h --keep-within-hourly 48h --keep-daily 7 --keep-weekly 4 --keep-monthly 6'
 const exitCodes = { incomplete: 3, noRepository: 10, locked: 11, wrongPassword: 12, killed: 137 } as const
-/** How often a copy runs while files keep changing their type under it. */
+/** The maximum number of attempts at a copy, if files keep changing their type while restic reads them. */
 const maxCopies = 5
 /**
- * Runs `restic check` until it has compared the index with the target's list of packs. The rest would read the trees of
- * all snapshots, and would blame a whole backup for the damage of an earlier one.
+ * Runs `restic check` until it has compared the index with the target's list of packs. The rest of the check would read
+ * the trees of all snapshots, and would blame a whole backup for the damage of an earlier one.
  */
 const listPacksScript = `restic check --no-lock --with-cache 2>&1 | {
   while read -r line; do
@@ -161,7 +161,7 @@ export class Restic {
    */
   async save(paths: readonly string[], tags: readonly string[], flags: readonly string[] = []) {
     const args = ['backup', '--host', draftHost, ...grouping, '--tag', tags.join(), ...flags, ...paths]
-    // The pipes of `prepareSave` open only once.
+    // The pipes of `prepareSave` can be opened only once, so such a copy cannot be repeated.
     const result = await this.#backUp(args, flags.length === 0 ? maxCopies : 1).catch(
       async (error: unknown) => {
         if (isMissingRepository(error)) await this.checkDirectory()
@@ -186,10 +186,7 @@ export class Restic {
     return { draft, proceed: () => script('echo >/proceed') }
   }
 
-  /**
-   * Makes a draft count as a backup, if the target has its packs.
-   * @returns the beginning of the new snapshot's ID.
-   */
+  /** Publishes a draft, after checking that the target has its packs. @returns a prefix of the new snapshot's ID. */
   async publish(draftId: string): Promise<{ readonly id: string }> {
     await this.#checkPacks()
     let id: string | undefined
@@ -283,15 +280,15 @@ export class Restic {
     } catch (error) {
       if (!endedWith(error, exitCodes.incomplete)) throw error
       if (!seen.has('flaw') && copies > 1) return this.#backUp(args, copies - 1)
-      // restic also ends like this if the pack with its last copy's directories is gone.
+      // restic also fails like this if the pack with the previous snapshot's directories is missing.
       await this.#checkPacks()
       throw error
     }
   }
 
   /**
-   * restic stores nothing that its index lists, even if the pack is gone. So this checks that each pack exists with its
-   * size, and takes the others out of the index.
+   * Checks that each pack in the index exists and has the right size, and removes the others from the index. restic
+   * never uploads data that its index lists, even if the pack is gone.
    * @throws {SwarmError} with the reason `packs-lost`.
    */
   async #checkPacks(): Promise<void> {
@@ -318,7 +315,7 @@ export class Restic {
 
   /** Runs `restic restore` for one file or directory. @returns its size in bytes. */
   async #extract(id: string, path: string, flags: readonly string[]): Promise<number> {
-    // As the root of a restore, the directory would lose its owner.
+    // Restore the directory from its parent. restic does not restore the owner of a restore's root.
     const [parent, pattern] = [posix.dirname(path), posix.basename(path).replace(/[[\]*?\\]/g, '\\$&')]
     const args = ['restore', `${id}:${parent}`, '--no-lock', '--include', `/${pattern}`, ...flags]
     // restic skips the files of an earlier attempt once it has compared their contents, and counts them apart.
@@ -367,7 +364,7 @@ export class Restic {
       if (isHarmless?.(line) === true) return
       const [, message = line] = /"message":"((?:[^"\\]|\\.)*)"/.exec(line) ?? []
       const text = message.slice(0, maxChars.error).replaceAll('\\n', ' ').trim()
-      // The first error stays, because the last ones often only follow from it.
+      // Keep the first error, because later ones are often only its consequences.
       if (text !== '') errors = [...errors.slice(0, 1), ...errors.slice(1).slice(-2), text]
     }
     const stdout = new Splitter(separator, maxChars.part, (part) => onOutput?.(part))
@@ -376,7 +373,7 @@ export class Restic {
     const command = script === undefined ? ['restic', '--json', ...args] : ['sh', '-c', script]
     const exitCode = await this.#run(command, { signal: this.#signal, ...streams })
     stderr.end()
-    // A command that was killed has cut off its last part.
+    // The output of a killed command ends in an incomplete part, which is dropped.
     if (exitCode !== exitCodes.killed) stdout.end()
     if (exitCode === 0 || (exitCode === exitCodes.incomplete && errors.length === 0)) return
     const reasons: Readonly<Record<number, string>> = {

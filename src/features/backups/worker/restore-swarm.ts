@@ -7,7 +7,7 @@ import type { ResticSandbox } from './container.js'
 import { NodeBackups } from './node-backups.js'
 
 /**
- * Restores and unlocks the newest backup of a swarm that a target has until `atMs`, with its built images.
+ * Restores and unlocks the target's newest backup of a swarm up to `atMs`, with its built images.
  * @throws {SwarmError} as `Node.restore` does, also if the target cannot be read.
  */
 export async function restoreSwarm(

@@ -1,7 +1,7 @@
 /**
  * The watchdog: `watchdog-main.js ENGINE_SOCKET`, in the swarm's directory. It ends pauses and expired leases if skepd
- * cannot. Each connection brings changes of its alarms, and gets all of them back. It exits when its socket is deleted,
- * or after a while without alarms.
+ * cannot. A client sends changes to the alarms, and gets the full list back. It exits when its socket is deleted, or
+ * after a while without alarms.
  */
 import { once } from 'node:events'
 import { lstatSync, rmSync } from 'node:fs'

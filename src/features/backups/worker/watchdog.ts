@@ -16,7 +16,7 @@ const timeoutMs = 5000
 /** The monotonic clock that all processes of a host share. With it, a delayed message postpones no alarm. */
 export const hostMonotonicMs = (): number => Number(process.hrtime.bigint()) / 1e6
 
-/** Returns the client of `watchdog-main.ts`. It starts that program when it is needed. */
+/** Returns the client of `watchdog-main.ts`. It starts that process when it is needed. */
 export function processWatchdog({ env, engine, swarmDirectory }: PartHost): Watchdog {
   const requests = new SerialQueue()
   const offsetMs = hostMonotonicMs() - env.monotonicMs()

@@ -5,7 +5,10 @@ import type { NodeRef } from '../../../model/objects.js'
 import { argv } from '../../../model/text/shell.js'
 import type { View } from '../../../store/schema.js'
 
-/** Finds the cluster volumes that their plugin cannot create or delete. The user's command has succeeded before. */
+/**
+ * Finds the cluster volumes that their plugin cannot create or delete. The user's command has already returned, so only
+ * the status can report that.
+ */
 export function clusterVolumeProblems(view: View): readonly Problem[] {
   return view.volumes.unsorted().flatMap(({ id, spec, error, pendingDelete }): Problem | readonly [] => {
     if (error === undefined) return []

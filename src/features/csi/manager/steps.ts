@@ -35,7 +35,7 @@ export function planSteps(volume: Volume): readonly CsiStep[] {
   if (info === undefined) return [{ call: 'create' }]
   if (unconfirmed !== undefined) {
     if (spec.Availability === 'pause') return []
-    // The nodes that keep the volume come last, because their step attaches it again.
+    // Nodes that still need the volume come last, because their step attaches it again.
     const others = unconfirmed.filter(({ nodeId }) => !keeps(volume, nodeId))
     return (others.length > 0 ? others : unconfirmed).map((status) => ({ call: 'confirm', status }))
   }
@@ -119,13 +119,13 @@ async function confirm(
   const on = (pluginNodeId: string) => ({ volume, pluginNodeId })
   // The two IDs differ if the node was restored on another machine.
   for (const id of new Set([formerId ?? null, currentId])) {
-    // A node must not cut off another one that may still write, by reporting its ID.
+    // A node could cut off another one that is still writing, by reporting that node's CSI ID as its own.
     const isOfOther = stored.unconfirmed?.some(
       (other) => other.nodeId !== nodeId && other.pluginNodeId === id,
     )
     if (id === null || id === keptId || isOfOther === true) continue
     await peers.controller.call(csiCalls.detach, on(id), { signal }).catch((error: unknown) => {
-      // Most of these nodes never had the volume, and some plugins say so.
+      // Most of these nodes never had the volume, and some plugins report that as an error.
       const isUnknown = error instanceof Error && hasCode(error.cause, 'NotFound')
       if (!isUnknown || findPublishStatus(stored, nodeId) !== undefined) throw error
     })

@@ -51,7 +51,8 @@ export class DiscoveryCache {
       if (env.monotonicMs() >= this.#dueMs) this.#refreshed = inTime(env, refreshTimeoutMs, this.#refresh())
       await this.#refreshed
       if (this.#cache !== undefined) return this.#cache
-      // While a slow refresh is still running, the refusal is an earlier one. The node may have got its task since.
+      // While a slow refresh is running, the stored refusal is from an earlier one. The node may have received its task
+      // since.
       const isRefreshing = this.#dueMs === Infinity
       if (!isRefreshing && hasCode(this.#failure, 'PermissionDenied')) throw this.#failure
       if (env.monotonicMs() >= endMs) {

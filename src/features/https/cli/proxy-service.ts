@@ -8,7 +8,7 @@ export const proxyPorts: readonly number[] = [80, 443]
 
 const entryPoints = ['web', 'websecure']
 const onEntryPoints = (flag: string) => entryPoints.map((name) => `--entrypoints.${name}.${flag}`)
-/** Traefik's one timeout for the headers and the body of a request. Its default is a minute. */
+/** Traefik has a single timeout for reading a request's headers and body. Its default is a minute. */
 const readTimeoutFlag = 'transport.respondingtimeouts.readtimeout'
 
 const defaultArgs = [
@@ -22,7 +22,10 @@ const defaultArgs = [
   ...onEntryPoints('http.maxheaderbytes=32768'),
   ...onEntryPoints('http2.maxconcurrentstreams=100'),
 ]
-/** Traefik opens no port for its metrics. The buckets measure waits, in seconds. Each adds a line to every series. */
+/**
+ * These flags enable Traefik's metrics without opening a port for them. The buckets are in seconds, and each one adds a
+ * line to every series.
+ */
 const countingArgs = [
   'manualrouting=true',
   'addentrypointslabels=false',
@@ -32,8 +35,7 @@ const countingArgs = [
 const formerArgs = onEntryPoints(`${readTimeoutFlag}=1h`)
 
 /**
- * Go collects garbage harder at this fraction of the limit. The rest is for the program's code and the kernel's
- * buffers.
+ * Go collects garbage harder at this fraction of the limit. The rest is for Traefik's code and the kernel's buffers.
  */
 const heapFraction = 0.8
 const replicaRange = { least: 2, most: 5 }
@@ -64,7 +66,7 @@ const defaultSpec: ServiceSpec = {
 export interface ProxyOptions {
   readonly image?: string | undefined
   readonly replicas?: number
-  /** The addresses or subnets, with commas, whose `X-Forwarded-For` counts. */
+  /** A comma-separated list of the addresses or subnets whose `X-Forwarded-For` is trusted. */
   readonly trust?: string
   /** The same for the PROXY protocol. */
   readonly proxyProtocol?: string
@@ -75,8 +77,10 @@ export interface ProxyOptions {
 }
 
 /**
- * Returns the spec of the proxy. An existing one keeps everything that the options do not name, except 0 replicas.
- * @param nodes how many nodes can run tasks. In a small swarm, each gets a proxy, so that its clients depend on no other.
+ * Returns the spec of the proxy. An existing proxy keeps each setting that the options do not name, except a scale of
+ * 0.
+ * @param nodes how many nodes can run tasks. In a small swarm, each node gets a proxy, so that its clients do not
+ * depend on another node.
  */
 export function proxySpec(
   { replicas, ...options }: ProxyOptions,
@@ -102,7 +106,8 @@ export function proxyTemplate(
   const version = versionInTag(systemImages.traefik, image ?? container.Image ?? '')
   const isTooOld = version !== undefined && !knowsAliasFlag(version)
   const kept = present.filter((arg) => !formerArgs.includes(arg) && !(isTooOld && isAliasFlag(arg)))
-  // A user's own flags for Prometheus make Traefik count too, and ours would change their metrics.
+  // If the user has set flags for Prometheus, Traefik already counts requests, and our flags would change those
+  // metrics.
   const isCounting = kept.some((arg) => /^--metrics\.prometheus/i.test(arg))
   const Args = withValues(
     [
@@ -132,7 +137,10 @@ export function proxyTemplate(
   }
 }
 
-/** Sets items of the form `NAME=VALUE`. An empty value removes the item. The order stays, because a new one would replace the tasks. */
+/**
+ * Sets items of the form `NAME=VALUE`. An empty value removes the item. The order is kept, because changing it would
+ * replace the tasks.
+ */
 function withValues(items: readonly string[], changes: readonly string[]): string[] {
   const added = changes.filter((change) => !items.some(hasSameFlagName(change)))
   return [...items.map((item) => changes.find(hasSameFlagName(item)) ?? item), ...added].filter(

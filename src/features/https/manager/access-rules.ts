@@ -22,8 +22,8 @@ interface Admitted<T> {
 }
 
 /**
- * Lists the labels that define a site's password or allow list, by the rule's ID, the newest first. Such an access rule
- * applies from the spec that adds it until the last task that has it is told to stop.
+ * Lists the sets of labels that define a site's password or allow list, by the rule's ID, newest first. A rule applies
+ * as soon as a spec adds it, and until the last task that has it is told to stop.
  */
 function labelsWith(rule: AccessRule, view: View, service: Service): ReadonlyMap<string, Labels> {
   const ofTasks = view.tasks
@@ -41,9 +41,9 @@ function labelsWith(rule: AccessRule, view: View, service: Service): ReadonlyMap
 }
 
 /**
- * Returns the clients whom all of a site's releases admit. Leaves out an earlier release that shares no client with the
- * newer ones. Its tasks then get no requests, so that the others can serve.
- * @param narrow returns those of the clients whom an earlier release admits too.
+ * Returns the clients that all of a site's releases admit. An earlier release that shares no client with the newer ones
+ * is left out. Its tasks then get no requests, so that the other tasks can still serve.
+ * @param narrow filters `clients` down to those that an earlier release admits too.
  */
 function findCommon<T>(
   [newestId, newest]: readonly [string, readonly T[]],
@@ -73,7 +73,7 @@ function admittedUsers(view: View, service: Service): Admitted<readonly string[]
   if (typeof users === 'string') return { clients: users, ids: [id] }
   return findCommon([id, users], earlier, (lines, other) => {
     const known = readUsers(view, other)
-    // Once somebody has removed the secret, nobody knows whom its release admits.
+    // If an earlier release's secret has been removed, its users are unknown, so admit none.
     if (typeof known === 'string') return []
     const names = new Set(known.map(userName))
     return lines.filter((line) => names.has(userName(line)))
@@ -132,7 +132,7 @@ function mayServe(task: Task, { status: { state, sinceMs = 0, wasAnnounced } }: 
   return !wasAnnounced && (isRunning(task) || isGivenUp)
 }
 
-/** Names the nodes that an update's protection cannot reach now. */
+/** Warns about nodes that are not ready, because their proxies cannot learn an update's new password or allow list. */
 export function listAccessRuleWarnings(view: View, { Name = '', Labels }: ServiceSpec): readonly string[] {
   const [current] = view.services.by('name', Name.toLowerCase())
   const isNew = (label: string) => Labels?.[label] !== current?.spec.Labels?.[label]

@@ -49,7 +49,7 @@ const maxNonces = 10
 /** A reason for a revocation. Source: RFC 5280, section 5.3.1. */
 const keyCompromise = 1
 
-/** The certificate authority has answered with an error. */
+/** The certificate authority has responded with an error. */
 export class AcmeError extends Error {
   override readonly name = 'AcmeError'
   /** The HTTP status, or 403 for an order that has become invalid. */
@@ -78,7 +78,7 @@ export const thumbprintOf = memoize((keyPem: string): string =>
     .digest('base64url'),
 )
 
-/** The members are in the order that a thumbprint needs. */
+/** RFC 7638 requires this order of the members for a thumbprint. */
 function publicJwk(key: KeyObject) {
   const { crv, kty, x, y } = key.export({ format: 'jwk' })
   return { crv, kty, x, y }
@@ -124,7 +124,7 @@ export class AcmeClient {
     await this.#ensure(accountUrl, { status: 'deactivated' }, ['unauthorized', 'accountDoesNotExist'])
   }
 
-  /** Revokes a certificate because its key is known to others. Succeeds if it is revoked already. */
+  /** Revokes a certificate because its key is compromised. Succeeds if it is revoked already. */
   async revoke(chainPem: string): Promise<void> {
     const { revokeCert } = await this.#directory()
     if (revokeCert === undefined) throw new AcmeError(403, { type: '', detail: 'it offers no revocation' })
@@ -138,7 +138,10 @@ export class AcmeClient {
     return getLocation(await this.#post((await this.#directory()).newOrder, { identifiers }))
   }
 
-  /** Takes an order from whatever state it has to its end. @returns the certificate chain in PEM. */
+  /**
+   * Continues an order from its current state until the certificate is issued.
+   * @returns the certificate chain in PEM.
+   */
   async complete(orderUrl: string, csrDer: Buffer): Promise<string> {
     const { env, signal } = this.#options
     for (let polls = 1; ; polls++) {
@@ -172,7 +175,7 @@ export class AcmeClient {
     return startMs < endMs ? { startMs, endMs } : undefined
   }
 
-  /** Asks the authority to fetch the challenge. The proxies can answer it without knowing its token. */
+  /** Asks the authority to fetch the challenge. The proxies can respond to it without knowing its token. */
   async #authorize(url: string): Promise<void> {
     const { challenges } = parseBody(await this.#post(url), shapes.authorization)
     const challenge = challenges.find(({ type }) => type === 'http-01')

@@ -72,7 +72,7 @@ export function sitesWithSecret(view: View, name: string): readonly Service[] {
   return view.services.list().filter((service) => siteSpecs(view, service).some(usesIt))
 }
 
-/** Returns the specs with routes that a service's slots may run, or to which its update may still roll back. */
+/** Returns the site specs that a service's tasks may run, or to which its update may still roll back. */
 function siteSpecs(view: View, service: Service): readonly WithName<ServiceSpec>[] {
   const { spec, previousSpec, slotReleases = [] } = service
   const earlier = [previousSpec ?? [], slotReleases.map((release) => release.spec)]
@@ -96,7 +96,10 @@ function checkNetworks(networks: readonly NetworkSpec[]): void {
     )
 }
 
-/** Refuses a proxy spec that newly trusts a node's address. Existing cases must not block an update of the image. */
+/**
+ * Refuses a proxy spec that newly trusts a node's address. Addresses that were trusted before pass, so that they cannot
+ * block an update of the image.
+ */
 function checkTrust(view: View, proxy: ServiceSpec, before: ServiceSpec): void {
   const known = trustFaults(view, before)
   const fault = trustFaults(view, proxy).find((fault) => !known.includes(fault))

@@ -17,7 +17,10 @@ import { Trial, type TrialFacts } from './trial.js'
 
 const pollMs = 500
 
-/** Control loop that judges updates by their traffic. The counts stay in memory, so a new leader begins each trial again. */
+/**
+ * Control loop that judges a canary by its traffic. The counts are only in memory, so a new leader starts each
+ * comparison again.
+ */
 export function canaryLoop(getCallee: CalleeOf): LoopFactory {
   return ({ env, store, newQueue, readEach }) => {
     const { view } = store
@@ -32,7 +35,7 @@ export function canaryLoop(getCallee: CalleeOf): LoopFactory {
       queue.add(wholeCluster)
     }
 
-    /** Each node has its own run, so that a dead one delays no other. */
+    /** Each node is polled separately, so that a dead node does not delay the others. */
     async function poll(node: Node): Promise<void> {
       const asked = new Map(trials)
       const report = await askProxy(getCallee, node, [...asked.keys()])

@@ -53,7 +53,7 @@ export function certificateLoop(web: Web): LoopFactory {
       },
       tick() {
         if (failedSites.take().length > 0) addAll()
-        // Without a proxy, nobody serves a certificate, so a retired one need not wait for a successor.
+        // Without a proxy, no certificate is in use, so a retired one can go before it has a replacement.
         const names = new Set(view.services.countBy('http', 'proxy') > 0 ? wanted() : [])
         // While a site's host names cannot be read, treat no certificate as unused, because it may belong to that site.
         const knowsAll = !sites().some(({ id }) => failedSites.errors.isBackingOff(id))

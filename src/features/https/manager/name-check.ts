@@ -14,7 +14,7 @@ const maxRedirects = 10
 const noIpv6 = /ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT/
 
 /**
- * Fetches a challenge of its own through every address of a name, as the certificate authority may.
+ * Fetches a test challenge through every address of a host name, as the certificate authority may.
  * @returns why the authority's validation could fail, or undefined if each address leads to a proxy of this swarm.
  */
 export async function nameProblem(

@@ -1,4 +1,4 @@
-// Finds the ways around the sites' passwords and allow lists.
+// Finds ways in which a client could bypass a site's password or allow list.
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { problemId, type Remedy, type Problem, type ProblemFacts } from '../../../manager/problems/problem.js'
 import { getHostname, type Node } from '../../../model/objects.js'
@@ -45,7 +45,7 @@ function suggestRemedies(view: View, node: Node): readonly Remedy[] {
   ]
 }
 
-/** Finds the nodes that have got an address in a subnet that a proxy already trusted. */
+/** Finds the nodes whose new address lies in a subnet that a proxy trusts. */
 export function trustedNodes(view: View): readonly Problem[] {
   return view.services.by('http', 'proxy').flatMap(({ id, spec }) =>
     trustFaults(view, spec).map((fault) => ({

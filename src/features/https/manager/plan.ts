@@ -49,15 +49,18 @@ export const isRetired = ({ account }: Pick<IssuedChain, 'account'>, settings: A
 type Progress = Pick<HostCertificate, 'issued' | 'failure' | 'former'>
 
 /**
- * `review` asks the authority whether it wants an earlier renewal, and forgets a failed order. `withdraw` gives up a
- * certificate without a successor, so that it can be revoked.
+ * `review` asks the authority whether it wants an earlier renewal, and forgets a failed order. `withdraw` stops serving
+ * a certificate that has no replacement, so that it can be revoked.
  */
 interface Step {
   readonly kind: 'order' | 'review' | 'withdraw' | 'remove'
   readonly atMs: number
 }
 
-/** @param isWanted whether a service needs the certificate. Others are kept, because ordering again counts against limits. */
+/**
+ * @param isWanted whether a service needs the certificate. Unwanted ones are kept, because ordering one again counts
+ * against the authority's rate limits.
+ */
 export function nextStep(
   { issued, failure, former = [] }: Progress,
   isWanted: boolean,
@@ -79,13 +82,13 @@ export function nextStep(
     return { kind: 'review', atMs: 0 }
   if (current !== undefined && current.reviewAtMs < current.renewAtMs)
     return { kind: 'review', atMs: current.reviewAtMs }
-  // A failure in the future comes from a clock that was wrong, and so does its time for a retry.
+  // A failure that is dated in the future comes from a wrong clock, so its time for a retry is wrong too.
   const retryAtMs =
     failure?.settings === JSON.stringify(settings) && failure.atMs <= nowMs ? failure.retryAtMs : 0
   return { kind: 'order', atMs: Math.max(current?.renewAtMs ?? 0, retryAtMs) }
 }
 
-/** Other servers choose parts of the text, and users read it in a terminal. */
+/** Makes an error text safe for a terminal, because other servers choose parts of it. */
 export const failureText = (text: string): string => printable(text.slice(0, maxFailureLength), ' ')
 
 /** Counts a failed attempt, and chooses the time of the next one. Changed settings start the count again. */
@@ -102,7 +105,7 @@ export function afterFailure(
   const same = last?.settings === JSON.stringify(settings) ? last : undefined
   const count = (same?.count ?? 0) + 1
   const refusals = (same?.refusals ?? 0) + (cause === 'refused' ? 1 : 0)
-  // A single refusal may only mean that a skepd died while it answered the challenge.
+  // A single refusal may only mean that a skepd died during the challenge.
   const isRefusedAgain = cause === 'refused' && refusals > 1
   const delayMs = isRefusedAgain ? backoffMs(refusalBackoff, refusals) : backoffMs(checkBackoff, count)
   return {

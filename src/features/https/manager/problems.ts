@@ -48,9 +48,15 @@ import { outageId } from './outage.js'
 import { hasServingProxy, proxyTasks } from './proxy-state.js'
 import { siteUsers } from './access-rules.js'
 
-/** A renewal is a problem once it has failed for this part of the certificate's lifetime: a day of 90. */
+/**
+ * A renewal becomes a problem once it has failed for this fraction of the certificate's lifetime: one day for a
+ * certificate of 90 days.
+ */
 const failingFraction = 1 / 90
-/** A user's own certificate is a problem in this last part of its lifetime, but not earlier than `maxNoticeMs`. */
+/**
+ * A user's own certificate becomes a problem in this last fraction of its lifetime, but at most `maxNoticeMs` before it
+ * expires.
+ */
 const noticeFraction = 1 / 6
 const maxNoticeMs = 21 * 24 * 3600_000
 
@@ -244,7 +250,7 @@ export function outageProblems(service: Service): readonly Problem[] {
   ]
 }
 
-/** Finds the proxies that do not work, and the nodes that do not lead to them. */
+/** Finds the proxies that do not work, and the nodes that cannot forward requests to a proxy. */
 export function proxyProblems(view: View): readonly Problem[] {
   // A paused container has an error, which its service's state shows with the remedy.
   const hangs = ({ status }: Task) => status.proxy?.frozen === true && status.err === undefined
@@ -267,7 +273,10 @@ export function proxyProblems(view: View): readonly Problem[] {
 
 const { traefik } = systemImages
 
-/** Finds a proxy whose tasks run a Traefik with known vulnerabilities. A node's report counts more than the tag. */
+/**
+ * Finds a proxy whose tasks run a Traefik with known vulnerabilities. The version that a node reports takes precedence
+ * over the image's tag.
+ */
 export function proxyWarnings(view: View, { id, spec: { Name: name, Labels } }: Service): readonly Warning[] {
   if (!isProxy(Labels)) return []
   for (const { spec, status } of view.tasks.by('service', id).filter(isRunning)) {

@@ -22,7 +22,7 @@ interface Context {
   readonly signal: AbortSignal
 }
 
-/** Each resolves with whether nothing is left to retry. */
+/** Each job resolves with true if nothing is left to retry. */
 const jobs = { accounts: closeAccounts, certificates: revokeCertificates }
 
 /** Control loop that closes the ACME accounts of replaced keys, and revokes their certificates. */
@@ -76,7 +76,7 @@ async function closeAccounts(context: Context): Promise<boolean> {
 
 /** Deactivates an ACME account. Changing its key would not be enough, because an attacker may have open orders. */
 async function close(context: Context, { url, ...signer }: AcmeAccount): Promise<void> {
-  // This is the account that the key has now, or else a new one. Once it is closed, the key can open no other.
+  // Close the key's current account, which the login creates if there is none. After that, the key cannot open another.
   await withAcmeSession(context, signer, async (acme) => acme.deactivate(await acme.logIn(undefined))).catch(
     (error: unknown) => {
       if (!isFinalRefusal(error)) throw error
@@ -91,7 +91,7 @@ async function revokeCertificates(context: Context): Promise<boolean> {
   const due = () => retiredChains(store.view, env.nowMs()).filter(({ failure }) => !failure?.isFinal)
   const chains = due()
   if (chains.length === 0) return true
-  // A client may refuse a revoked certificate, so all proxies must have its successor first.
+  // A client may refuse a revoked certificate, so all proxies must have its replacement first.
   await sleep(env, loadMs, signal)
   if (laggingProxies(store.view).length > 0) return false
   for (const { host, ...chain } of chains) {

@@ -14,12 +14,13 @@ import { covers, newOutage, outageId, warmUpMs } from './outage.js'
 import { isError, mustWork, probe, recordResponses, works, type ProbeResponse } from './probe.js'
 import { siteStates } from './problems.js'
 
-/** How long a site may answer only with errors before its release has failed. Its visitors get those errors too. */
+/** How long a site may respond only with errors before its release has failed. Its visitors get those errors too. */
 const errorsMs = 15_000
 
 /**
- * Objects to a deployment while a route does not reach its tasks, or answers with 5xx. It tries the unchanged sites
- * too, because a change of their database can break them. A site that is unavailable has not failed, and may take any time.
+ * Fails a deployment's check while a route does not reach its tasks, or responds with 5xx. Unchanged sites are probed
+ * too, because a change to their database can break them. A site that is only unavailable has not failed, and has no
+ * deadline.
  */
 export function siteCheck({
   env,
@@ -30,7 +31,7 @@ export function siteCheck({
   const isAccepted = (service: Service) =>
     getCluster(view)?.acknowledgements?.some(({ id }) => id === outageId(service)) === true
 
-  /** Skips the routes without tasks or a proxy, because the status already names that. */
+  /** Skips routes without tasks or without a proxy, because the status already reports those. */
   async function probeRoutes(service: Service, signal: AbortSignal): Promise<readonly ProbeResponse[]> {
     const { Labels } = service.spec
     const served = siteStates({ view, unixMs: env.nowMs() }, service)
@@ -98,7 +99,7 @@ export function siteCheck({
 const declaresHealthCheck = ({ spec }: Service) =>
   (spec.TaskTemplate?.ContainerSpec?.Healthcheck?.Test?.[0] ?? 'NONE') !== 'NONE'
 
-/** Whether a site's outage began by itself before this deployment, which leaves the site as it is. */
+/** Whether a site's outage began before this deployment, and the deployment does not change the site. */
 function isUnrelated(service: Service, deployment: Deployment): boolean {
   const [{ outage }, { attempt }] = [service, deployment]
   if (outage === undefined || attempt === undefined) return false

@@ -35,7 +35,7 @@ export class SiteFeed implements SiteSource {
     if (this.#view.services.countBy('http', 'proxy') === 0) return undefined
     const tasks = this.#view.tasks.by('node', nodeId)
     const proxies = tasks.filter((task) => mayRun(task) && isProxy(task.serviceAnnotations.labels))
-    // A node gets no new keys by claiming that a stopped proxy still runs.
+    // A node must not get new keys by claiming that a stopped proxy still runs.
     if (!proxies.some(isDesired)) return proxies.length > 0 ? sent : undefined
     const sites = this.#isStale
       ? this.#tryKey(wholeCluster, () => collectSites(this.#view, this.#tryKey))

@@ -1,4 +1,5 @@
-// Each proxy loads the routes of all stacks, and a short label can expand to megabytes there.
+// Limits the memory that sites take in a proxy. Each proxy loads the routes of all stacks, and a short label can expand
+// to megabytes there.
 import { groupBy } from '../../../env/group-by.js'
 import { certificateInSecret } from '../../../manager/policy/certificate-secret.js'
 import { readValidLabel } from '../../../model/labels/index.js'
@@ -44,7 +45,10 @@ const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
 /** The routers that refuse other spellings of a protected path. */
 const spellingBytes = ({ path }: UrlPrefix) => 4 * bytesPer.router + path.length * bytesPer.protectedCharacter
 
-/** Returns a function that estimates what `../worker/site-config.ts` makes of a site. */
+/**
+ * Returns a function that estimates a site's memory in a proxy, from the routers that `../worker/site-config.ts`
+ * creates.
+ */
 export function createFootprintEstimator(view: View): (site: Service) => Footprint {
   const nodes = nodeAddresses(view)
   const nodeCount = view.nodes.unsorted().length
@@ -101,7 +105,7 @@ export function totalBytes(sites: readonly Footprint[]): number {
 }
 
 /**
- * Checks that the proxies have room for a site. One that does not grow always passes.
+ * Checks that the proxies have enough memory for a site. A site that does not grow always passes.
  * @param specsOf lists the specs that another service has, or may roll back to.
  * @throws {SwarmError} InvalidArgument.
  */

@@ -1,4 +1,4 @@
-// Each setting that routes or restricts traffic works on every path to a site, or is refused here. Pure.
+// Refuses a setting for routing or access that would not apply on every path to a site. Does no I/O.
 import { updateRules } from '../../../manager/orchestrator/spec.js'
 import { badLabel, readLabel } from '../../../model/labels/index.js'
 import { isJob } from '../../../model/services/service-mode.js'
@@ -26,7 +26,7 @@ const counterparts = [
 const refusal = (label: string, text: string) => badLabel(label, `the label ${label} ${text}`)
 const hashesClients = ({ Labels }: ServiceSpec) => readLabel(Labels, 'skep.lb') === 'sourcehash'
 
-/** @throws {SwarmError} InvalidArgument for a setting that would have no effect, or that clients could go around. */
+/** @throws {SwarmError} InvalidArgument for a setting that would have no effect, or that clients could bypass. */
 export function checkSiteSettings(spec: ServiceSpec): void {
   if (isSite(spec.Labels)) {
     for (const check of [checkOtherProxies, checkPorts, checkNames, checkCanary]) check(spec)
@@ -50,8 +50,9 @@ export function checkSeesClients(proxy: ServiceSpec, site: ServiceSpec): void {
 }
 
 /**
- * A plain name comes before a wildcard, so `www.example.org` would also get the requests for `*.example.org/admin`.
- * @throws {SwarmError} InvalidArgument if that takes a protected path to another service, and no route asks for it.
+ * An exact host name takes precedence over a wildcard, so `www.example.org` would also get the requests for
+ * `*.example.org/admin`.
+ * @throws {SwarmError} InvalidArgument if that sends a protected path to another service, and no route asks for it.
  */
 export function checkProtectedWildcards(changed: ServiceSpec, sites: readonly ServiceSpec[]): void {
   const routes = sites.flatMap((site) => parseRoutes(site.Labels).map((route) => ({ ...route, site })))

@@ -12,7 +12,10 @@ import type { Store } from '../../../store/store.js'
 import { nameProblem } from './name-check.js'
 import { afterFailure, isRetired, type AcmeSettings } from './plan.js'
 
-/** How long the proxies get to load a new route. Only then does a failed check count, or an unchecked order begin. */
+/**
+ * How long the proxies get to load a new route. Before that, a failed check does not count, and no order begins without
+ * a check.
+ */
 const settleMs = 4000
 const recheckMs = 500
 const reviewEveryMs = 6 * 3600_000
@@ -29,7 +32,7 @@ export interface StepContext {
   readonly signal: AbortSignal
 }
 
-/** The steps for one host name. Each stores its outcome, and rejects only if it cannot. */
+/** The actions on one host name's certificate. Each stores its outcome, and rejects only if it cannot store it. */
 export const steps = { order, review, withdraw, remove }
 
 async function order(planned: StepContext): Promise<void> {
@@ -125,7 +128,7 @@ async function noteAccount({ store }: StepContext, account: AcmeAccount): Promis
   })
 }
 
-/** Waits until the name leads to the proxies. @returns the problem if it does not in time. */
+/** Waits until the host name resolves to the proxies. @returns the problem if that takes too long. */
 async function awaitName(context: StepContext, thumbprint: string): Promise<string | undefined> {
   const { env, host, settings, signal } = context
   if (!settings.checksNames) return sleep(env, settleMs, signal).then(() => undefined)

@@ -49,7 +49,7 @@ async function askProxies(view: View, ask: (node: Node) => Promise<void>): Promi
   return warnings
 }
 
-/** Adds up the recent visits of the sites among these services. `sites` is empty if no proxy has answered. */
+/** Adds up the recent visits of the sites among these services. `sites` is empty if no proxy has responded. */
 export async function readTraffic(view: View, getCallee: CalleeOf, ids: readonly string[], lastMs = 60_000) {
   const serviceIds = ids.filter((id) => isSite(view.services.get(id)?.spec.Labels))
   const sites = new Map<string, Visits>()
@@ -61,7 +61,10 @@ export async function readTraffic(view: View, getCallee: CalleeOf, ids: readonly
   return { sites, warnings: serviceIds.length > 0 ? await askProxies(view, addProxy) : [] }
 }
 
-/** Warns of each proxy that has stopped, or lost its skepd, since `sinceMs` (cluster time). Both lose counts. */
+/**
+ * Warns about each proxy that has stopped, or whose skepd has, since `sinceMs` (cluster time). Its counts are then
+ * incomplete.
+ */
 export function gapsSince(view: View, sinceMs: number): readonly string[] {
   const hostnames = proxyTasks(view).flatMap((task) => {
     const node = view.nodes.get(task.nodeId)

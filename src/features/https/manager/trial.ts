@@ -13,13 +13,16 @@ const minDeviations = 4
 const finalDeviations = 2.5
 /** How long a trial with excess errors may go on beyond the monitor period. */
 const watchMs = 120_000
-/** Longer than a node needs to notice that another is silent. Only then does an unanswered request count. */
+/**
+ * A request without a response counts as an error only after this time, which is longer than a node needs to notice
+ * that another one is down.
+ */
 const settleMs = 6000
 /** How long a verdict may wait beyond the monitor period, for open requests or a lost host. */
 const maxWaitMs = 60_000
 /** The longest monitor period while a drain waits for the verdict. */
 const drainMonitorMs = 10_000
-/** A canary that has answered less than this fraction of its requests may hang. */
+/** A canary may be hanging if it has responded to less than this fraction of its requests. */
 const minResponseRate = 1 / 3
 
 type TriedTask = Pick<Task, 'id' | 'nodeId'>
@@ -51,11 +54,11 @@ interface Source {
   /** Oldest first. The first entry is the sum of all samples older than `settleMs`. */
   samples: readonly Sample[]
   /**
-   * The sample being collected. It ends only when an old task answers, because until then a fault may have hit both
+   * The sample being collected. It ends only when an old task responds, because until then a fault may have hit both
    * versions.
    */
   next: Pair
-  /** All counts, including those from before the canary's first answer. */
+  /** All counts, including those from before the canary's first response. */
   seen: Pair
   /** When this node last lost contact with a canary's node, or with the nodes of all old tasks. */
   silentAtMs: number
@@ -88,7 +91,7 @@ export class Trial {
     const source = this.#sources.get(nodeId) ?? { ...noEvidence, totals: undefined, silentAtMs: -Infinity }
     const before = source.totals
     if (typeof report === 'string') {
-      // The node may be cut off, so its latest and its next counts say nothing.
+      // The node may be cut off from the others, so neither its latest nor its next counts can be trusted.
       source.totals = undefined
       source.samples = source.samples.slice(0, 1)
       source.next = noPair
@@ -138,7 +141,7 @@ export class Trial {
     const hasGap = fresh.requests < minRequests && nowMs - this.#missedAtMs < monitorMs
     const hangs = answered(seen.fresh) + 1 < minResponseRate * sentToCanaries(answered(seen.old), facts)
     const isUnclear = isLost || hasGap || hangs || isBad(compared.fresh)
-    // Without an old task, nothing tells the usual errors from new ones, and the update may be a repair.
+    // Without an old task, there is no baseline of normal errors, and the update may be a repair.
     const isSuspect = controls.length > 0 ? mayExceed(seen, this.#limit) : errorRate(seen.fresh) > 1 / 2
     const ageMs = nowMs - this.#beganAtMs
     if (ageMs < monitorMs + (isSuspect ? watchMs : isUnclear ? maxWaitMs : 0)) return undefined
@@ -157,7 +160,8 @@ export class Trial {
   }
 
   /**
-   * Restarts the trial when the first canary appears, or when one disappears, whose last errors may be due to its host.
+   * Restarts the trial when the first canary appears, or when a canary disappears, because its host may have caused its
+   * last errors.
    */
   #follow({ nowMs, canaries }: TrialFacts): void {
     const ids = canaries.map(({ id }) => id)
@@ -203,13 +207,16 @@ const answered = ({ requests, unanswered }: Counts) => requests - unanswered
 const errorRate = ({ requests, errors }: Counts) => errors / (requests || 1)
 const excess = (fresh: Counts, old: Counts) => errorRate(fresh) - errorRate(old)
 
-/** Returns the standard deviation of the excess between equal versions, as in the z-test for two proportions. */
+/**
+ * Returns the standard deviation of the difference in error rates if both versions were equally good, as in the z-test
+ * for two proportions.
+ */
 function deviation(fresh: Counts, old: Counts): number {
   const pooled = errorRate(sumCounts([fresh, old]))
   return Math.sqrt(pooled * (1 - pooled) * (1 / fresh.requests + 1 / old.requests))
 }
 
-/** Whether the excess reaches the limit, and is too large for chance. */
+/** Whether the canary's excess error rate reaches the limit, and is too large to be chance. */
 function isWorse(fresh: Counts, old: Counts, limit: number): boolean {
   if (fresh.errors < minErrors || old.requests === 0) return false
   return excess(fresh, old) >= Math.max(limit, minDeviations * deviation(fresh, old))

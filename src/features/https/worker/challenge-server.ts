@@ -6,8 +6,8 @@ export const maxChallengeClients = 256
 const timeoutMs = 5000
 
 /**
- * Creates the server to which a proxy forwards ACME's challenges. The answer is the token and the account's thumbprint.
- * So it needs no list of tokens, and helps no other account.
+ * Creates the server to which a proxy forwards ACME's challenges. The response is the token and the account's
+ * thumbprint. So it needs no list of tokens, and helps no other account.
  */
 export function challengeServer(thumbprint: () => string): Server {
   const server = createServer(({ method, url = '' }, response) => {

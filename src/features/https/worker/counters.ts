@@ -1,5 +1,5 @@
-// Reads Traefik's metrics. A router counts each request once, with the answer that the visitor got. A service counts
-// each attempt to reach it, so each port of each task is a service. Pure.
+// Parses Traefik's metrics. A router counts each request once, with the status that the visitor got. A Traefik service
+// counts each attempt to reach it, so each port of each task gets its own. Does no I/O.
 import type { DataPathEndpoint } from '../../../model/networks/data-path.js'
 import type { Route } from '../../../model/labels/http.js'
 import { noCounts, noVisits, sumCounts, sumVisits, type Counts, type Visits } from '../calls.js'
@@ -15,14 +15,17 @@ export const taskServiceName = (
 ): string => `${isJudged ? 'task' : 'unjudged'}-${id}-${serviceId}-${scheme ?? 'http'}${port}`
 /** The requests of a router whose name begins like this count as visits of the site. */
 export const siteRouterName = (serviceId: string, route: string): string => `site-${serviceId}-${route}`
-/** The service at which requests wait for a task's successor. */
+/** Names the Traefik service at which requests wait for a replacement task. */
 export const holdServiceName = (route: string): string => `hold-${route}`
 
 const counterLine =
   /^(traefik_(?:service_requests_total|router_requests_total|router_request_duration_seconds_\w+(?=\{.*service="hold-))\{.*\}) (\d[\d.e+-]*)$/gm
 /** For gRPC, Traefik counts its status instead: INTERNAL, UNAVAILABLE and DATA_LOSS. UNKNOWN may be a success. */
 const isError = (code: number) => code >= 500 || [13, 14, 15].includes(code)
-/** Traefik's statuses for a client that has left before the answer, and for one too many that would wait. */
+/**
+ * Traefik's statuses for a client that left before the response, and for a request that exceeded the limit of waiting
+ * ones.
+ */
 const [abandoned, overflow] = [499, 429]
 const bounces = [301, 308, 401, 403]
 const parseStatusCode = (series: string) => Number(/\bcode="(\d+)"/.exec(series)?.[1])
@@ -59,7 +62,7 @@ export async function condenseMetrics(
   return Array.from(sums, ([series, value]) => `${series} ${value}\n`).join('')
 }
 
-/** Returns what each counter has gained. One that has fallen has started again at 0. */
+/** Returns the increase of each counter. A counter that has fallen was reset to 0 in between. */
 export function gainsSince(before: ProxyCounters, now: ProxyCounters): ProxyCounters {
   const gain = (value: number, earlier = 0) => (value < earlier ? value : value - earlier)
   return new Map(Array.from(now, ([series, value]) => [series, gain(value, before.get(series))]))
@@ -102,8 +105,8 @@ export function visitsBySite(counters: ProxyCounters): ReadonlyMap<string, Visit
 }
 
 /**
- * Returns a time that the longest request in a histogram has certainly taken. An upper bound would exceed the whole
- * deployment if many requests fall into the last bucket, which has no end.
+ * Returns a lower bound for the longest request in a histogram, in seconds. An upper bound would be useless, because
+ * the last bucket has no end.
  */
 function longestSeconds(counters: ProxyCounters, labels: string): number {
   const bucket = `traefik_router_request_duration_seconds_bucket{${labels},le="`

@@ -8,8 +8,9 @@ const stillMs = 1000
 const usualResponseMs = 200
 
 /**
- * Finds the proxies that are paused or stopped by a signal. The kernel still accepts their connections, so only a request
- * shows it. A slow proxy does not count, because its clients would lose their connections, and overload the next one.
+ * Finds the proxies that are paused or stopped by a signal. The kernel still accepts their connections, so only a
+ * request reveals them. A slow proxy does not count: taking it out would drop its clients' connections and overload the
+ * next proxy.
  */
 export class FreezeWatch {
   readonly #env: Env
@@ -19,7 +20,7 @@ export class FreezeWatch {
   readonly #asked = new Set<TaskManager>()
   #cancelTimer: (() => void) | undefined
 
-  /** @param ask sends a request that the proxy answers by itself. Returns undefined if there is none yet. */
+  /** @param ask sends a request that the proxy itself responds to. Returns undefined if there is none yet. */
   constructor(
     env: Env,
     proxies: () => readonly TaskManager[],

@@ -30,7 +30,7 @@ import { TrafficMeter } from './traffic-meter.js'
 
 /** Limits the wait for the managers' routes, and for a proxy to load them. After either, the agent tries again. */
 const timeoutMs = 5000
-/** The statuses that a wrong scheme causes. An application may answer with them too. */
+/** The statuses that a wrong scheme causes. An application may respond with them too. */
 const schemeErrors = [400, 500, 502]
 
 /**
@@ -136,7 +136,7 @@ export class Proxies implements ProxyRoutes {
     const peers = { nodes: this.#tables.nodes, silent: this.#silent }
     const targets = prefixTargets(site, prefix, { endpoints: [...table.endpoints.values()], peers })
     const [first] = targets
-    // Without a target, the proxy itself would answer with 503, which an application may do too.
+    // Without a target, the proxy itself would respond with 503, which an application may do too.
     if (first === undefined) return { fault: 'knows no task of the route' }
     if (targets.some(({ task }) => !taskIds.includes(task.id)))
       return { fault: 'still sends requests to an old task' }
@@ -147,7 +147,8 @@ export class Proxies implements ProxyRoutes {
       try {
         await proxy.reload(late)
         const { status, location } = await proxy.ask(url, late, isProtected(site))
-        // Many applications only redirect at their root. The next request lacks the key, because a task has chosen its path.
+        // Many applications only redirect at `/`, so follow the redirect. That request goes without skepd's key,
+        // because a task has chosen its path.
         const next = status < 400 ? this.#ownPage(prefix, url, location) : undefined
         if (next !== undefined) return { status: (await proxy.ask(next, late)).status }
         const spoken = schemeErrors.includes(status)

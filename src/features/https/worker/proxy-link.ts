@@ -30,8 +30,8 @@ const greetingMs = 2000
 const [SOL_SOCKET, SO_REUSEADDR] = [1, 2]
 
 /**
- * Connects skepd to the container of a proxy: it writes the file with the routes, and answers challenges. Its sockets are
- * in the container's network namespace, so the host gets no new port.
+ * Connects skepd to the container of a proxy: it writes the file with the routes, and responds to ACME challenges. Its
+ * sockets are in the container's network namespace, so the host gets no new port.
  */
 export class TraefikLink implements ProxyLink {
   protections?: readonly string[]
@@ -148,7 +148,7 @@ export class TraefikLink implements ProxyLink {
       if (this.#isClosed || config === undefined) return this.#written
       if (config.markerPath !== this.#written?.markerPath) {
         const directory = await this.#directory()
-        // Traefik reads its directory at each event, so the new file is prepared outside.
+        // Traefik reloads its directory at each change there, so the new file is written outside and then moved in.
         const temporary = `${directory}.new`
         await writeFile(temporary, config.text)
         await chmod(temporary, 0o644)
@@ -181,7 +181,7 @@ const versionTimeoutMs = 10_000
 
 /**
  * Asks the Traefik in a running container for its version, because a tag such as `v3` or `latest` does not tell.
- * @returns such as `3.7.1`, or undefined if there is no answer. The proxy then serves anyway.
+ * @returns a version such as `3.7.1`, or undefined if Traefik prints none. The proxy then serves anyway.
  */
 async function fetchProxyVersion(
   { env, api }: { readonly env: Env; readonly api: EngineApi },

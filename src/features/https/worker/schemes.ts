@@ -6,7 +6,7 @@ import { connect } from 'node:tls'
 const http2Greeting = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0'
 const settingsType = 4
 
-/** Greets a server in each scheme, and returns those in which it has answered before `signal` aborts. */
+/** Greets a server in each scheme, and returns those in which it has responded before `signal` aborts. */
 export async function detectSchemes(dial: () => Socket, signal: AbortSignal): Promise<readonly string[]> {
   /** Resolves with the event's arguments. A server refuses a scheme by closing, by an error, or by silence. */
   const first = (socket: Socket, event: string): Promise<readonly unknown[] | undefined> =>
@@ -24,7 +24,7 @@ export async function detectSchemes(dial: () => Socket, signal: AbortSignal): Pr
     replyTo('OPTIONS * HTTP/1.1\r\nHost: localhost\r\n\r\n'),
     replyTo(http2Greeting),
   ])
-  // Servers for TLS answer plain HTTP too, with an error.
+  // A TLS server responds to plain HTTP too, with an error.
   if (handshake !== undefined) return ['https']
   return [
     ...(http1.startsWith('HTTP/') ? ['http'] : []),

@@ -58,13 +58,16 @@ interface WeightedService {
 }
 
 export const hashText = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 24)
-/** Lets a middleware answer, so that no request can reach a task. */
+/** Lets a middleware respond, so that no request can reach a task. */
 export const servedBy = (middleware: string): Handler => ({
   service: 'noop@internal',
   middlewares: [middleware],
 })
 
-/** For a router whose requests are no visits. Each counted router gets a series for each method and protocol. */
+/**
+ * Turns off metrics for a router whose requests are not visits. Each counted router gets a series for each method and
+ * protocol.
+ */
 export const uncounted = { observability: { metrics: false } }
 
 export function* onBothPorts(name: string, router: Router): Generator<TraefikEntry> {
@@ -86,7 +89,7 @@ function routedTasks(
 ): readonly Target[] {
   return endpoints.flatMap((task) => {
     const route = task.serviceId === site.serviceId && task.routes?.find((own) => isSamePrefix(own, prefix))
-    // Tasks and sites arrive in separate messages, so the site's protection may be too weak for a task.
+    // Tasks and sites arrive in separate messages, so a task may need an access rule that the site does not have yet.
     return route && (task.accessRules ?? []).every((id) => site.accessRules?.includes(id))
       ? { task, route }
       : []
@@ -191,7 +194,7 @@ function* routeEntries(
     const handler = { service, middlewares: [...middlewares, ...retries] }
     const [rule, priority] = [[prefixRule(prefix), ...conditions].join(' && '), computePriority(prefix, rank)]
     if (rank === 'probe') {
-      // A probe is no visit, and uses only the site's main port.
+      // A probe does not count as a visit, and uses only the site's main port.
       yield* [...onSitePorts(`probe-${name}`, site, { rule, priority, ...handler })].slice(0, 1)
       continue
     }
@@ -215,7 +218,8 @@ function* routeEntries(
     })
   }
   if (!isProtected(site)) return
-  // A public route of the same host may lead to the same program, which may read a path otherwise than Traefik.
+  // A public route of the same host may lead to the same application, which may interpret a path differently from
+  // Traefik.
   yield* refuseSpellings(prefix)
   yield* onBothPorts(`detours-${hashText(prefix.host)}`, {
     rule: dotSegmentsRule(prefix.host),
@@ -240,8 +244,8 @@ const refuseSpellings = (prefix: UrlPrefix) =>
   })
 
 /**
- * Keeps exact host names from answering for the protected paths of wildcards. A removal or a rollback can leave such a
- * pair.
+ * Keeps a site with an exact host name from serving the protected paths of a wildcard site. A removal or a rollback can
+ * leave such a pair of sites.
  */
 export function* shadowEntries(sites: readonly ServedSite[]): Generator<TraefikEntry> {
   for (const site of sites.filter(isProtected))
@@ -293,8 +297,8 @@ function matchClientAddress(ends: readonly string[]): string {
 }
 
 /**
- * Traefik hashes only the address of its peer, and a CDN has many. So forwarded clients are shared out by the end of their
- * address. The highest score wins, so that a task that comes or goes moves only its own clients.
+ * Traefik hashes only the address of its peer, and a CDN has many addresses. So forwarded clients are assigned by the
+ * end of their own address. This is rendezvous hashing: a task that comes or goes moves only its own clients.
  */
 function distributeAddresses(tasks: readonly string[]): ReadonlyMap<string, readonly string[]> {
   const rivals = tasks.map((name) => ({

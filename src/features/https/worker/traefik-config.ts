@@ -40,18 +40,21 @@ export interface ProxyInput extends Pick<SiteInput, 'endpoints' | 'peers'> {
   readonly defaultCertificate: ChainAndKey
 }
 
-/** Where each proxy answers a load balancer's health check, for any host name. */
+/** The path at which each proxy responds to a load balancer's health check, for any host name. */
 const healthPath = '/skep-health'
 export const metricsPath = '/skep-metrics'
 /** Carries `ProxyConfig.key`. */
 export const keyHeader = 'Skep-Key'
 
-/** Traefik has no middleware for a fixed answer, but an allow list that admits nobody gives one. */
+/** Traefik has no middleware for a fixed response, but an allow list that admits nobody gives one. */
 const response = (rejectStatusCode: number) => ({
   ipAllowList: { sourceRange: ['255.255.255.255'], rejectStatusCode },
 })
 
-/** TCP would repeat a lost SYN after a second. `skep-retry` is sooner, and tries another task. */
+/**
+ * The timeout for connecting to a task. TCP would repeat a lost SYN only after a second, and `skep-retry` can try
+ * another task before that.
+ */
 const dialMs = 750
 /**
  * Limits how long and how many requests wait for a replacement task (`isAwaited`). Each attempt times out after
@@ -68,13 +71,13 @@ const middlewares = {
   'skep-redirect': { redirectScheme: { scheme: 'https', permanent: true } },
   // Repeats only requests that were never sent, such as one to a task that has just crashed.
   'skep-retry': { retry: { attempts: 5 } },
-  // The option `timeout` would not do: Traefik 3.7.1 can answer with an empty 200 when it expires.
+  // The option `timeout` would not do: Traefik 3.7.1 can respond with an empty 200 when it expires.
   'skep-hold': { retry: { attempts: hold.maxMs / dialMs } },
   // The huge `depth` gives all requests the same, empty source, which makes the limit global.
   'skep-hold-limit': {
     inFlightReq: { amount: hold.maxRequests, sourceCriterion: { ipStrategy: { depth: 10_000_000 } } },
   },
-  // Challenges reach skepd, so no client on the Internet may send many.
+  // Challenges are forwarded to skepd, so their rate is limited.
   'skep-limit': { rateLimit: { average: 20, burst: 100 } },
 }
 
@@ -111,7 +114,7 @@ export function traefikConfig(
     service,
     priority: firstPriority,
   })
-  // The skepd of any proxy can answer, so challenges succeed while this node's is down.
+  // The skepd of any proxy can respond to a challenge, so challenges succeed while this node's skepd is down.
   const servers = selectTargets(
     endpoints.filter(({ isProxy }) => isProxy),
     peers,

@@ -19,10 +19,10 @@ import { countsByTask, gainsSince, parseCounters, visitsBySite, type ProxyCounte
 
 /** The interval for reading Traefik's metrics. Only these reads make Traefik drop the counters of ended tasks. */
 const sampleMs = 5000
-/** A reading serves all callers for this long. */
+/** A reading is cached for this long. */
 const freshMs = 200
 const timeoutMs = 2000
-/** How long a task's counts outlive its counters, which end with a proxy. */
+/** How long a task's counts are kept after its counters have gone from the proxy. */
 const keptMs = 60_000
 
 /** This node's running proxies, by task ID. */
@@ -34,11 +34,11 @@ interface TaskTraffic {
   readonly seenAtMs: number
 }
 
-/** Adds up the counters of this node's proxies, which end with each proxy and each task. */
+/** Adds up the counters of this node's proxies. Traefik's own counters are lost when a proxy or a task ends. */
 export class TrafficMeter {
   readonly #env: Env
   readonly #proxies: RunningProxies
-  /** Each proxy's last counters. Undefined for one that has run before the meter, and was not read yet. */
+  /** Each proxy's last counters. Undefined for a proxy that started before this meter, and has not been read yet. */
   readonly #counters = new Map<string, ProxyCounters | undefined>()
   readonly #tasks = new Map<string, TaskTraffic>()
   #sites = new Map<string, { readonly name: string; readonly hour: TrafficHour }>()

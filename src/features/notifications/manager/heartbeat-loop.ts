@@ -12,7 +12,10 @@ const beatEveryMs = 60_000
 const maxFailures = 3
 const beat = 'beat'
 
-/** Calls the URL of `skep.notify.heartbeat` while the swarm has no problem. A monitor there notices the silence. */
+/**
+ * Requests the URL of `skep.notify.heartbeat` regularly while the swarm has no problem. The monitoring service behind
+ * it raises an alarm when the requests stop.
+ */
 export function heartbeatLoop(manager: ProblemSource, web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {
     const queue = newQueue()

@@ -13,8 +13,8 @@ const key = 'leader'
 const noLeader = noLeaderProblem()
 
 /**
- * Announces the one problem that no leader can: that there is none. The store accepts no writes then, so each manager
- * that is left speaks for itself.
+ * Announces that the swarm has no leader. The store accepts no writes then, so each remaining manager sends its own
+ * notification.
  */
 export class LeaderLossNotifier implements LeaderWatch {
   readonly #env: Pick<IoEnv, 'web'> & Env
@@ -32,7 +32,7 @@ export class LeaderLossNotifier implements LeaderWatch {
     this.#queue = new WorkQueue(env, () => queueMicrotask(() => this.#announce()), postBackoff)
   }
 
-  /** @param view has the URL. It may belong to a manager that has stopped. */
+  /** @param view provides the webhook's URL. It may belong to a manager that has stopped. */
   onLeadership(view: View, hasLeader: boolean): void {
     this.#view = view
     if (this.#isLost === !hasLeader) return

@@ -29,8 +29,9 @@ interface Changes {
 const getTopic = ({ id, topic }: Problem) => topic ?? id
 
 /**
- * Posts the problems that begin, last and end to the URL of `skep.notify`. The store has the announced ones, so a new leader
- * repeats none, unless the old one died between a post and its record. Such a message has the same `id`.
+ * Posts to the URL of `skep.notify` when a problem begins, persists or ends. The store records what was announced, so a
+ * new leader does not repeat it. If a leader dies between a post and its record, the repeated message has the same
+ * `id`.
  */
 export function notifyLoop(manager: ProblemSource, web: Web): LoopFactory {
   return ({ env, store, newQueue }) => {

@@ -7,7 +7,9 @@ import type { Remedy, Problem } from '../../../manager/problems/problem.js'
 import { printable } from '../../../model/text/printable.js'
 import { commandLine } from '../../../model/text/shell.js'
 
-/** A problem is announced after it has lasted this long. It must also be gone this long, so that none flaps. */
+/**
+ * A problem is announced after it has lasted this long. Its end is announced after the same delay, to avoid flapping.
+ */
 export const lastsMs = 60_000
 /** A problem that nobody has acknowledged is posted again after this time. */
 export const remindAfterMs = 24 * 3600_000

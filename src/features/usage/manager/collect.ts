@@ -70,7 +70,8 @@ async function ask(
   const name = getHostname(node)
   if (node.status.state !== 'ready') return { warning: `${name} is ${node.status.state}` }
   try {
-    // The call names no purpose, because an open dashboard would flood the node's log with its polling.
+    // The call has no `purpose`, which the node would log. An open dashboard polls so often that it would flood the
+    // log.
     return {
       report: await swarm.getCallee(node.id).call(usageCall, serviceIds === undefined ? {} : { serviceIds }),
     }

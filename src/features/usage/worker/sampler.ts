@@ -25,7 +25,7 @@ export const usageOnWorker: NewWorkerPart = ({ env, executor, tasks, stopping, s
   const sampler = new UsageSampler(env, executor.meter, tasks)
   stopping.addEventListener('abort', () => sampler.stop())
   const report = handle(usageCall, ({ serviceIds }) => sampler.report(serviceIds))
-  // Only the charts need this file, so neither a torn one nor a full disk may stop the node.
+  // Only the charts need this file, so neither a damaged file nor a full disk may stop the node.
   const path = join(swarmDirectory, 'usage.json')
   const warn = (error: unknown) => env.log.warn({ err: error }, 'cannot keep the history of CPU and memory')
   try {
@@ -149,7 +149,7 @@ export class UsageSampler {
 
   async #recordDisk(): Promise<void> {
     const disk = await this.diskSpace()
-    // A series has no times, so it cannot have a gap.
+    // The samples have no timestamps, so the series cannot have a gap.
     const samples = disk === undefined ? [] : [...this.#diskHistory, disk.totalBytes - disk.freeBytes]
     this.#diskHistory = samples.slice(-usageSteps / stepsPerMinute)
   }
