@@ -41,7 +41,7 @@ services:
     volumes: [/var/run/docker.sock:/var/run/docker.sock]
 volumes: { pages: }
 `
-const skip = needs('cli', 'engine', 'current-docker', 'nftables', 'apt', 'conda')
+const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables', 'apt', 'conda')
 
 test('tools for Compose projects', { skip }, async (t) => {
   const cluster = await TestCluster.swarm([{ engine: 'docker-current' }, { engine: 'docker' }], {
@@ -135,3 +135,25 @@ test('tools for Compose projects', { skip }, async (t) => {
       await eventually('a green status', () => shell.ok('skep status'))
     })
 })
+
+for (const engine of ['docker', 'podman'] as const)
+  test(`a container stops and starts by its name on ${engine}`, { skip }, async (t) => {
+    const cluster = await TestCluster.swarm([{ engine }], { args: laptopFlags })
+    t.after(() => cluster.stop())
+    const host = cluster.hosts.host(1)
+    const shell = new Laptop(host)
+    const web = { image: 'busybox', command: 'httpd -f -h /etc', stop_signal: 'SIGKILL', ports: ['8080:80'] }
+    shell.write('compose.yaml', JSON.stringify({ services: { web: { ...web, container_name: 'site' } } }))
+    await shell.ok('skep deploy')
+    const list = () => shell.ok("docker ps -a -f 'name=^site$' --format {{.Names}}:{{.ID}}")
+    const before = await list()
+    assert.match(before, /^site:\w+\n$/)
+
+    await shell.ok('docker stop site')
+    await eventually('the stop', async () => (await shell.run('skep status')).code === 1)
+    await shell.ok('docker start site')
+    await eventually('a green status', () => shell.ok('skep status'))
+    const get = `busybox timeout 3 busybox wget -Y off -qO- http://${host.address}:8080/hostname`
+    await eventually('the published port', () => shell.ok(get))
+    assert.equal(await list(), before)
+  })

@@ -79,7 +79,9 @@ test("Docker's CLI uses the names and labels of Compose", { skip: needs('cli') }
     assert.notEqual(successor, id)
     const filters = '-f container=depot -f event=start'
     const format = '{{.Actor.ID}}:{{.Actor.Attributes.name}}'
-    const events = await docker.ok(`events --since 1 --until 0s ${filters} --format ${format}`)
+    const events = await docker.ok(
+      `events --since 1 --until ${Math.ceil(Date.now() / 1000)} ${filters} --format ${format}`,
+    )
     assert.deepEqual(events.trim().split('\n'), [`${id}:depot`, `${id}:depot`, `${successor}:depot`])
   })
 })
