@@ -6,7 +6,7 @@ import { isPlainVolume } from '../model/volumes/local-volumes.js'
 import { argv, inline } from '../model/text/shell.js'
 import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { stackLabel } from '../model/stacks/stack.js'
-import { withMarkedLineBreaks } from '../client/daemon-client.js'
+import { filtersQuery, withMarkedLineBreaks } from '../client/daemon-client.js'
 import type { Project } from '../compose/project.js'
 import { unlessEngineFails } from './look-up-image.js'
 
@@ -42,7 +42,7 @@ export async function checkExistingVolumes(
     const [declared] = withMarkedLineBreaks(listDeclarations(specs.declared, name))
     if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
-    found ??= await findCopies(api, nodeId)
+    found ??= await findCopies(api, nodeId, Object.values(model.volumes).map((volume) => volume.name))
     const own = found.filter((copy) => copy.name === name)
     const hosts = (verdict: Verdict) =>
       own
@@ -112,12 +112,12 @@ function listDeclarations(services: readonly ServiceSpec[], name: string): reado
     )
 }
 
-async function findCopies(api: Api, managerId: string) {
-  const { volumes } = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true } })
+async function findCopies(api: Api, managerId: string, names: readonly string[]) {
+  const { volumes } = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true, names } })
   const { Volumes } = checked(
     volumesShape,
     'GET /volumes',
-    (await unlessEngineFails(api.json('GET', '/volumes'))) ?? {},
+    (await unlessEngineFails(api.json('GET', `/volumes?${filtersQuery({ name: names })}`))) ?? {},
   )
   return volumes
     .filter(({ absence }) => absence !== 'missing' && absence !== 'node removed')

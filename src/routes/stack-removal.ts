@@ -154,7 +154,7 @@ async function findVolumes(
   { keepVolumes, skipSizes }: VolumeQuery,
 ) {
   const { wholeView } = await access.manager()
-  const listed = await listVolumes(access, wholeView, { skipSizes })
+  const listed = await listVolumes(access, wholeView, { skipSizes: true })
   const fates = new Map(
     listed.volumes.map((volume) => [volume, decideVolumeAction(wholeView, owner, volume)]),
   )
@@ -162,17 +162,30 @@ async function findVolumes(
   // Only its name ties such a volume to the stack, which is too little to delete it.
   const setAside = { action: 'leave', note: 'it has the files from before a restore or a move' } as const
   const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
-    const { name, nodeId, hostname, sizeBytes, lastBackupAt, hasBackupFailed } = volume
+    const { name, nodeId, hostname, lastBackupAt, hasBackupFailed } = volume
     const fate = fates.get(volume) ?? (own.some((volume) => isSetAsideFrom(volume.name, name)) && setAside)
     return fate
-      ? { name, nodeId, hostname, ...fieldGroup({ sizeBytes, lastBackupAt, hasBackupFailed }), ...fate }
+      ? { name, nodeId, hostname, ...fieldGroup({ lastBackupAt, hasBackupFailed }), ...fate }
       : []
   })
   const applyKeepVolumes = (volume: StackVolume): StackVolume =>
     isToRemove(volume) && keepVolumes.includes(volume.name)
       ? { ...volume, action: 'leave', note: 'the request keeps it' }
       : volume
-  return { volumes: volumes.map(applyKeepVolumes), warnings: listed.warnings }
+  const measured = skipSizes ? volumes : await addSizes(access, wholeView, volumes)
+  return { volumes: measured.map(applyKeepVolumes), warnings: listed.warnings }
+}
+
+/** Measures only these volumes, because a node must walk through all files of each. */
+async function addSizes(access: RequestAccess, view: View, volumes: readonly StackVolume[]) {
+  const measured = await listVolumes(access, view, {
+    names: [...new Set(volumes.map(({ name }) => name))],
+    nodeIds: volumes.map(({ nodeId }) => nodeId),
+  })
+  return volumes.map((volume): StackVolume => {
+    const same = measured.volumes.find(({ name, nodeId }) => name === volume.name && nodeId === volume.nodeId)
+    return same?.sizeBytes === undefined ? volume : { ...volume, sizeBytes: same.sizeBytes }
+  })
 }
 
 function parseBasis(text: string): Basis {

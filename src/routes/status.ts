@@ -164,7 +164,7 @@ export function getScope(view: View, name: string, services: readonly Service[])
   const isStack = services.some((service) => getStackName(service) === name)
   const wasInStack = (other: string) =>
     isStack && other.startsWith(`${name}_`) && view.services.countBy('name', other.toLowerCase()) === 0
-  return { hasService: (other) => names.has(other) || wasInStack(other), hasSwarm: false }
+  return { hasService: (other) => names.has(other) || wasInStack(other), services, hasSwarm: false }
 }
 
 function problemCounts({ open, acknowledged, warnings }: Problems): readonly string[] {

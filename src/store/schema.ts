@@ -97,6 +97,11 @@ const indexes = {
       ({ spec }: Service) => spec.Labels,
       (labels) => [...(isSite(labels) ? ['site'] : []), ...(isProxy(labels) ? ['proxy'] : [])],
     ),
+    /** Finds the services that depend on another one, by its name and the condition, such as `shop_db healthy`. */
+    dependency: indexBy(
+      ({ dependsOn }: Service) => dependsOn,
+      (dependencies) => dependencies?.map(({ dependsOn, condition }) => `${dependsOn} ${condition}`),
+    ),
     /** Finds the services that publish a port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
     /** Finds the services that use a secret, by secret ID. */

@@ -4,7 +4,6 @@ import type { Attempt, Pruned } from '../../model/stacks/deployment.js'
 import { fieldGroup } from '../../model/field-group.js'
 import type { Deployment, Service, StackSource } from '../../model/objects.js'
 import { isOneOff } from '../../model/services/one-off.js'
-import { getStackName } from '../../model/stacks/stack.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { isSettled, serviceState, whyUndone } from '../orchestrator/status/service-state.js'
 import { hasReached } from '../orchestrator/status/stage.js'
@@ -269,8 +268,8 @@ function rememberSources(tx: Tx, history: readonly Deployment[]): void {
 /** Leaves one-off tasks out, because a rollback must not run their commands again. */
 function listStackServices(view: Pick<View, 'services'>, stack: string) {
   return view.services
-    .list()
-    .filter((service) => getStackName(service) === stack && !isOneOff(service.spec))
+    .by('stack', stack)
+    .filter((service) => !isOneOff(service.spec))
     .sort(byText(({ spec }) => spec.Name))
 }
 
@@ -320,8 +319,8 @@ function snapshotStack(view: View, stack: string, pruned: readonly Pruned[]): Co
   const services = listStackServices(view, stack).filter(({ id }) => !leaving.has(id))
   return {
     networks: view.networks
-      .list()
-      .filter((network) => getStackName(network) === stack && !leaving.has(network.id))
+      .by('stack', stack)
+      .filter((network) => !leaving.has(network.id))
       .sort(byText(({ spec }) => spec.Name))
       .map(({ spec }) => spec),
     services: services.map(({ spec }) => withNames(view, spec)),

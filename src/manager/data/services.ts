@@ -51,9 +51,10 @@ export function servicesWithData(
     getStackName({ spec }) === stack ||
     (sources.length > 0 && protectedMounts(spec).some(isAskedFor))
   const removed = view.removedServices.list().filter(({ id }) => view.services.countBy('name', id) === 0)
+  const isOnlyStack = stack !== undefined && sources.length === 0
+  const existing = isOnlyStack ? view.services.by('stack', stack) : view.services.list()
   return [
-    ...view.services
-      .list()
+    ...existing
       .filter(isWanted)
       .map((service) => ({
         spec: pickDataFields(service.spec),

@@ -1,4 +1,3 @@
-import { memoize } from '../../env/memoize.js'
 import type { Dependency } from '../../model/stacks/dependencies.js'
 import type { Service } from '../../model/objects.js'
 import { isJob } from '../../model/services/service-mode.js'
@@ -15,11 +14,5 @@ export function isAwaited(
   { spec }: Service,
   condition: Dependency['condition'],
 ): boolean {
-  return awaitedConditions(view.services.list()).has(`${spec.Name} ${condition}`)
+  return view.services.countBy('dependency', `${spec.Name} ${condition}`) > 0
 }
-
-/** Keyed by the list of services, which the store replaces whenever a service changes. */
-const awaitedConditions = memoize((services: readonly Service[]): ReadonlySet<string> => {
-  const dependencies = services.flatMap(({ dependsOn = [] }) => dependsOn)
-  return new Set(dependencies.map(({ dependsOn, condition }) => `${dependsOn} ${condition}`))
-})

@@ -54,8 +54,12 @@ import {
 } from './problem.js'
 
 /** Finds the data that a service has lost by an update of its mounts, for example because a volume was renamed. */
-export function droppedDataProblems(view: View): readonly Problem[] {
-  return view.localVolumes.unsorted().flatMap((copy) =>
+export function droppedDataProblems(view: View, services: readonly Service[]): readonly Problem[] {
+  const names = new Set(services.map(({ spec }) => spec.Name.toLowerCase()))
+  const copies = view.localVolumes
+    .unsorted()
+    .filter(({ mountedBy }) => mountedBy.some(({ serviceName }) => names.has(serviceName.toLowerCase())))
+  return copies.flatMap((copy) =>
     droppedMounts(view, copy).flatMap(
       ({ serviceName: name, slot, target, subpath, isAbandoned }): Problem | readonly [] => {
         const service = serviceOfReplica(view, name)

@@ -1,5 +1,6 @@
 import { getCluster } from '../../model/cluster/cluster-of.js'
 import { errorText } from '../../model/errors.js'
+import type { Service } from '../../model/objects.js'
 import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
@@ -37,6 +38,8 @@ export { getConfirmedPhase } from '../policy/encryption.js'
 /** Which problems to find. A missing leader is a problem in every scope. */
 export interface ProblemScope {
   readonly hasService: (name: string) => boolean
+  /** The existing services for which `hasService` holds. It spares a search through all. */
+  readonly services?: readonly Service[]
   /** Whether to include the problems that belong to no service, such as a dead node. */
   readonly hasSwarm: boolean
 }
@@ -54,9 +57,10 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
  * Finds everything that needs a person's attention. This is the only definition of "converged": `skep status`, the
  * dashboard, the metrics and the exit codes of `skep deploy` and `skep run` all follow from it.
  */
-export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = everything): Problems {
+export function findProblems(facts: ProblemFacts, scope = everything): Problems {
+  const { hasService, hasSwarm } = scope
   const { view, hasLeader, parts } = facts
-  const asked = view.services.unsorted().filter(({ spec }) => hasService(spec.Name))
+  const asked = scope.services ?? view.services.unsorted().filter(({ spec }) => hasService(spec.Name))
   const deployments = [...new Set(asked.map(getStackName))].flatMap(
     (stack) => openDeployment(view, stack) ?? [],
   )
@@ -96,7 +100,7 @@ export function findProblems(facts: ProblemFacts, { hasService, hasSwarm } = eve
     ),
     ...[
       simulatedNodeProblems,
-      droppedDataProblems,
+      () => droppedDataProblems(view, services),
       newerDataProblems,
       failedInitProblems,
       moveProblems,

@@ -34,7 +34,7 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
   serve(app, operations.list, async ({ access, query }, reply) => {
-    const { volumes, warnings } = await listVolumes(access, (await access.manager()).view, query)
+    const { volumes, warnings } = await listVolumes(access, (await access.manager()).view, { ...query, names: query.names?.length ? query.names : undefined })
     const { restriction } = access
     const shown = volumes
       .filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)
@@ -126,7 +126,7 @@ async function markerOn(inspect: InspectData, node: Node, volume: VolumeName): P
  */
 async function findUnrecorded(access: RequestAccess, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || listCopies(view, parseVolumeName(name)).length > 0) return undefined
-  const { volumes } = await listVolumes(access, view, { skipSizes: true })
+  const { volumes } = await listVolumes(access, view, { skipSizes: true, names: [name] })
   return onlyCopy(
     name,
     volumes.filter((volume) => volume.name === name),

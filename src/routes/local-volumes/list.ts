@@ -16,7 +16,7 @@ import { listBackups, findCopy, isUnknown, tasksUsing } from '../../manager/data
 import type { View } from '../../store/schema.js'
 import { findActiveMove } from '../../manager/data/moves.js'
 import { inspectThrough, type InspectData } from '../../wire/calls/inspect-data.js'
-import { volumeCalls, type NodeVolume } from '../../wire/calls/volume-calls.js'
+import { volumeCalls, type ArgsOf, type NodeVolume } from '../../wire/calls/volume-calls.js'
 import type { RequestAccess } from '../access/request-access.js'
 import { groupBy } from '../../env/group-by.js'
 import { mapLimit } from '../../env/map-limit.js'
@@ -34,21 +34,28 @@ interface NodeReport {
   readonly warning?: string
 }
 
-/**
- * Lists the volumes that the nodes report, plus those that are recorded in the store but that no node reports.
- * @param skipSizes spares each node a walk through all files of its volumes.
- */
+interface VolumeSelection {
+  /** Spares each node a walk through all files of its volumes. */
+  readonly skipSizes?: boolean
+  /** Default: all volumes and paths. */
+  readonly names?: readonly string[] | undefined
+  /** Default: all nodes. */
+  readonly nodeIds?: readonly string[]
+}
+
+/** Lists the volumes that the nodes report, plus those that are recorded in the store but that no node reports. */
 export async function listVolumes(
   access: RequestAccess,
   view: View,
-  { skipSizes = false } = {},
+  { skipSizes = false, names, nodeIds }: VolumeSelection = {},
 ): Promise<NodeVolumeList> {
-  const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
+  const isAsked = (nodeId: string) => nodeIds === undefined || nodeIds.includes(nodeId)
+  const nodes = view.nodes.list().filter(({ id, witness }) => witness !== true && isAsked(id))
   const copies = groupBy(view.localVolumes.list(), ({ nodeId }) => nodeId)
   const listPaths = ({ id }: Node) =>
     copies.get(id)?.flatMap(({ type, source }) => (type === 'bind' ? source : [])) ?? []
   const reports = await Promise.all(
-    mapLimit(nodes, nodesAtOnce, (node) => askNode(access, node, { paths: listPaths(node), skipSizes })),
+    mapLimit(nodes, nodesAtOnce, (node) => askNode(access, node, { paths: listPaths(node), skipSizes, ...(names && { names }) })),
   )
   const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
   const reported = reports.flatMap(({ nodeId, hostname, volumes }) =>
@@ -62,6 +69,7 @@ export async function listVolumes(
   )
   const unconfirmed = view.localVolumes.list().flatMap((copy): Row[] => {
     const { source: name, nodeId, hostname } = copy
+    if (!isAsked(nodeId) || names?.includes(name) === false) return []
     const report = reportByNode.get(nodeId)
     if (report?.volumes.some((volume) => volume.name === name) === true) return []
     const isNoise = copy.isFound === true || (!isCurrent(copy) && copy.lock === undefined)
@@ -93,7 +101,7 @@ export async function listVolumes(
 async function askNode(
   access: RequestAccess,
   node: Node,
-  request: { readonly paths: readonly string[]; readonly skipSizes: boolean },
+  request: ArgsOf<'list'>,
 ): Promise<NodeReport> {
   const hostname = getHostname(node)
   const report = { nodeId: node.id, hostname, volumes: [] }

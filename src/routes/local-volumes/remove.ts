@@ -27,7 +27,7 @@ export async function removeVolume(
   dryRun: boolean,
 ): Promise<NodeVolumeList> {
   const { view } = await access.manager()
-  const listed = await listVolumes(access, view)
+  const listed = await listVolumes(access, view, { names: [name] })
   const all = listed.volumes.filter((volume) => volume.name === name && volume.absence !== 'node removed')
   const volumes = all.filter((volume) => nodeId === undefined || volume.nodeId === nodeId)
   if (volumes.length === 0) {

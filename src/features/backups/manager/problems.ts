@@ -159,9 +159,9 @@ function lapsedBackups(view: View, plans: readonly BackupPlan[]): readonly Probl
 function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[] {
   const planned = groupBy(plans, ({ id }) => parseServiceName(id))
   const hasTarget = getCluster(view)?.backupTarget !== undefined
-  return view.services.unsorted().flatMap((service): Problem | readonly [] => {
-    const { Name, Labels } = service.spec
-    if (Labels?.[backupLabel] === undefined) return []
+  const labelled = view.services.unsorted().filter(({ spec }) => spec.Labels?.[backupLabel] !== undefined)
+  return labelled.flatMap((service): Problem | readonly [] => {
+    const { Name } = service.spec
     const path = unsavedPath(view, service, planned.get(Name) ?? [])
     if (planned.has(Name) && path === undefined) return []
     const tasks = view.tasks.by('service', service.id)

@@ -88,7 +88,7 @@ export function* dropNetworks(
   { name: stack, stack: { networks }, prune }: Args,
 ): Generator<StackChange> {
   const names = new Set(networks.map(({ Name }) => Name))
-  for (const network of tx.networks.list().filter((network) => getStackName(network) === stack)) {
+  for (const network of tx.networks.by('stack', stack)) {
     const { Name: name } = network.spec
     if (names.has(name)) continue
     const obstacle = prune ? obstacleToRemoval(tx, network, getStackVisibility(stack)) : undefined

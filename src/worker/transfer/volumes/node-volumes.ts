@@ -42,7 +42,7 @@ export class NodeVolumes {
   readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
 
   readonly handlers: readonly Handler[] = [
-    handle(volumeCalls.list, ({ paths, skipSizes }) => this.#list(paths, skipSizes)),
+    handle(volumeCalls.list, (args) => this.#list(args)),
     handle(volumeCalls.checkSource, ({ name }, { signal }) => this.#checkSource(name, signal)),
     handleStream(volumeCalls.send, async ({ name }, { signal }) => ({
       reply: null,
@@ -106,11 +106,11 @@ export class NodeVolumes {
     await this.#volumes.remove(name)
   }
 
-  async #list(dataPaths: readonly string[], skipSizes: boolean): Promise<NodeVolume[]> {
+  async #list({ paths: dataPaths, skipSizes, names }: ArgsOf<'list'>): Promise<NodeVolume[]> {
     const [named, containers] = await Promise.all([this.#volumes.list(), this.#containers.list()])
     const standalone = toVolumeUsers(containers).filter(({ taskId }) => taskId === undefined)
     const setAside = await Promise.all(dataPaths.map((path) => this.#volumes.setAsideFrom(path)))
-    const volumes = [...named, ...setAside.flat()]
+    const volumes = [...named, ...setAside.flat()].filter(({ Name }) => names?.includes(Name) !== false)
     const paths = skipSizes ? [] : volumes.filter(isPlainVolume).map(({ Mountpoint }) => Mountpoint)
     const sizes = await withDeadline(this.#env, measureTimeoutMs, (signal) =>
       this.#files.measure(paths, signal),
