@@ -20,9 +20,18 @@ import { manPage, skepdTopic, skepTopics } from './man.mjs'
  * ignores the comment. It adds no line, because source maps depend on line numbers. Without `--`, Node.js would treat
  * the `--env-file` of `skep deploy` as its own flag.
  * @param {string} setup shell code that runs first. `$prefix` is the installation's directory.
+ * @param {readonly string[]} flags of Node.js.
  */
-const makeLauncher = (setup) => `#!/bin/sh
-':' /*; program=$(readlink -f "$0"); prefix=\${program%/dist/*}; ${setup} exec "$prefix/bin/node" -- "$0" "$@" #*/; `
+const makeLauncher = (setup, flags = []) => `#!/bin/sh
+':' /*; program=$(readlink -f "$0"); prefix=\${program%/dist/*}; ${setup} exec "$prefix/bin/node" ${flags.join(' ')} -- "$0" "$@" #*/; `
+
+/** README.md explains these settings. */
+export const daemonSettings = JSON.parse(readFileSync('packaging/node.json', 'utf8')).skepd
+
+function makeDaemonLauncher() {
+  const exports = Object.entries(daemonSettings.variables).map(([name, value]) => `export ${name}=${value};`)
+  return makeLauncher(exports.join(' '), daemonSettings.flags)
+}
 
 /**
  * Lets every user read the compiled code that `fillCompileCache` has written. Node.js also adds directories there when
@@ -80,7 +89,7 @@ export function makeTree(root, { version, date, tarball, runtime }) {
 
   const programs = { skepd: join(skep, 'dist/bin/skepd.js'), skep: join(skep, 'dist/bin/skep.js') }
   for (const [name, path] of Object.entries(programs)) {
-    const launcher = makeLauncher(name === 'skep' ? useCompileCache : '')
+    const launcher = name === 'skep' ? makeLauncher(useCompileCache) : makeDaemonLauncher()
     writeFileSync(path, readFileSync(path, 'utf8').replace('#!/usr/bin/env node\n', launcher))
     link(join(usr, 'bin', name), path)
   }

@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { runningNode, unverifiedNode } from '../packaging/node.mjs'
 import { npmPack } from '../packaging/npm-pack.mjs'
-import { makeTree } from '../packaging/tree.mjs'
+import { daemonSettings, makeTree } from '../packaging/tree.mjs'
 import { bundleChanged, compileChanged } from './compile.mjs'
 
 const out = resolve('build/bench')
@@ -24,10 +24,12 @@ link(join(out, 'node_modules/better-sqlite3'), join(installed, 'node_modules/bet
 
 // Node.js parses these certificates at each start, and users rarely have any. Only downloads get them.
 const { NODE_EXTRA_CA_CERTS: certificates, ...others } = process.env
+// Most suites start skepd with Node.js, and not with the package's launcher.
+const daemonVariables = { ...daemonSettings.variables, NODE_OPTIONS: daemonSettings.flags.join(' ') }
 const { status } = spawnSync(
   join(installed, 'bin/node'),
   [join(out, 'bench/main.js'), ...args.filter((arg) => arg !== '--running-node')],
-  { stdio: 'inherit', env: { ...others, SKEP_TEST_EXTRA_CA_CERTS: certificates } },
+  { stdio: 'inherit', env: { ...others, SKEP_TEST_EXTRA_CA_CERTS: certificates, SKEP_TEST_SKEPD_VARIABLES: JSON.stringify(daemonVariables) } },
 )
 process.exit(status ?? 1)
 

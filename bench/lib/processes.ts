@@ -4,7 +4,7 @@ import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Site } from '../../test/lib/cluster/cluster.js'
-import { skepdPath } from '../../test/lib/cluster/programs.js'
+import { skepdPath, skepdVariables } from '../../test/lib/cluster/programs.js'
 import type { Host } from '../../test/lib/hosts/host.js'
 import type { Target } from './target.js'
 
@@ -42,7 +42,7 @@ export async function startDaemon(
   [command = '', ...args]: readonly string[],
   children: ChildProcess[],
 ): Promise<ChildProcess> {
-  const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'pipe'] })
+  const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'pipe'], env: { ...process.env, ...skepdVariables } })
   children.push(child)
   let logTail = ''
   child.stderr.setEncoding('utf8').on('data', (text: string) => (logTail = (logTail + text).slice(-2000)))

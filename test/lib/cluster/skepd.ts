@@ -7,7 +7,7 @@ import { DaemonProcess } from './daemon-process.js'
 import { documented } from '../api/documented-responses.js'
 import { eventually } from '../eventually.js'
 import { request, type Reply, type RequestOptions } from '../clients/http-client.js'
-import { skepdPath, skepPath } from './programs.js'
+import { skepdPath, skepdVariables, skepPath } from './programs.js'
 import { removeDirectory } from '../hosts/remove-directory.js'
 
 export interface SkepdOptions {
@@ -137,7 +137,7 @@ export class Skepd {
     const { program = skepdPath, engine = 'simulated', args = [], wrap, env } = this.#options
     const line = [program, '--host', this.host, '--data-root', this.dataRoot, '--engine', engine, ...args]
     const [command, commandArgs] = wrap?.(process.execPath, ...line) ?? [process.execPath, line]
-    return new DaemonProcess('skepd', command, commandArgs, { ...process.env, ...env })
+    return new DaemonProcess('skepd', command, commandArgs, { ...process.env, ...skepdVariables, ...env })
   }
 
   async #untilResponds(): Promise<void> {
