@@ -22,6 +22,8 @@ export interface Preparation extends ImageUser {
     readonly prune: boolean
     readonly pull: boolean
     readonly withRegistryAuth: boolean
+    /** Lets the containers start before their built images are stored. The caller must then wait for that. */
+    readonly storesLater?: boolean
     readonly leaveData?: readonly string[] | undefined
     /** The keys of the services to deploy. Default: all of the model. */
     readonly selected?: readonly string[]

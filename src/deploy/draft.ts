@@ -10,6 +10,7 @@ import type { Stack } from '../compose/stack/stack.js'
 import { toComposeService, withStartFirst } from '../compose/stack/update-order.js'
 import type { ServiceNote } from '../compose/service-note.js'
 import type { DeployContext } from './context.js'
+import type { BuiltImage } from './manager-images.js'
 
 /** The results of preparing a stack. */
 export interface Remarks {
@@ -30,6 +31,8 @@ export interface StackDraft extends Required<Remarks> {
   readonly configs: readonly ConfigSpec[]
   readonly leaveData: readonly string[]
   readonly dataNodes: readonly DataNode[]
+  /** With the option `storesLater`, the images that the swarm has yet to store. */
+  readonly unstored: readonly BuiltImage[]
   /** The container paths at which the current tasks have anonymous volumes, by the name of the service. */
   readonly anonymous: ReadonlyMap<string | undefined, readonly string[]>
 }
@@ -46,6 +49,7 @@ export type DeployStep = (
 export function firstDraft({ written, options }: DeployContext): StackDraft {
   return {
     services: written.services,
+    unstored: [],
     secrets: written.secrets,
     configs: written.configs,
     dataNodes: [],

@@ -104,12 +104,15 @@ export const keepImageVolumes: DeployStep = async (draft, context) => {
 
 /** Has the manager store the new images of its engine, so that other nodes can copy them. */
 export const storeBuilds: DeployStep = async ({ services }, { images, options, current }) => {
-  if (options.dryRun) return
+  if (options.dryRun) return {}
   // Services with the same build have several names for one image.
   const byId = new Map<string, string>()
   for (const name of unsentImages(services)) byId.set((await images.find(name))?.Id ?? name, name)
   const deployed = new Set(current.map(getLocalDigest))
-  for (const [id, name] of byId) if (!deployed.has(id)) await images.store(name)
+  const unstored = [...byId].filter(([id]) => !deployed.has(id)).map(([id, name]) => ({ id, name }))
+  if (options.storesLater) return { unstored }
+  for (const image of unstored) await images.store(image)
+  return {}
 }
 
 /**

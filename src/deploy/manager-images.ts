@@ -11,6 +11,12 @@ import type { PullHeaders } from './registry.js'
 /** Runs a step that may take long, and shows the line from `describe` meanwhile. */
 export type ShowStep = <T>(describe: () => string, work: () => Promise<T>) => Promise<T>
 
+/** An image of the manager's engine. Its tag may move to another one. */
+export interface BuiltImage {
+  readonly id: string
+  readonly name: string
+}
+
 /** The user for whom images are pulled. */
 export interface ImageUser {
   readonly pullHeaders: PullHeaders
@@ -68,9 +74,9 @@ export class ManagerImages {
    * Has the manager store a built image for the swarm, and prints the progress if that takes long.
    * @throws {Error} with the manager's reason.
    */
-  async store(name: string): Promise<void> {
+  async store({ id, name }: BuiltImage): Promise<void> {
     type Line = { readonly storedBytes: number; readonly digest?: string; readonly error?: string }
-    const response = await open(this.#api, 'POST /skep/v1/images/store', { query: { image: name } })
+    const response = await open(this.#api, 'POST /skep/v1/images/store', { query: { image: id } })
     let last: Line = { storedBytes: 0 }
     await this.#user.showStep(
       () => `Storing ${name} on the manager: ${byteText(last.storedBytes)}`,

@@ -148,7 +148,7 @@ function deployerImages(pull: (image: string) => Promise<EngineResponse>): Prepa
       pull(image)
         .then((response) => void pulled.set(image, readResponse(imageShape, image, getBody(response))))
         .catch(errorText),
-    store: refuse,
+    store: ({ name }) => refuse(name),
     upload: refuse,
   }
 }

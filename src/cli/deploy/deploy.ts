@@ -4,7 +4,8 @@ import { parseDurationMs } from '../../model/text/duration.js'
 import type { Project } from '../../compose/project.js'
 import { findEndpoint, dockerEnvironment, proxyVariables } from '../../client/endpoint.js'
 import type { UserFiles } from '../../deploy/bind-facts.js'
-import { ManagerImages } from '../../deploy/manager-images.js'
+import { errorText } from '../../model/errors.js'
+import { ManagerImages, type BuiltImage } from '../../deploy/manager-images.js'
 import { prepareStack } from '../../deploy/prepare.js'
 import { fileIdentity } from '../../env/file-identity.js'
 import { call } from '../../routes/call.js'
@@ -78,8 +79,7 @@ export async function deploy(
   api: DaemonClient,
   loaded: Project,
   options: DeployOptions,
-  apply = (calls: StackCalls, all: ApplyOptions, _stack: Omit<Stack, 'unused'>) =>
-    applyStack(api, loaded.model.name, calls, all),
+  apply?: (calls: StackCalls, all: ApplyOptions, stack: Omit<Stack, 'unused'>) => Promise<number>,
 ): Promise<number> {
   const { services: named = [], scale = new Map<string, number>() } = options
   const { name, services } = loaded.model
@@ -112,7 +112,7 @@ export async function deploy(
       ...user,
       api,
       project,
-      options: { ...options, leaveData, selected, recreated, pull: options.pull === 'always' },
+      options: { ...options, leaveData, selected, recreated, pull: options.pull === 'always', storesLater: apply === undefined },
       isDeployer,
       images,
       files,
@@ -125,14 +125,27 @@ export async function deploy(
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
     const all = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
     const calls = specCalls(api, name, { ...stack, sources: [source] }, all, await message)
-    const code = await apply(calls, all, stack)
+    const code = await (apply?.(calls, all, stack) ?? applyStack(api, name, calls, all))
     isDeployed = !options.dryRun
-    return code
+    if (code !== 0 && code !== exitCodes.troubled) return code
+    return (await awaitStores(images, draft.unstored)) || code
   } catch (error) {
     throw withPosition(error, project)
   } finally {
     // Image cleanup treats a tagged image as the user's own. So a build that was not deployed must lose its tag.
     if (!isDeployed) await builder?.restoreTags()
+  }
+}
+
+/** Waits until no prune can destroy the images. @returns the exit code. */
+async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[]): Promise<number> {
+  try {
+    for (const image of unstored) await images.store(image)
+    return 0
+  } catch (error) {
+    // The stack has changed, so the error must not lead to exit code 1.
+    console.error(`! ${errorText(error)}. Only its engine has the image: fix the cause, and deploy again`)
+    return exitCodes.troubled
   }
 }
 

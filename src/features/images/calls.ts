@@ -58,6 +58,13 @@ export const imageCalls = {
     reply: TransferStateSchema,
     limits: { ...small, timeoutMs: 20_000, perPeer: 32 },
   }),
+  /** Stores an image that has Skep's tag in the engine, or waits for the store that runs. */
+  store: defineNodeCall({
+    name: 'store-image',
+    request: Type.Object({ image: Digest }),
+    reply: Type.Object({ manifest: Digest }),
+    limits: { ...small, timeoutMs: 60 * 60_000, perPeer: 256 },
+  }),
   sendBlob: defineNodeCall({
     name: 'send-blob',
     request: Type.Object({ image: Digest, blob: Digest }),

@@ -5,10 +5,10 @@ export type EngineImage = Omit<FoundImage, 'nodeId'>
 
 export interface FindOptions {
   /**
-   * `plan` only looks. The others make this node a storage node. `stage` keeps the image for an hour, so that a
-   * deployment can follow.
+   * `plan` only looks. `adopt` lets tasks start from the image, but stores nothing. The others make this node a storage
+   * node. `stage` keeps the image for an hour, so that a deployment can follow.
    */
-  readonly use: 'plan' | 'stage' | 'deploy'
+  readonly use: 'plan' | 'adopt' | 'stage' | 'deploy'
   /** Called with the size of each chunk that is stored. */
   readonly onProgress?: (bytes: number) => void
 }

@@ -15,14 +15,19 @@ export const imageRoutes: Routes = (app, { env, backend, closing }) => {
   serve(app, storeImageOperation, async (request, reply) => {
     const { image: name } = request.query
     if (parseImageReference(name) === undefined) throw badRequest('invalid reference format')
-    await request.access.manager()
+    const { view } = await request.access.manager()
     const images = getImageSource(backend.swarm)
     const stream = new ResponseStream(request, reply, 'application/jsonl', closing)
     let storedBytes = 0
     const report = (end = {}) => stream.write(`${JSON.stringify({ storedBytes, ...end })}\n`)
-    const storing = images.find(name, { use: 'stage', onProgress: (bytes) => (storedBytes += bytes) })
+    const store = async () => {
+      const found = await images.find(name, { use: 'plan' })
+      // An image that a deployment already uses needs no grace period.
+      const use = view.localImages.get(found?.digest) === undefined ? 'stage' : 'deploy'
+      return images.find(name, { use, onProgress: (bytes) => (storedBytes += bytes) })
+    }
     await report(
-      await reportingEvery(env, progressEveryMs, () => void report(), storing).then(
+      await reportingEvery(env, progressEveryMs, () => void report(), store()).then(
         (image) => (image === undefined ? { error: `No such image: ${name}` } : { digest: image.digest }),
         (error: unknown) => ({ error: errorText(error) }),
       ),

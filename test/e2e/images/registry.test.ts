@@ -124,6 +124,14 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     assert.equal(code, 0, `${stdout}\n${stderr}`)
   })
 
+  test('an unchanged deployment asks the registry for its tag once', async (t) => {
+    const before = registry.requests.length
+    assert.equal((await deploy(member, image('five'), '--with-registry-auth')).code, 0)
+    const requests = registry.requests.slice(before)
+    t.diagnostic(requests.join(', '))
+    assert.equal(requests.filter((request) => request.endsWith('/manifests/1')).length, 1, requests.join('\n'))
+  })
+
   test('skep deploy changes nothing if it knows that the node cannot get or run an image', async () => {
     const version = () => member.ok('service inspect --format {{.Version.Index}} shop_app')
     const before = await version()

@@ -143,6 +143,11 @@ export class Registry {
     })
   }
 
+  /** The requests since the last start, such as `GET /v2/`. */
+  get requests(): readonly string[] {
+    return this.#process?.log().match(/(?<=")[A-Z]+ \/\S*(?= HTTP\/)/g) ?? []
+  }
+
   /** Kills the registry, so that connections to it are refused. */
   async kill(): Promise<void> {
     this.#process?.signal('SIGKILL')

@@ -15,6 +15,7 @@ import {
   type DesiredTransfer,
   type ImageUse,
 } from './plan.js'
+import { isBeingStored, startFirstStores } from './first-store.js'
 import { Sweeper } from './sweeper.js'
 
 /** The concurrency limit per node. Two transfers at a time let a small image pass a large one. */
@@ -54,6 +55,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
     const sweeper = new Sweeper(context, newQueue())
     /** The transfers, by `getQueueKey`. A transfer waits for a timer after a failure, and also after a success. */
     const queue = newQueue(transferBackoff)
+    const firstStores = newQueue(transferBackoff)
     const runningTransfers = new Set<ImageTransfer>()
     const fairQueue = new FairQueue()
     let knownUse: ImageUse | undefined
@@ -72,7 +74,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
       ]
       const getOwner = ({ image }: DesiredTransfer) => use.owners.get(image) ?? ''
       fairQueue.serve(transfers, getOwner, (desired) => {
-        if (budget <= 0) return false
+        if (budget <= 0 || isBeingStored(store.view, store.view.localImages.get(desired.image))) return false
         const ofSameImage = toStores.filter((transfer) => transfer.desired.image === desired.image)
         if (desired.into !== 'engine' && ofSameImage.length >= maxNewStorageNodes) return false
         const key = getQueueKey(desired)
@@ -187,6 +189,7 @@ export function imageLoop(getCallee: ImageContext['getCallee'], ownNodeId: strin
         sweeper.startDue(use)
         if (!hasImages(view)) return
         queue.addAfter(wholeCluster, tickEveryMs)
+        startFirstStores(context, firstStores, use)
         startTransfers(use)
         for (const image of view.localImages.unsorted())
           await work.tryKey(queue, image.id, () => tidyRecord(image, use))

@@ -52,7 +52,7 @@ export function pinningControl(control: Control, finder: ImageFinder): Control {
     updateService: async (args) =>
       control.updateService(args.rollback === 'none' ? await pinOne(args) : args),
     deployStack: async (args) => {
-      const { specs, found } = await pinAll(finder, args.stack.services, args.dryRun ? 'plan' : 'deploy')
+      const { specs, found } = await pinAll(finder, args.stack.services, args.dryRun ? 'plan' : 'adopt')
       return control.deployStack({ ...args, stack: { ...args.stack, services: specs }, ...found })
     },
   }
@@ -66,7 +66,13 @@ async function pinAll(
   const specs: ServiceSpec[] = []
   const images: FoundImage[] = []
   // Services often share an image, and the engine is asked once for each.
-  const findOnce = memoize((reference: string) => source.images.find(reference, { use }))
+  const findOnce = memoize(async (reference: string) => {
+    const image = await source.images.find(reference, { use })
+    if (use !== 'adopt' || image === undefined || image.manifest !== undefined) return image
+    // Only a new image is stored later. One that was lost, or whose deployment was interrupted, is stored now.
+    const isNew = source.view.localImages.get(image.digest) === undefined
+    return isNew ? image : source.images.find(reference, { use: 'deploy' })
+  })
   const finder = { ...source, images: { find: (reference: string) => findOnce(reference) } }
   for (const spec of sent) {
     const reference = spec.TaskTemplate?.ContainerSpec?.Image ?? ''

@@ -127,6 +127,12 @@ export function possibleSources(
     .slice(0, maxSources)
 }
 
+/** Returns the managers whose engines have an image that was never stored. No worker is trusted with the only copy. */
+export function listBuilders(view: View, image: LocalImage | undefined): readonly Node[] {
+  if (image === undefined || image.manifest !== undefined) return []
+  return image.cachedOn.flatMap((id) => view.nodes.get(id) ?? []).filter(({ role }) => role === 'manager')
+}
+
 /** Whether a node may have built images. An uploaded image has no record until a service uses it. */
 export function hasImages({ localImages, stacks }: View): boolean {
   return localImages.size > 0 || stacks.unsorted().some(({ images }) => images.length > 0)

@@ -12,21 +12,24 @@ import {
 } from '../../../manager/policy/local-images.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import type { View } from '../../../store/schema.js'
+import { listBuilders } from './plan.js'
+import { isBeingStored } from './first-store.js'
 import { problemId, type Problem, type Warning } from '../../../manager/problems/problem.js'
 
 /** Finds an image without a registry that no live node has. A service needs it even while it has no tasks. */
 export function missingImage(view: View, service: Service): readonly Problem[] {
   const spec = specsInUse(view, service).find((spec) => {
     const needed = getLocalDigest(spec)
-    return needed !== undefined && !listStorageNodes(view, view.localImages.get(needed)).some(isLive)
+    return needed !== undefined && !isAvailable(view, needed)
   })
   if (spec === undefined) return []
   const digest = getLocalDigest(spec)
-  const storageNodes = listStorageNodes(view, view.localImages.get(digest))
+  const record = view.localImages.get(digest)
   const { Name: name } = spec
   const image = getImageName(spec)
   const stack = getStackName({ spec })
-  const down = storageNodes
+  const down = [...listStorageNodes(view, record), ...listBuilders(view, record)]
+    .filter((node) => !isLive(node))
     .map((node) => nodeArgument(view, node))
     .sort()
     .join(' or ')
@@ -49,7 +52,7 @@ export function missingImage(view: View, service: Service): readonly Problem[] {
     {
       id: problemId('image', service.id, digest, down),
       kind: 'image-missing',
-      text: `${name} needs the image ${image}, which ${down ? 'only nodes that are down have' : 'no node has any longer'}`,
+      text: `${name} needs the image ${image}, which ${describeLoss(record, down)}`,
       remedies: [
         ...(down ? [{ text: `Bring ${down} back.` }] : []),
         ...(stack === undefined ? [] : [deploy(stack)]),
@@ -74,7 +77,7 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
   const cannotRollBack =
     previous !== undefined &&
     previous !== digest &&
-    !listStorageNodes(view, view.localImages.get(previous)).some(isLive)
+    !isAvailable(view, previous)
   return [
     ...new Set(risks),
     ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),
@@ -98,6 +101,18 @@ function describeRisk(view: View, image: LocalImage): string | undefined {
   })
   if (isLeaving) return `is only on drained nodes: ${live.map(getHostname).sort().join(', ')}${attempt}`
   return `has only one copy, on ${getHostname(only)}${attempt}`
+}
+
+function isAvailable(view: View, digest: string): boolean {
+  const image = view.localImages.get(digest)
+  return listStorageNodes(view, image).some(isLive) || isBeingStored(view, image)
+}
+
+/** Completes the sentence about a missing image. @param down the names of its storage nodes. */
+function describeLoss(image: LocalImage | undefined, down: string): string {
+  if (down !== '') return 'only nodes that are down have'
+  const [failure] = image !== undefined && image.manifest === undefined ? Object.values(image.failures) : []
+  return failure === undefined ? 'no node has any longer' : `could not be stored (${failure})`
 }
 
 const isLive = ({ status }: Node) => status.state !== 'down'

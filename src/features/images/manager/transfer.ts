@@ -3,6 +3,7 @@ import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { getHostname, type TransferProgress, type LocalImage, type Node } from '../../../model/objects.js'
 import { acceptsImageCalls, setPresence, listStorageNodes } from '../../../manager/policy/local-images.js'
+import { listBuilders } from './plan.js'
 import type { Store, Tx } from '../../../store/store.js'
 import { transferPollMs, imageCalls } from '../calls.js'
 import type { CalleeOf } from '../../../wire/rpc/index.js'
@@ -50,7 +51,7 @@ export class ImageTransfer {
     const storageNodes = listStorageNodes(store.view, image).filter(({ id }) => id !== nodeId)
     const mayHave = [...image.storedOn, ...image.cachedOn, ...Object.keys(image.transfers)].includes(nodeId)
     if ((mayHave || !storageNodes.some(acceptsImageCalls)) && (await this.#transfer(image))) return
-    const reasons = storageNodes
+    const reasons = [...storageNodes, ...listBuilders(store.view, image)]
       .filter((node) => !acceptsImageCalls(node))
       .map((node) => `${getHostname(node)} has the image, but is ${node.status.state}`)
     // Managers come first, because they need no relay. The random order spreads the load, and keeps one slow storage

@@ -2,13 +2,7 @@ import { observed } from '../../../env/chunks.js'
 import { isTransient, SwarmError } from '../../../model/errors.js'
 import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedEngine, type HostEngine } from '../../../worker/engine/index.js'
-import {
-  blobChunkBytes,
-  imageCalls,
-  type TransferRequest,
-  type TransferState,
-  type RequestState,
-} from '../calls.js'
+import { blobChunkBytes, imageCalls, type TransferRequest, type TransferState, type RequestState } from '../calls.js'
 import { ImageSource, type EngineImage, type FindOptions, type PinnedOptions } from '../image-source.js'
 import { BlobStore, type ImageEnv } from './blob-store.js'
 import { TransferJob, type TransferContext, type FetchBlob } from './transfer-job.js'
@@ -17,17 +11,11 @@ import type { ContainerCache } from '../../../worker/engine/container-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
 import { readPlatform, receiveUpload, imageLimit } from './image-archive.js'
-import {
-  listBlobs,
-  measureLayer,
-  pushedImage,
-  writeManifest,
-  type ImageManifest,
-  type ManifestFile,
-} from './manifest.js'
+import { listBlobs, measureLayer, pushedImage, writeManifest, type ImageManifest, type ManifestFile } from './manifest.js'
 import { buildOffer, requestImage } from './pinned.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
+import { localImageTag } from '../../../model/images/local-images.js'
 
 /**
  * How long an image is kept although no service uses it, by the reason for storing it. The leader's list may predate a
@@ -35,10 +23,16 @@ import { SimulatedLink } from './simulated-link.js'
  */
 const graceMs = { deploy: 30_000, stage: 60 * 60_000 }
 
+interface Push {
+  readonly stored: Promise<ManifestFile>
+  readonly listeners: Set<FindOptions['onProgress']>
+}
+
 /** Manages this node's built images: stores them for the API, and handles the leader's calls to copy and remove them. */
 export class NodeImages extends ImageSource {
   readonly handlers: readonly Handler[] = [
     handle(imageCalls.transfer, (request) => this.#transfer(request)),
+    handle(imageCalls.store, ({ image }) => this.#storeAdopted(image)),
     handleStream(imageCalls.sendBlob, ({ image, blob }) =>
       Promise.resolve({ reply: null, output: this.readBlob(image, blob) }),
     ),
@@ -57,6 +51,8 @@ export class NodeImages extends ImageSource {
   readonly #stopped = new AbortController()
   /** The transfers whose end the leader has not yet learned, by image. */
   readonly #jobs = new Map<string, TransferJob>()
+  /** The running pushes into the blob store, by image ID. */
+  readonly #pushes = new Map<string, Push>()
   /** Caches config digests by image ID, because the containerd store reveals them only in a push. */
   readonly #configDigests = new Map<string, string>()
   /** The monotonic time until which each image stays without a service, by digest. */
@@ -95,15 +91,36 @@ export class NodeImages extends ImageSource {
 
     this.#stores.running++
     try {
-      const found = await this.#hold(image, known, onProgress)
+      const found = use === 'adopt' ? await this.#adopt(image, known) : await this.#hold(image, known, onProgress)
       // Deploying a staged image ends its long grace period.
-      if (use === 'deploy') this.#keptUntilMs.delete(found.digest)
-      this.#keep(found.digest, use)
+      if (use !== 'stage') this.#keptUntilMs.delete(found.digest)
+      this.#keep(found.digest, use === 'stage' ? 'stage' : 'deploy')
       return found
     } finally {
       this.#stores.running--
       this.#stores.lastEndMs = this.#env.monotonicMs()
     }
+  }
+
+  /** Gives an image Skep's tag. Returns its manifest only if the image is stored already. */
+  async #adopt(image: ImageDetails, known: string | undefined): Promise<EngineImage> {
+    const { blobs, cache } = this.#context
+    const digest = known ?? (await this.#probe(image))
+    this.#keep(digest, 'deploy')
+    if (!(await cache.has(digest))) {
+      await this.#link.flush()
+      await cache.adopt(image.id, digest)
+    }
+    const manifest = blobs.find(digest)?.digest
+    return { digest, platform: image.platform, ...(manifest !== undefined && { manifest }) }
+  }
+
+  /** @throws {SwarmError} NotFound if the engine has lost the image; as `find`. */
+  async #storeAdopted(digest: string): Promise<{ manifest: string }> {
+    const manifest =
+      this.#context.blobs.find(digest)?.digest ?? (await this.find(localImageTag(digest), { use: 'deploy' }))?.manifest
+    if (manifest === undefined) throw new SwarmError('NotFound', 'the engine no longer has the image')
+    return { manifest }
   }
 
   /** Stores an image and gives it Skep's tag. @param known the digest of its config, if that needs no push. */
@@ -118,7 +135,7 @@ export class NodeImages extends ImageSource {
     const isAdopted = known !== undefined && (await cache.has(known))
     const stored = known === undefined ? undefined : blobs.find(known)
     const [manifest] = await Promise.all([
-      stored ?? this.#store(image, onProgress),
+      stored ?? this.#storeOnce(image, onProgress),
       isAdopted || this.#link.flush(),
     ])
     const digest = manifest.config.digest
@@ -199,6 +216,19 @@ export class NodeImages extends ImageSource {
   stop(): void {
     this.#stopped.abort(new SwarmError('Unavailable', 'this node is stopping'))
     for (const job of this.#jobs.values()) job.stop()
+  }
+
+  /** Stores an image, or waits for the push that already does. */
+  #storeOnce(image: ImageDetails, onProgress: FindOptions['onProgress']): Promise<ManifestFile> {
+    let push = this.#pushes.get(image.id)
+    if (push === undefined) {
+      const listeners = new Set<FindOptions['onProgress']>()
+      const report = (bytes: number) => listeners.forEach((listener) => listener?.(bytes))
+      push = { listeners, stored: this.#store(image, report).finally(() => this.#pushes.delete(image.id)) }
+      this.#pushes.set(image.id, push)
+    }
+    push.listeners.add(onProgress)
+    return push.stored
   }
 
   /** Has the engine push an image into the blob store. */

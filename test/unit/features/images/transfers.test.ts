@@ -3,6 +3,9 @@ import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
 import { sleep } from '../../../../src/env/env.js'
 import { imagesOnManager } from '../../../../src/features/images/manager/index.js'
+import { missingImage } from '../../../../src/features/images/manager/problems.js'
+import { SimulatedLink } from '../../../../src/features/images/worker/simulated-link.js'
+import { SwarmError } from '../../../../src/model/errors.js'
 import { NodeImages } from '../../../../src/features/images/worker/node-images.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/features/images/manager/pin-images.js'
@@ -82,7 +85,7 @@ async function setUp(t: TestContext) {
   const leader = new LoopRunner(env, store, [imageLoop(getCallee, 'leader')])
   t.after(() => leader.stop())
   await store.update((tx) => {
-    for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id })))
+    for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id, role: id === 'a' ? 'manager' : 'worker' })))
   })
   leader.start()
   const control = pinningControl(createControl(env, store, { parts: [imagesOnManager] }), {
@@ -185,6 +188,57 @@ test('a new image under the same tag is a change, an unchanged one is not, and a
   await build('second')
   assert.deepEqual([await deploy(first), await deploy(), await deploy(first)], ['keep', 'update', 'update'])
   assert.deepEqual(spec(), first)
+})
+
+test('a stack is written before its new image is stored, and other nodes wait for that', async (t) => {
+  const { store, nodes, build, deploy, digest, addTask, pass, heldBy, cachedOn } = await setUp(t)
+  const findProblems = () => store.view.services.list().flatMap((service) => missingImage(store.view, service))
+  const find = nodes.a.images.find.bind(nodes.a.images)
+  let finishStore = () => {}
+  const stored = new Promise<void>((resolve) => (finishStore = resolve))
+  t.mock.method(nodes.a.images, 'find', async (...args: Parameters<typeof find>) => {
+    if (args[1].use === 'deploy') await stored
+    return find(...args)
+  })
+  await build('first')
+  await deploy()
+  await addTask('waiting', 'b', TaskState.Preparing)
+  await pass(30_000)
+  await cachedOn(digest(), 'a')
+  await heldBy(digest(), '')
+  assert.equal(store.view.tasks.get('waiting')?.status.state, TaskState.Preparing)
+  assert.deepEqual(findProblems(), [])
+
+  finishStore()
+  await heldBy(digest(), 'ab')
+  await cachedOn(digest(), 'ab')
+})
+
+test('a first store that fails is a problem, until a retry succeeds', async (t) => {
+  const { store, nodes, build, deploy, digest, until, heldBy } = await setUp(t)
+  const findProblems = () => store.view.services.list().flatMap((service) => missingImage(store.view, service))
+  const find = nodes.a.images.find.bind(nodes.a.images)
+  const fullDisk = t.mock.method(nodes.a.images, 'find', (...args: Parameters<typeof find>) =>
+    args[1].use === 'deploy' ? Promise.reject(new SwarmError('FailedPrecondition', 'no space')) : find(...args),
+  )
+  await build('first')
+  await deploy()
+  const { text } = await until('the problem', () => findProblems()[0])
+  assert.match(text, /^web needs the image app:latest, which could not be stored \(.*no space\)$/)
+  await assert.rejects(deploy(), /no space/)
+
+  fullDisk.mock.restore()
+  await heldBy(digest(), 'ab')
+  assert.deepEqual(findProblems(), [])
+})
+
+test('deployments that store one image at the same time share a push', async (t) => {
+  const { nodes, build } = await setUp(t)
+  await build('first')
+  await nodes.a.images.find('app', { use: 'plan' })
+  const push = t.mock.method(SimulatedLink.prototype, 'push')
+  await Promise.all([1, 2, 3].map(() => nodes.a.images.find('app', { use: 'stage' })))
+  assert.equal(push.mock.callCount(), 1)
 })
 
 test('services that share an image ask the engine for it once', async (t) => {

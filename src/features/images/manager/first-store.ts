@@ -1,0 +1,49 @@
+import type { WorkQueue } from '../../../env/work-queue.js'
+import { acceptsImageCalls, recordStorageNode } from '../../../manager/policy/local-images.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import type { LocalImage } from '../../../model/objects.js'
+import type { View } from '../../../store/store.js'
+import { imageCalls } from '../calls.js'
+import { listBuilders, type ImageUse } from './plan.js'
+import { endTransfer, type ImageContext } from './transfer.js'
+
+/**
+ * Whether a deployment has started with an image that its manager is still storing. Meanwhile, the image does not count
+ * as missing, and other nodes wait for it.
+ */
+export function isBeingStored(view: View, image: LocalImage | undefined): boolean {
+  if (image === undefined) return false
+  return listBuilders(view, image).some(({ id, status }) => status.state !== 'down' && !(id in image.failures))
+}
+
+/** Has each image in use that no node has stored yet stored by the manager whose engine has it. */
+export function startFirstStores(context: ImageContext, queue: WorkQueue, use: ImageUse): void {
+  const { view } = context.store
+  queue.take()
+  for (const image of view.localImages.unsorted()) {
+    const { id } = image
+    if (!use.digests.has(id) || queue.isRunning(id) || queue.isWaiting(id)) continue
+    const node = listBuilders(view, image).find(acceptsImageCalls)
+    if (node !== undefined) queue.run(id, (signal) => storeOnNode(context, image, node.id, signal))
+  }
+}
+
+/** @throws {SwarmError} Unavailable, after recording the failure. The queue then retries. */
+async function storeOnNode(
+  { store, getCallee }: ImageContext,
+  { id: digest, platform }: LocalImage,
+  nodeId: string,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    const { manifest } = await getCallee(nodeId).call(imageCalls.store, { image: digest }, { signal })
+    await store.update((tx) => {
+      recordStorageNode(tx, { digest, platform, manifest, nodeId })
+      endTransfer(tx, digest, nodeId, undefined)
+    })
+  } catch (error) {
+    if (signal.aborted) return
+    await store.update((tx) => endTransfer(tx, digest, nodeId, errorText(error)))
+    throw new SwarmError('Unavailable', errorText(error), { cause: error })
+  }
+}
