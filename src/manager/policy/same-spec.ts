@@ -31,7 +31,7 @@ const comparable = memoize((spec: TaskSpec): object => {
     ContainerSpec: {
       ...container,
       Mounts: sortedBy(Mounts?.map(withoutFinalSlash), ({ Target }) => Target),
-      Env: sortedBy(Env, (entry) => entry.split('=')[0]),
+      Env: Env && sortVariables(Env),
       Ulimits: sortedBy(Ulimits, ({ Name }) => Name),
       Secrets: sortedBy(Secrets, ({ File }) => File?.Name),
       Configs: sortedBy(Configs, ({ File }) => File?.Name),
@@ -43,6 +43,9 @@ const comparable = memoize((spec: TaskSpec): object => {
   }
 })
 
+/** A service may have thousands of variables, and copies of its spec share that list. */
+const sortVariables = memoize((entries: readonly string[]) => sortedBy(entries, (entry) => entry.split('=', 1)[0]))
+
 /** `docker stack deploy` keeps the slash of `/data/`, and `skep deploy` drops it. */
 function withoutFinalSlash({ Target = '', ...rest }: Mount): Mount {
   return { ...rest, Target: Target.replace(/\/$/, '') }
@@ -53,7 +56,8 @@ function sortedBy<T>(
   items: readonly T[] | undefined,
   keyOf: (item: T) => string | undefined = JSON.stringify,
 ): T[] {
-  return (items ?? []).toSorted(byText(keyOf))
+  const keyed = (items ?? []).map((item) => ({ item, key: keyOf(item) }))
+  return keyed.sort(byText(({ key }) => key)).map(({ item }) => item)
 }
 
 /** Compares the mode and ports of two endpoint specs, after filling in their defaults. */

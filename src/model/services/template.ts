@@ -157,7 +157,7 @@ function expander(struct: TemplateStruct, steps: Steps, callable: typeof functio
 
 function expandEnv(entry: string, expand: Expand): string {
   const at = entry.indexOf('=')
-  if (at < 0) return entry
+  if (at < 0 || !entry.includes('{{')) return entry
   return within(`env ${JSON.stringify(entry)}`, () => entry.slice(0, at + 1) + expand(entry.slice(at + 1)))
 }
 

@@ -25,15 +25,27 @@ export function keepOrder<T>(next: T, before: T): T {
 
 function visit(next: unknown, before: unknown, name: string): unknown {
   if (Array.isArray(next) && Array.isArray(before)) {
-    return sets.has(name) && serializeItems(next) === serializeItems(before) ? before : next
+    return sets.has(name) && hasSameItems(next, before) ? before : next
   }
   if (!isObject(next) || !isObject(before)) return next
   return mapValues(next, (value, field) => visit(value, ownValue(before, field), field))
 }
 
-function serializeItems(list: readonly unknown[]): string {
-  const items = list.map((item) => JSON.stringify(item))
-  return JSON.stringify(items.sort())
+/** Whether two lists differ at most in their order. It takes linear time, because `Env` may be long. */
+function hasSameItems(a: readonly unknown[], b: readonly unknown[]): boolean {
+  if (a.length !== b.length) return false
+  const unmatched = new Map<string, number>()
+  for (const item of a) {
+    const key = JSON.stringify(item)
+    unmatched.set(key, (unmatched.get(key) ?? 0) + 1)
+  }
+  for (const item of b) {
+    const key = JSON.stringify(item)
+    const count = unmatched.get(key) ?? 0
+    if (count === 0) return false
+    unmatched.set(key, count - 1)
+  }
+  return true
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
