@@ -29,7 +29,14 @@ const daemonVariables = { ...daemonSettings.variables, NODE_OPTIONS: daemonSetti
 const { status } = spawnSync(
   join(installed, 'bin/node'),
   [join(out, 'bench/main.js'), ...args.filter((arg) => arg !== '--running-node')],
-  { stdio: 'inherit', env: { ...others, SKEP_TEST_EXTRA_CA_CERTS: certificates, SKEP_TEST_SKEPD_VARIABLES: JSON.stringify(daemonVariables) } },
+  {
+    stdio: 'inherit',
+    env: {
+      ...others,
+      SKEP_TEST_EXTRA_CA_CERTS: certificates,
+      SKEP_TEST_SKEPD_VARIABLES: JSON.stringify(daemonVariables),
+    },
+  },
 )
 process.exit(status ?? 1)
 

@@ -42,7 +42,10 @@ export async function startDaemon(
   [command = '', ...args]: readonly string[],
   children: ChildProcess[],
 ): Promise<ChildProcess> {
-  const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'pipe'], env: { ...process.env, ...skepdVariables } })
+  const child = spawn(command, args, {
+    stdio: ['ignore', 'ignore', 'pipe'],
+    env: { ...process.env, ...skepdVariables },
+  })
   children.push(child)
   let logTail = ''
   child.stderr.setEncoding('utf8').on('data', (text: string) => (logTail = (logTail + text).slice(-2000)))

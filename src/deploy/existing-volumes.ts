@@ -42,7 +42,11 @@ export async function checkExistingVolumes(
     const [declared] = withMarkedLineBreaks(listDeclarations(specs.declared, name))
     if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
-    found ??= await findCopies(api, nodeId, Object.values(model.volumes).map((volume) => volume.name))
+    found ??= await findCopies(
+      api,
+      nodeId,
+      Object.values(model.volumes).map((volume) => volume.name),
+    )
     const own = found.filter((copy) => copy.name === name)
     const hosts = (verdict: Verdict) =>
       own

@@ -34,7 +34,9 @@ const checks = {
     if (found !== undefined) return undefined
     if (mountTypes.includes('cluster'))
       return `cluster volume ${name} does not exist; create it with ${inline(argv('docker volume create --driver PLUGIN --type mount', name))}`
-    const { volumes, warnings } = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true, names: [name] } })
+    const { volumes, warnings } = await call(api, 'GET /skep/v1/volumes', {
+      query: { skipSizes: true, names: [name] },
+    })
     if (volumes.some((volume) => volume.name === name)) return undefined
     const unasked = warnings.length === 0 ? '' : ` (${warnings.join('; ')})`
     return `no node has volume ${name}${unasked}; create it with ${inline(argv('docker volume create', name))}`

@@ -164,9 +164,7 @@ async function findVolumes(
   const volumes = listed.volumes.flatMap((volume): StackVolume | readonly [] => {
     const { name, nodeId, hostname, lastBackupAt, hasBackupFailed } = volume
     const fate = fates.get(volume) ?? (own.some((volume) => isSetAsideFrom(volume.name, name)) && setAside)
-    return fate
-      ? { name, nodeId, hostname, ...fieldGroup({ lastBackupAt, hasBackupFailed }), ...fate }
-      : []
+    return fate ? { name, nodeId, hostname, ...fieldGroup({ lastBackupAt, hasBackupFailed }), ...fate } : []
   })
   const applyKeepVolumes = (volume: StackVolume): StackVolume =>
     isToRemove(volume) && keepVolumes.includes(volume.name)

@@ -54,13 +54,11 @@ export function servicesWithData(
   const isOnlyStack = stack !== undefined && sources.length === 0
   const existing = isOnlyStack ? view.services.by('stack', stack) : view.services.list()
   return [
-    ...existing
-      .filter(isWanted)
-      .map((service) => ({
-        spec: pickDataFields(service.spec),
-        isRemoved: false,
-        data: listStoredData(view, service),
-      })),
+    ...existing.filter(isWanted).map((service) => ({
+      spec: pickDataFields(service.spec),
+      isRemoved: false,
+      data: listStoredData(view, service),
+    })),
     ...removed
       .filter(isWanted)
       .map((service) => ({ spec: service.spec, isRemoved: true, data: remainingData(view, service) })),

@@ -44,7 +44,9 @@ const comparable = memoize((spec: TaskSpec): object => {
 })
 
 /** A service may have thousands of variables, and copies of its spec share that list. */
-const sortVariables = memoize((entries: readonly string[]) => sortedBy(entries, (entry) => entry.split('=', 1)[0]))
+const sortVariables = memoize((entries: readonly string[]) =>
+  sortedBy(entries, (entry) => entry.split('=', 1)[0]),
+)
 
 /** `docker stack deploy` keeps the slash of `/data/`, and `skep deploy` drops it. */
 function withoutFinalSlash({ Target = '', ...rest }: Mount): Mount {

@@ -34,7 +34,10 @@ export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): 
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
   serve(app, operations.list, async ({ access, query }, reply) => {
-    const { volumes, warnings } = await listVolumes(access, (await access.manager()).view, { ...query, names: query.names?.length ? query.names : undefined })
+    const { volumes, warnings } = await listVolumes(access, (await access.manager()).view, {
+      ...query,
+      names: query.names?.length ? query.names : undefined,
+    })
     const { restriction } = access
     const shown = volumes
       .filter(({ name }) => restriction?.seesLocalVolume(name) ?? true)

@@ -55,7 +55,9 @@ export async function listVolumes(
   const listPaths = ({ id }: Node) =>
     copies.get(id)?.flatMap(({ type, source }) => (type === 'bind' ? source : [])) ?? []
   const reports = await Promise.all(
-    mapLimit(nodes, nodesAtOnce, (node) => askNode(access, node, { paths: listPaths(node), skipSizes, ...(names && { names }) })),
+    mapLimit(nodes, nodesAtOnce, (node) =>
+      askNode(access, node, { paths: listPaths(node), skipSizes, ...(names && { names }) }),
+    ),
   )
   const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
   const reported = reports.flatMap(({ nodeId, hostname, volumes }) =>
@@ -98,11 +100,7 @@ export async function listVolumes(
   }
 }
 
-async function askNode(
-  access: RequestAccess,
-  node: Node,
-  request: ArgsOf<'list'>,
-): Promise<NodeReport> {
+async function askNode(access: RequestAccess, node: Node, request: ArgsOf<'list'>): Promise<NodeReport> {
   const hostname = getHostname(node)
   const report = { nodeId: node.id, hostname, volumes: [] }
   if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }

@@ -147,7 +147,10 @@ export const localVolumeOperations = {
     stability: 'experimental',
     summary: 'List the volumes of all nodes',
     description: 'Asks every node for its volumes and their sizes, and adds what the swarm has recorded.',
-    query: { skipSizes: flag('Leaves out the sizes, which take long to measure.'), names: texts('Only the volumes and paths with these names.') },
+    query: {
+      skipSizes: flag('Leaves out the sizes, which take long to measure.'),
+      names: texts('Only the volumes and paths with these names.'),
+    },
     responses: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
   }),
   remove,

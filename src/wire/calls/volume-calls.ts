@@ -56,9 +56,12 @@ export const volumeCalls = {
   list: defineNodeCall({
     name: 'list-volumes',
     // `paths` have the node's data. It also lists the files that a move or restore has set aside beside them.
-    request: Type.Object({ paths: Type.Array(Type.String()), skipSizes: Type.Boolean(),
- /** Default: all. */
- names: Type.Optional(Type.Array(Type.String())) }),
+    request: Type.Object({
+      paths: Type.Array(Type.String()),
+      skipSizes: Type.Boolean(),
+      /** Default: all. */
+      names: Type.Optional(Type.Array(Type.String())),
+    }),
     reply: Type.Array(NodeVolumeSchema),
     // The time must be longer than a node takes to measure its volumes.
     limits: { requestBytes: megabytes, replyBytes: 2 * megabytes, timeoutMs: 25_000, perPeer: 2 },

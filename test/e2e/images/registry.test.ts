@@ -129,7 +129,11 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     assert.equal((await deploy(member, image('five'), '--with-registry-auth')).code, 0)
     const requests = registry.requests.slice(before)
     t.diagnostic(requests.join(', '))
-    assert.equal(requests.filter((request) => request.endsWith('/manifests/1')).length, 1, requests.join('\n'))
+    assert.equal(
+      requests.filter((request) => request.endsWith('/manifests/1')).length,
+      1,
+      requests.join('\n'),
+    )
   })
 
   test('skep deploy changes nothing if it knows that the node cannot get or run an image', async () => {

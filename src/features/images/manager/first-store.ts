@@ -13,7 +13,9 @@ import { endTransfer, type ImageContext } from './transfer.js'
  */
 export function isBeingStored(view: View, image: LocalImage | undefined): boolean {
   if (image === undefined) return false
-  return listBuilders(view, image).some(({ id, status }) => status.state !== 'down' && !(id in image.failures))
+  return listBuilders(view, image).some(
+    ({ id, status }) => status.state !== 'down' && !(id in image.failures),
+  )
 }
 
 /** Has each image in use that no node has stored yet stored by the manager whose engine has it. */

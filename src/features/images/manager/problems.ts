@@ -74,10 +74,7 @@ export function imageWarnings(view: View, service: Service): readonly Warning[] 
     const risk = image && describeRisk(view, image)
     return risk === undefined ? [] : `the image ${getImageName(used)} of ${name} ${risk}`
   })
-  const cannotRollBack =
-    previous !== undefined &&
-    previous !== digest &&
-    !isAvailable(view, previous)
+  const cannotRollBack = previous !== undefined && previous !== digest && !isAvailable(view, previous)
   return [
     ...new Set(risks),
     ...(cannotRollBack ? [`${name} cannot be rolled back: no live node has its previous image`] : []),

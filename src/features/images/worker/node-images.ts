@@ -2,7 +2,13 @@ import { observed } from '../../../env/chunks.js'
 import { isTransient, SwarmError } from '../../../model/errors.js'
 import { handle, handleStream, type Handler } from '../../../wire/rpc/index.js'
 import { SimulatedEngine, type HostEngine } from '../../../worker/engine/index.js'
-import { blobChunkBytes, imageCalls, type TransferRequest, type TransferState, type RequestState } from '../calls.js'
+import {
+  blobChunkBytes,
+  imageCalls,
+  type TransferRequest,
+  type TransferState,
+  type RequestState,
+} from '../calls.js'
 import { ImageSource, type EngineImage, type FindOptions, type PinnedOptions } from '../image-source.js'
 import { BlobStore, type ImageEnv } from './blob-store.js'
 import { TransferJob, type TransferContext, type FetchBlob } from './transfer-job.js'
@@ -11,7 +17,14 @@ import type { ContainerCache } from '../../../worker/engine/container-cache.js'
 import { EngineImages, type ImageDetails } from './engine-images.js'
 import { RegistryLink, type EngineLink } from './engine-link.js'
 import { readPlatform, receiveUpload, imageLimit } from './image-archive.js'
-import { listBlobs, measureLayer, pushedImage, writeManifest, type ImageManifest, type ManifestFile } from './manifest.js'
+import {
+  listBlobs,
+  measureLayer,
+  pushedImage,
+  writeManifest,
+  type ImageManifest,
+  type ManifestFile,
+} from './manifest.js'
 import { buildOffer, requestImage } from './pinned.js'
 import type { PushTarget } from './registry.js'
 import { SimulatedLink } from './simulated-link.js'
@@ -91,7 +104,8 @@ export class NodeImages extends ImageSource {
 
     this.#stores.running++
     try {
-      const found = use === 'adopt' ? await this.#adopt(image, known) : await this.#hold(image, known, onProgress)
+      const found =
+        use === 'adopt' ? await this.#adopt(image, known) : await this.#hold(image, known, onProgress)
       // Deploying a staged image ends its long grace period.
       if (use !== 'stage') this.#keptUntilMs.delete(found.digest)
       this.#keep(found.digest, use === 'stage' ? 'stage' : 'deploy')
@@ -118,7 +132,8 @@ export class NodeImages extends ImageSource {
   /** @throws {SwarmError} NotFound if the engine has lost the image; as `find`. */
   async #storeAdopted(digest: string): Promise<{ manifest: string }> {
     const manifest =
-      this.#context.blobs.find(digest)?.digest ?? (await this.find(localImageTag(digest), { use: 'deploy' }))?.manifest
+      this.#context.blobs.find(digest)?.digest ??
+      (await this.find(localImageTag(digest), { use: 'deploy' }))?.manifest
     if (manifest === undefined) throw new SwarmError('NotFound', 'the engine no longer has the image')
     return { manifest }
   }

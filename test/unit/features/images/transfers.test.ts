@@ -85,7 +85,8 @@ async function setUp(t: TestContext) {
   const leader = new LoopRunner(env, store, [imageLoop(getCallee, 'leader')])
   t.after(() => leader.stop())
   await store.update((tx) => {
-    for (const id of Object.keys(nodes)) tx.create('nodes', newObject(aNode({ id, role: id === 'a' ? 'manager' : 'worker' })))
+    for (const id of Object.keys(nodes))
+      tx.create('nodes', newObject(aNode({ id, role: id === 'a' ? 'manager' : 'worker' })))
   })
   leader.start()
   const control = pinningControl(createControl(env, store, { parts: [imagesOnManager] }), {
@@ -192,7 +193,8 @@ test('a new image under the same tag is a change, an unchanged one is not, and a
 
 test('a stack is written before its new image is stored, and other nodes wait for that', async (t) => {
   const { store, nodes, build, deploy, digest, addTask, pass, heldBy, cachedOn } = await setUp(t)
-  const findProblems = () => store.view.services.list().flatMap((service) => missingImage(store.view, service))
+  const findProblems = () =>
+    store.view.services.list().flatMap((service) => missingImage(store.view, service))
   const find = nodes.a.images.find.bind(nodes.a.images)
   let finishStore = () => {}
   const stored = new Promise<void>((resolve) => (finishStore = resolve))
@@ -216,10 +218,13 @@ test('a stack is written before its new image is stored, and other nodes wait fo
 
 test('a first store that fails is a problem, until a retry succeeds', async (t) => {
   const { store, nodes, build, deploy, digest, until, heldBy } = await setUp(t)
-  const findProblems = () => store.view.services.list().flatMap((service) => missingImage(store.view, service))
+  const findProblems = () =>
+    store.view.services.list().flatMap((service) => missingImage(store.view, service))
   const find = nodes.a.images.find.bind(nodes.a.images)
   const fullDisk = t.mock.method(nodes.a.images, 'find', (...args: Parameters<typeof find>) =>
-    args[1].use === 'deploy' ? Promise.reject(new SwarmError('FailedPrecondition', 'no space')) : find(...args),
+    args[1].use === 'deploy'
+      ? Promise.reject(new SwarmError('FailedPrecondition', 'no space'))
+      : find(...args),
   )
   await build('first')
   await deploy()
