@@ -11,9 +11,10 @@ import { mustComplete } from '../policy/completion.js'
 
 /** Returns the anonymous volumes of a task's container, including those for its image's `VOLUME`. */
 export function listAnonymousVolumes(task: Task): readonly AnonymousVolume[] {
-  const isNamed = (target: string) =>
-    task.spec.ContainerSpec?.Mounts?.some((mount) => mount.Source && getMountTarget(mount) === target)
-  return task.status.container?.volumes?.filter(({ target }) => !isNamed(target)) ?? []
+  const volumes = task.status.container?.volumes ?? []
+  const mounts = task.spec.ContainerSpec?.Mounts ?? []
+  const isNamed = (target: string) => mounts.some((mount) => mount.Source && getMountTarget(mount) === target)
+  return volumes.filter(({ target }) => !isNamed(target))
 }
 
 function listAnonymousData(spec: ServiceSpec, task: Task): readonly AnonymousVolume[] {
@@ -21,31 +22,41 @@ function listAnonymousData(spec: ServiceSpec, task: Task): readonly AnonymousVol
 }
 
 /**
- * Lists the container paths of the anonymous volumes whose loss a user should hear of. As under `skep deploy`, an
- * image's `VOLUME` counts only in a service with one replica.
+ * Lists the container paths of the anonymous volumes that may have data, so that a user can be warned of their loss. As
+ * in `skep deploy`, an image's `VOLUME` counts only in a service with one replica.
  */
 export function anonymousTargets(spec: ServiceSpec, tasks: readonly Task[]): readonly string[] {
-  const declared = (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
-    .filter(({ Type, Source }) => Type === 'volume' && !Source)
-    .map(getMountTarget)
-    .filter((target) => !isDeclaredScratch(spec, target))
-  const isSingle = (spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1
-  const owner = isSingle ? findLastOwner(tasks) : undefined
-  const reported =
-    owner && isSameContainer(owner.spec, spec.TaskTemplate) ? listAnonymousData(spec, owner) : []
-  return [...new Set([...declared, ...reported.map(({ target }) => target)])]
+  const targets = new Set<string>()
+  for (const mount of spec.TaskTemplate?.ContainerSpec?.Mounts ?? []) {
+    if (mount.Type !== 'volume' || mount.Source) continue
+    const target = getMountTarget(mount)
+    if (!isDeclaredScratch(spec, target)) targets.add(target)
+  }
+
+  // The spec does not list the image's volumes, but the node has reported them for the last task.
+  const owner = hasAtMostOneReplica(spec) ? findLastOwner(tasks) : undefined
+  if (owner !== undefined && isSameContainer(owner.spec, spec.TaskTemplate)) {
+    for (const { target } of listAnonymousData(spec, owner)) targets.add(target)
+  }
+  return [...targets]
 }
 
-/** Returns the last of a slot's tasks that has run with anonymous volumes. A candidate owns nothing. */
+/** Whether a service is replicated, and has one replica or none. */
+export function hasAtMostOneReplica(spec: ServiceSpec): boolean {
+  const replicas = spec.Mode?.Replicated?.Replicas
+  return replicas !== undefined && replicas <= 1
+}
+
+/** Returns the last of a slot's tasks that has run with anonymous volumes. Skips an update's unconfirmed candidate. */
 export function findLastOwner(tasks: readonly Task[]): Task | undefined {
-  return newestTask(
-    tasks.filter((task) => task.status.container?.volumes !== undefined && !isCandidate(task)),
-  )
+  const owners = tasks.filter((task) => task.status.container?.volumes !== undefined && !isCandidate(task))
+  return newestTask(owners)
 }
 
 /** Whether anonymous volumes pass from one spec to the other. After an update, they start empty, as in Docker. */
 export function isSameContainer(a: TaskSpec = {}, b: TaskSpec = {}): boolean {
-  return (a.ForceUpdate ?? 0) === (b.ForceUpdate ?? 0) && isDeepStrictEqual(a.ContainerSpec, b.ContainerSpec)
+  if ((a.ForceUpdate ?? 0) !== (b.ForceUpdate ?? 0)) return false
+  return isDeepStrictEqual(a.ContainerSpec, b.ContainerSpec)
 }
 
 /** Returns the anonymous volumes that a new task gets if it runs on their node. */
@@ -53,8 +64,10 @@ export function findInheritedVolumes(view: View, task: Task) {
   const owner = findLastOwner(view.tasks.by('slot', slotKey(task)))
   if (owner?.nodeId === undefined || !isSameContainer(owner.spec, task.spec)) return undefined
   const service = view.services.get(task.serviceId)
-  const volumes = service && !mustComplete(view, service) ? listAnonymousData(service.spec, owner) : []
-  return volumes.length === 0 ? undefined : { nodeId: owner.nodeId, volumes }
+  if (service === undefined || mustComplete(view, service)) return undefined
+  const volumes = listAnonymousData(service.spec, owner)
+  if (volumes.length === 0) return undefined
+  return { nodeId: owner.nodeId, volumes }
 }
 
 /** Lists the other tasks of a task's slot that may still write on a node. */
@@ -65,7 +78,10 @@ export function listOtherWriters(view: View, task: Task, nodeId: string): readon
     .filter((other) => !isCandidate(other) || other.assignment?.inherited !== undefined)
 }
 
-/** Returns what a task's assignment to a node needs, so that it gets its volumes there as their only writer. */
+/**
+ * Returns the fields of a task's assignment that give it the anonymous volumes on this node. `insteadOf` names the task
+ * that must end first, so that the volumes never have two writers.
+ */
 export function planInheritance(
   view: View,
   task: Task,
@@ -74,6 +90,7 @@ export function planInheritance(
   const inheritance = findInheritedVolumes(view, task)
   if (inheritance?.nodeId !== nodeId) return {}
   const writers = listOtherWriters(view, task, nodeId)
-  const old = writers.find(({ status }) => status.container !== undefined) ?? writers[0]
-  return { inherited: inheritance.volumes, ...(old && { insteadOf: old.id }) }
+  const predecessor = writers.find(({ status }) => status.container !== undefined) ?? writers[0]
+  if (predecessor === undefined) return { inherited: inheritance.volumes }
+  return { inherited: inheritance.volumes, insteadOf: predecessor.id }
 }

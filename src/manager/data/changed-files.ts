@@ -1,4 +1,4 @@
-// Knows whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
+// Tracks whether a new image has changed a service's files, which rules out an automatic rollback. See DESIGN.md.
 import { imageKey } from '../../model/images/image-reference.js'
 import {
   listTaskMounts,
@@ -24,7 +24,10 @@ type Spec = Service['spec']
 
 const identifyImage = (spec: TaskSpec | undefined) => imageKey(spec?.ContainerSpec?.Image ?? '')
 
-/** Whether a deployment is trying the task's image. A job counts too, because it may migrate another service's files. */
+/**
+ * Whether the task runs a new image in a deployment that is in progress. A job counts too, because it may migrate
+ * another service's files.
+ */
 export function hasNewImage(view: View, task: Task): boolean {
   const service = view.services.get(task.serviceId)
   if (service === undefined || isRollback(service)) return false
@@ -32,7 +35,7 @@ export function hasNewImage(view: View, task: Task): boolean {
   return identifyImage(task.spec) !== identifyImage(service.previousSpec?.TaskTemplate)
 }
 
-/** Sets `LocalVolume.lastChange` after a report of the task's node. The task itself may be deleted soon. */
+/** Copies a node's report of changed files to `LocalVolume.lastChange`, because the task may be deleted soon. */
 export function recordChangedFiles(tx: Tx, task: Task): void {
   const files = task.status.data?.files
   if (files === undefined || task.nodeId === undefined || !hasRun(task)) return
@@ -40,7 +43,8 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
   for (const mount of listTaskMounts(task)) {
     const state = files.find(({ index }) => index === mount.index)?.state ?? 'unchanged'
     const copy = findCopy(tx, mount, task.nodeId)
-    if (state === 'unchanged' || copy === undefined || atMs <= (copy.lastChange?.atMs ?? -1)) continue
+    if (state === 'unchanged' || copy === undefined) continue
+    if (copy.lastChange !== undefined && copy.lastChange.atMs >= atMs) continue
     const lastChange = {
       image: identifyImage(task.spec),
       atMs,
@@ -51,8 +55,8 @@ export function recordChangedFiles(tx: Tx, task: Task): void {
 }
 
 /**
- * Explains why the image of `previous` must not start on the service's data. A task that still runs may change that
- * answer when it ends.
+ * Explains why the image of `previous` must not start on the service's data. The result may change when a
+ * running task ends.
  * @returns the end of a sentence, or undefined if a newer image has changed none of the files.
  */
 export function findChangedFiles(view: View, service: Service, previous: Spec): string | undefined {
@@ -71,6 +75,7 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
     return `the new image ${verb} ${volumeKey(copy)}: ${risk}`
   }
 
+  // No node checks remote files, so they count as changed once the new image has run.
   const tasks = view.tasks.by('service', service.id)
   const runsOldImage = (task: Task) => identifyImage(task.spec) === oldImage
   if (tasks.some((task) => runsOldImage(task) && runsAsDesired(task))) return undefined
@@ -83,7 +88,7 @@ export function findChangedFiles(view: View, service: Service, previous: Spec): 
   return undefined
 }
 
-/** Whether the task's program has started. A task with a health check is STARTING both before and after that. */
+/** Whether the task's process has started. A task with a health check is STARTING both before and after that. */
 function hasRun(task: Task): boolean {
   const { state, failure, container } = task.status
   if (state === TaskState.Failed) return failure !== 'start'
@@ -91,27 +96,35 @@ function hasRun(task: Task): boolean {
   return state === TaskState.Running || (container?.pid ?? 0) > 0
 }
 
-/** Whether a rollback to this spec brings its image back to the copy. One that has never left adds no risk. */
+/**
+ * Whether a rollback would start the old image on this copy. If that image still runs there, a rollback adds no risk.
+ */
 function wouldStartWithData(view: View, old: Service, copy: LocalVolume): boolean {
-  const isOld = (task: Task) =>
-    task.serviceId === old.id && identifyImage(task.spec) === identifyImage(old.spec.TaskTemplate)
-  if (tasksUsing(view, copy, copy.nodeId).filter(isOld).some(runsAsDesired)) return false
-  return copy.users.some(
-    (replica) => parseServiceName(replica) === old.spec.Name && mountsCopy(old, replica, copy),
-  )
+  const oldImage = identifyImage(old.spec.TaskTemplate)
+  for (const task of tasksUsing(view, copy, copy.nodeId)) {
+    const hasOldImage = task.serviceId === old.id && identifyImage(task.spec) === oldImage
+    if (hasOldImage && runsAsDesired(task)) return false
+  }
+  const replicas = copy.users.filter((replica) => parseServiceName(replica) === old.spec.Name)
+  return replicas.some((replica) => mountsCopy(old, replica, copy))
 }
 
 /** Returns the writable mounts whose files no node checks: network shares, cluster volumes and those of other drivers. */
 function listRemoteMounts(task: Task): readonly Mount[] {
   const writable = writableMounts({ TaskTemplate: task.spec })
-  const isRemote = ({ Type }: Mount, index: number) => {
-    if (Type !== 'volume' && Type !== 'cluster')
-      return task.status.data?.shareMounts?.includes(index) === true
-    const isThis = (mount: LocalMount) => mount.index === index
-    return !listTaskMounts(task).some(isThis) || nonLocalMounts(task).some(isThis)
-  }
   const mounts = task.spec.ContainerSpec?.Mounts ?? []
-  return mounts.filter((mount, index) => writable.includes(mount) && isRemote(mount, index))
+  return mounts.filter((mount, index) => writable.includes(mount) && isRemote(task, mount, index))
+}
+
+/** @param index the mount's position in the task's `Mounts`. */
+function isRemote(task: Task, { Type }: Mount, index: number): boolean {
+  if (Type !== 'volume' && Type !== 'cluster') {
+    const shareMounts = task.status.data?.shareMounts ?? []
+    return shareMounts.includes(index)
+  }
+  const hasIndex = (mount: LocalMount) => mount.index === index
+  const isLocalBySpec = listTaskMounts(task).some(hasIndex)
+  return !isLocalBySpec || nonLocalMounts(task).some(hasIndex)
 }
 
 function usesAsData(spec: Spec, { Source }: Mount): boolean {

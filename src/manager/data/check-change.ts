@@ -25,7 +25,7 @@ export interface DataChange {
   readonly before: readonly ServiceData[]
   /** The specs that the change asks for. */
   readonly after: readonly ServiceSpec[]
-  /** Those of `after` that do not exist yet. */
+  /** The specs in `after` whose services do not exist yet. */
   readonly created: readonly ServiceSpec[]
   /** Whether the change removes the services that `after` lacks. */
   readonly prune: boolean
@@ -68,27 +68,40 @@ export function checkDataIsKept(view: View, change: DataChange): void {
 
 /** Returns the `mountName` of each mount through which a spec gets back data that an update has dropped. */
 export function returningMounts(view: View, spec: ServiceSpec): readonly string[] {
-  return view.localVolumes.by('service', spec.Name).flatMap((copy) =>
-    droppedMounts(view, copy).flatMap(({ serviceName, target, slot, subpath }) => {
-      const mount = serviceName === spec.Name && mountAt(spec, target)
-      const isBack =
-        mount && isSameData(getDataId(mount, buildReplicaIdentity({ spec }, slot)), { ...copy, subpath })
-      return isBack ? mountName(spec, target) : []
-    }),
-  )
+  const names: string[] = []
+  for (const copy of view.localVolumes.by('service', spec.Name)) {
+    for (const { serviceName, target, slot, subpath } of droppedMounts(view, copy)) {
+      if (serviceName !== spec.Name) continue
+      const mount = mountAt(spec, target)
+      if (mount === undefined) continue
+      const dataId = getDataId(mount, buildReplicaIdentity({ spec }, slot))
+      if (isSameData(dataId, { ...copy, subpath })) names.push(mountName(spec, target))
+    }
+  }
+  return names
 }
 
-/** Lists the mounts whose data a change takes from their services, each with its `mountName` and a sentence. */
-export function droppedData(change: DataChange): readonly { readonly name: string; readonly text: string }[] {
-  return dataThatMatters(change).flatMap((service) =>
-    service.data.flatMap((data) => {
+/** A mount whose data a service would no longer use. */
+interface DroppedData {
+  /** The mount's `mountName`. */
+  readonly name: string
+  /** A sentence for the user, such as `db has data in volume pg on node-1, but would be removed`. */
+  readonly text: string
+}
+
+/** Lists the mounts whose data a change drops, except those that the user has given up. */
+export function droppedData(change: DataChange): readonly DroppedData[] {
+  const dropped: DroppedData[] = []
+  for (const service of dataThatMatters(change)) {
+    for (const data of service.data) {
       const name = mountName(service.spec, data.target)
-      const fate = change.leaveData.includes(name) ? undefined : describeSeparation(service, data, change)
-      return fate === undefined
-        ? []
-        : { name, text: `${service.spec.Name} has data in ${describe(data)}, but ${fate}` }
-    }),
-  )
+      if (change.leaveData.includes(name)) continue
+      const separation = describeSeparation(service, data, change)
+      if (separation === undefined) continue
+      dropped.push({ name, text: `${service.spec.Name} has data in ${describe(data)}, but ${separation}` })
+    }
+  }
+  return dropped
 }
 
 function dataThatMatters(change: DataChange): readonly ServiceData[] {
@@ -102,10 +115,10 @@ function dataThatMatters(change: DataChange): readonly ServiceData[] {
 function matters({ spec }: ServiceData, data: StoredData, { after }: DataChange): boolean {
   const next = after.find(({ Name }) => Name === spec.Name)
   if (next !== undefined && isDeclaredScratch(next, data.target)) return false
-  return (
-    data.nodes.length > 0 ||
-    [spec, ...(next === undefined ? after : [next])].some((spec) => isData(spec, data))
-  )
+  if (data.nodes.length > 0 || isData(spec, data)) return true
+  // If the change lacks the service, any other service may be its new name.
+  const successors = next === undefined ? after : [next]
+  return successors.some((successor) => isData(successor, data))
 }
 
 /** Says how a change separates a service from the data of one mount. Returns undefined if it does not. */
@@ -115,14 +128,8 @@ function describeSeparation(
   change: DataChange,
 ): string | undefined {
   const keepsIt = (other: ServiceSpec) => hasSameData(spec, data, other, mountAt(other, data.target))
-  const instead = (other: ServiceSpec) => {
-    const mount = mountAt(other, data.target)
-    const part = mount?.VolumeOptions?.Subpath
-    const source = `${part ? `the directory ${part} of ` : ''}${mount?.Source || 'something else'}`
-    return `would ${mount === undefined ? 'no longer mount it' : `mount ${source}`} at ${data.target}`
-  }
   const next = change.after.find(({ Name }) => Name === spec.Name)
-  if (next !== undefined) return keepsIt(next) ? undefined : instead(next)
+  if (next !== undefined) return keepsIt(next) ? undefined : describeNewMount(next, data.target)
   if (change.created.some(keepsIt)) return undefined
   // A new service that stores data at the same path may be this service under a new name.
   const successor = change.created.find(
@@ -130,17 +137,28 @@ function describeSeparation(
       !change.before.some((known) => known.spec.Name === other.Name) &&
       protectedMounts(other).some((mount) => getMountTarget(mount) === data.target),
   )
-  if (successor !== undefined) return `the new service ${successor.Name} ${instead(successor)}`
+  if (successor !== undefined)
+    return `the new service ${successor.Name} ${describeNewMount(successor, data.target)}`
   const isStillMounted = change.after.some((other) =>
     writableMounts(other).some((mount) => hasSameData(spec, data, other, mount)),
   )
   return prunes(change, spec) && !isRemoved && !isStillMounted ? 'would be removed' : undefined
 }
 
+/** Says what a spec mounts at a path in place of the data, such as `would mount db_new at /data`. */
+function describeNewMount(spec: ServiceSpec, target: string): string {
+  const mount = mountAt(spec, target)
+  if (mount === undefined) return `would no longer mount it at ${target}`
+  const source = mount.Source || 'something else'
+  const subpath = mount.VolumeOptions?.Subpath
+  if (subpath) return `would mount the directory ${subpath} of ${source} at ${target}`
+  return `would mount ${source} at ${target}`
+}
+
 const isOffLimits = ({ offLimits = [] }: DataChange, { Name = '' }: ServiceSpec) => offLimits.includes(Name)
 const prunes = (change: DataChange, spec: ServiceSpec) => change.prune && !isOffLimits(change, spec)
 
-/** Refuses to rename a service while its old self keeps running, because both would write to the same files. */
+/** Refuses to rename a service if it also keeps running under its old name: both would write to the same files. */
 function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataChange): void {
   if (isRemoved || prunes(change, spec) || change.after.some(({ Name }) => Name === spec.Name)) return
   if (spec.Mode?.Replicated?.Replicas === 0) return
@@ -150,11 +168,13 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
     )
     if (duplicate === undefined) continue
     const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${duplicate.Name}`
-    throw isOffLimits(change, spec)
-      ? wrongState(`${fact}. Only an administrator can replace it: keep its name, or ask one to deploy this`)
-      : errorWithRemedies(
-          'FailedPrecondition',
-        )`${fact}. To replace it, add ${option('prune')}. To run both, list both`
+    if (isOffLimits(change, spec))
+      throw wrongState(
+        `${fact}. Only an administrator can replace it: keep its name, or ask one to deploy this`,
+      )
+    throw errorWithRemedies(
+      'FailedPrecondition',
+    )`${fact}. To replace it, add ${option('prune')}. To run both, list both`
   }
 }
 
@@ -167,7 +187,8 @@ function hasSameData(
 ): boolean {
   const old = mountAt(spec, data.target)
   if (old === undefined || mount === undefined) return false
-  return (data.slots.length > 0 ? data.slots : [1]).every((slot) =>
+  const slots = data.slots.length > 0 ? data.slots : [1]
+  return slots.every((slot) =>
     isSameData(
       getDataId(old, buildReplicaIdentity({ spec }, slot)),
       getDataId(mount, buildReplicaIdentity({ spec: other }, slot)),

@@ -16,6 +16,7 @@ import {
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { getHostname, type Node } from '../../model/objects.js'
+import type { Task } from '../../model/objects/task.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { isDesired, isRunning } from '../../model/tasks/task-predicates.js'
 import {
@@ -47,7 +48,7 @@ interface Verdict {
 
 /**
  * Asks the nodes about a stack's data before it is deployed. The scheduler and the nodes enforce the data rule for every
- * task anyway. This check refuses early what would stop the old tasks and then hold up the new ones.
+ * task anyway. This check only refuses earlier, before a deployment stops old tasks whose replacements cannot start.
  * @returns notes for the plan.
  * @throws {SwarmError} FailedPrecondition, with a line for each obstacle and its remedy.
  */
@@ -57,38 +58,50 @@ export async function checkStackData(
   dataNodes: readonly DataNode[],
   inspect: InspectData,
 ): Promise<readonly string[]> {
-  const uses = services.flatMap((spec) =>
-    listDataMounts(spec)
-      .filter((mount) => !isTemplate(mount) && !readsPath(mount))
-      .map((mount): Use => ({
-        spec,
-        mount,
-        isFirstStart: isNewTo(serviceOfReplica(view, spec.Name ?? '')?.id, listCopies(view, mount)),
-        dataNodeId: dataNodes.find(
-          ({ serviceName, target }) => serviceName === spec.Name && target === mount.target,
-        )?.nodeId,
-      })),
-  )
-  const volumes = [...groupBy(uses, ({ mount }) => volumeKey(mount)).values()].flatMap((group) =>
-    group[0] === undefined ? [] : { volume: group[0].mount, group, nodes: nodesToAsk(view, group[0].mount) },
-  )
+  const volumes: { volume: VolumeName; group: readonly Use[]; nodes: readonly Node[] }[] = []
+  for (const group of groupBy(listUses(view, services, dataNodes), ({ mount }) =>
+    volumeKey(mount),
+  ).values()) {
+    const volume = group[0]?.mount
+    if (volume !== undefined) volumes.push({ volume, group, nodes: nodesToAsk(view, volume) })
+  }
   const responses = await askNodes(inspect, volumes)
-  const verdicts = volumes.map(({ volume, group }) => {
-    const given = responses.get(volumeKey(volume)) ?? []
-    const verdict = (isUnknown(view, volume) ? judgeUnknown : judgeKnown)(view, volume, group, given)
+
+  const refusals: string[] = []
+  const notes: string[] = []
+  for (const { volume, group } of volumes) {
+    const judge = isUnknown(view, volume) ? judgeUnknown : judgeKnown
+    const verdict = judge(view, volume, group, responses.get(volumeKey(volume)) ?? [])
     // A user who repairs the data must be able to deploy its services without replicas.
-    return group.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
-      ? { ...verdict, refusals: [] }
-      : verdict
-  })
-  const refusals = verdicts.flatMap((verdict) => verdict.refusals)
+    const isStopped = group.every(({ spec }) => spec.Mode?.Replicated?.Replicas === 0)
+    if (!isStopped) refusals.push(...verdict.refusals)
+    notes.push(...verdict.notes)
+  }
   if (refusals.length > 0) throw wrongState(refusals.join('\n'))
-  return verdicts.flatMap(({ notes }) => notes)
+  return notes
+}
+
+/** Lists the data mounts of the services, except templates and read-only host paths. */
+function listUses(view: View, services: readonly ServiceSpec[], dataNodes: readonly DataNode[]): Use[] {
+  const uses: Use[] = []
+  for (const spec of services) {
+    for (const mount of listDataMounts(spec)) {
+      if (isTemplate(mount) || readsPath(mount)) continue
+      const deployed = serviceOfReplica(view, spec.Name ?? '')
+      const isFirstStart = isNewTo(deployed?.id, listCopies(view, mount))
+      const dataNode = dataNodes.find(
+        ({ serviceName, target }) => serviceName === spec.Name && target === mount.target,
+      )
+      uses.push({ spec, mount, isFirstStart, dataNodeId: dataNode?.nodeId })
+    }
+  }
+  return uses
 }
 
 function nodesToAsk(view: View, volume: VolumeName): readonly Node[] {
   if (isUnknown(view, volume)) return view.nodes.list().filter(({ witness }) => witness !== true)
-  return listCopies(view, volume).flatMap((copy) => (isChosen(copy) && view.nodes.get(copy.nodeId)) || [])
+  const copies = listCopies(view, volume).filter(isChosen)
+  return copies.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
 }
 
 /** Judges a volume that tasks have used before. */
@@ -98,25 +111,28 @@ function judgeKnown(
   uses: readonly Use[],
   responses: readonly SearchResponse[],
 ): Verdict {
-  const mismatches = responses.flatMap(({ node, facts }) => {
+  const refusals = describeOtherWriters(uses, responses)
+
+  for (const { node, facts } of responses) {
     const copy = findCopy(view, volume, node.id)
-    if (copy && facts && isAbandoned(view, copy) && wasPruned(copy, facts)) return []
-    const { marker, lock } = copy ?? {}
-    // The record of a running task may be newer than the answer.
-    const isInUse = tasksUsing(view, volume, node.id).some(isRunning)
-    if (facts === undefined || marker === undefined || lock !== undefined || isInUse) return []
-    return mismatchText(volume, getHostname(node), facts, { marker }) ?? []
-  })
-  const duplicates = uses
-    .filter(({ isFirstStart }) => isFirstStart)
-    .flatMap((use) =>
-      findDuplicateServices(view, use.spec, volume)
-        .filter(({ id }) => view.tasks.by('service', id).some(isDesired))
-        .map((duplicate) =>
-          orScratch(waitText(view, { kind: 'duplicate', volume, serviceName: duplicate.spec.Name }), use),
-        ),
-    )
-  return { refusals: [...writers(uses, responses), ...mismatches, ...duplicates], notes: [] }
+    if (facts === undefined || copy?.marker === undefined || copy.lock !== undefined) continue
+    // The user has removed both the service and its volume, so the new service starts empty.
+    if (isAbandoned(view, copy) && wasPruned(copy, facts)) continue
+    // A running task may have renewed its marker since the node responded.
+    if (tasksUsing(view, volume, node.id).some(isRunning)) continue
+    const mismatch = mismatchText(volume, getHostname(node), facts, { marker: copy.marker })
+    if (mismatch !== undefined) refusals.push(mismatch)
+  }
+
+  for (const use of uses) {
+    if (!use.isFirstStart) continue
+    for (const { id, spec } of findDuplicateServices(view, use.spec, volume)) {
+      if (!view.tasks.by('service', id).some(isDesired)) continue
+      const refusal = waitText(view, { kind: 'duplicate', volume, serviceName: spec.Name })
+      refusals.push(addScratchRemedy(refusal, use))
+    }
+  }
+  return { refusals, notes: [] }
 }
 
 /** Judges a volume that no task has used yet, but that may exist, for example from `docker compose up`. */
@@ -124,67 +140,81 @@ function judgeUnknown(
   view: View,
   volume: VolumeName,
   uses: readonly Use[],
-  all: readonly SearchResponse[],
+  responses: readonly SearchResponse[],
 ): Verdict {
-  const oneCopy = uses.filter(({ spec }) => wantsOneCopy(spec))
-  const suits = ({ spec, dataNodeId }: Use, node: Node) =>
-    (dataNodeId ?? node.id) === node.id &&
-    nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
-  const responses = all.filter(
-    ({ node }) => uses.some((use) => suits(use, node)) && oneCopy.every((use) => suits(use, node)),
-  )
-  const listNodesWithData = (some: readonly SearchResponse[]) =>
-    summarizeSearch(view, volume, some).withData.flatMap(({ node, facts }) =>
-      mayHaveData(facts) ? getHostname(node) : [],
-    )
-  const [hostnames, excluded] = [
-    listNodesWithData(responses),
-    listNodesWithData(all.filter((node) => !responses.includes(node))),
-  ]
-  const silent = responses.flatMap(({ node, facts }) => (facts === undefined ? getHostname(node) : []))
-  const [mustKnow, ...others] = volume.type === 'volume' ? uses : oneCopy
-  const inUse = responses.filter(({ node }) =>
-    tasksUsing(view, volume, node.id).some(
-      (task) =>
-        isDesired(task) &&
-        isRunning(task) &&
-        uses.some(({ spec }) => spec.Name === task.serviceAnnotations.name),
-    ),
-  )
-  // A service stays on its node, whatever the search finds, if it runs on these files as scratch or has other data.
-  const isPlaced =
-    inUse.length === 1 || uses.some(({ spec }) => view.localVolumes.countBy('replica', `${spec.Name}.1`) > 0)
-  const isAmbiguous =
-    mustKnow !== undefined &&
-    !isPlaced &&
-    [mustKnow, ...others].every(({ spec }) => hostnames.length > copiesNeededBy(spec))
-  const note = (names: readonly string[], verb: string, rest: string) =>
-    names.length === 0 ? [] : [`${volumeKey(volume)} ${verb} on ${names.toSorted().join(', ')}${rest}`]
-  return {
-    refusals: [
-      ...writers(uses, responses),
-      ...(isAmbiguous ? [orScratch(waitText(view, { kind: 'ambiguous', volume, hostnames }), mustKnow)] : []),
-    ],
-    notes: [
-      ...note(hostnames, 'already exists', isPlaced ? '' : ': its services start there'),
-      ...note(excluded, 'already exists', ', but its services must run elsewhere, without that data'),
-      ...note(silent, 'may exist', ', which does not answer. Skep has never seen it in use there'),
-    ],
+  const oneCopyUses = uses.filter(({ spec }) => wantsOneCopy(spec))
+  const isEligible = ({ node }: SearchResponse) =>
+    uses.some((use) => mayRunOn(use, node)) && oneCopyUses.every((use) => mayRunOn(use, node))
+  const eligible = responses.filter(isEligible)
+  const excluded = responses.filter((response) => !eligible.includes(response))
+  const hostnames = listHostsWithData(view, volume, eligible)
+  const isPlaced = isAlreadyPlaced(view, volume, uses, eligible)
+
+  const refusals = describeOtherWriters(uses, eligible)
+  // Many nodes may have a host path for unrelated reasons, so that is ambiguous only if a service asks for one copy.
+  const strictUses = volume.type === 'volume' ? uses : oneCopyUses
+  const hasTooManyCopies = strictUses.every(({ spec }) => hostnames.length > copiesNeededBy(spec))
+  const [firstUse] = strictUses
+  if (firstUse !== undefined && hasTooManyCopies && !isPlaced) {
+    const refusal = waitText(view, { kind: 'ambiguous', volume, hostnames })
+    refusals.push(addScratchRemedy(refusal, firstUse))
   }
+
+  const notes: string[] = []
+  function addNote(names: readonly string[], verb: string, rest: string): void {
+    if (names.length > 0) notes.push(`${volumeKey(volume)} ${verb} on ${names.toSorted().join(', ')}${rest}`)
+  }
+  const excludedHosts = listHostsWithData(view, volume, excluded)
+  const silentHosts = eligible.filter(({ facts }) => facts === undefined).map(({ node }) => getHostname(node))
+  addNote(hostnames, 'already exists', isPlaced ? '' : ': its services start there')
+  addNote(excludedHosts, 'already exists', ', but its services must run elsewhere, without that data')
+  addNote(silentHosts, 'may exist', ', which does not answer. Skep has never seen it in use there')
+  return { refusals, notes }
 }
 
-function writers(uses: readonly Use[], responses: readonly SearchResponse[]): readonly string[] {
+function mayRunOn({ spec, dataNodeId }: Use, node: Node): boolean {
+  if (dataNodeId !== undefined && dataNodeId !== node.id) return false
+  return nodeMatches(parseStoredConstraints(spec.TaskTemplate?.Placement), node)
+}
+
+function listHostsWithData(view: View, volume: VolumeName, responses: readonly SearchResponse[]): string[] {
+  const { withData } = summarizeSearch(view, volume, responses)
+  return withData.filter(({ facts }) => mayHaveData(facts)).map(({ node }) => getHostname(node))
+}
+
+/**
+ * Whether a service stays on its node, whatever the search finds, because it already runs on these files as scratch, or
+ * has other data.
+ */
+function isAlreadyPlaced(
+  view: View,
+  volume: VolumeName,
+  uses: readonly Use[],
+  responses: readonly SearchResponse[],
+): boolean {
+  const names = uses.map(({ spec }) => spec.Name)
+  const runsService = (task: Task) =>
+    isDesired(task) && isRunning(task) && names.includes(task.serviceAnnotations.name)
+  const nodesInUse = responses.filter(({ node }) => tasksUsing(view, volume, node.id).some(runsService))
+  if (nodesInUse.length === 1) return true
+  return names.some((name) => view.localVolumes.countBy('replica', `${name}.1`) > 0)
+}
+
+/** Returns a refusal for each node on which a container already writes to a volume that a service is about to take. */
+function describeOtherWriters(uses: readonly Use[], responses: readonly SearchResponse[]): string[] {
   const use = uses.find(({ mount, isFirstStart }) => isFirstStart && !mount.isReadOnly)
-  return responses.flatMap(({ node, facts }) =>
-    use === undefined || facts?.writer === undefined
-      ? []
-      : orScratch(writerText(use.mount, getHostname(node), facts.writer), use),
-  )
+  if (use === undefined) return []
+  const refusals: string[] = []
+  for (const { node, facts } of responses) {
+    if (facts?.writer === undefined) continue
+    const refusal = writerText(use.mount, getHostname(node), facts.writer)
+    refusals.push(addScratchRemedy(refusal, use))
+  }
+  return refusals
 }
 
-function orScratch(refusal: string, { spec, mount }: Use): string {
+function addScratchRemedy(refusal: string, { spec, mount }: Use): string {
   const label = scratchLabel(spec, [mount])
-  return label === undefined
-    ? refusal
-    : `${refusal}. If these files are not data, add ${label} to the deploy.labels of ${spec.Name}`
+  if (label === undefined) return refusal
+  return `${refusal}. If these files are not data, add ${label} to the deploy.labels of ${spec.Name}`
 }

@@ -2,17 +2,19 @@
 // a deployment has chosen.
 import { badRequest, wrongState, notFound } from '../../model/errors.js'
 import {
+  buildReplicaIdentity,
   isChosen,
   isCurrent,
   listTaskMounts,
-  parseVolumeName,
-  readsPath,
-  buildReplicaIdentity,
   parseServiceName,
   parseSlot,
+  parseVolumeName,
+  readsPath,
   replicaName,
   volumeKey,
   volumeOnNode,
+  type LocalMount,
+  type ReplicaIdentity,
   type VolumeName,
 } from '../../model/volumes/local-volumes.js'
 import { isData } from '../../model/volumes/mount-kinds.js'
@@ -47,6 +49,7 @@ import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 const maxPlacedSlots = 100
 
 const toNodeRef = ({ nodeId, hostname }: LocalVolume): NodeRef => ({ nodeId, hostname })
+/** Whether a task has not started, because its node has reported an obstacle. */
 const isHeldBack = ({ status }: Task) => status.data?.localMounts === undefined && status.err !== undefined
 
 export interface CopyChoice {
@@ -69,7 +72,8 @@ export function useCopy(
   const sources = from === undefined ? defaultSources(tx, volume, known) : namedCopies(tx, volume, from)
   const target = ensureCopy(tx, volume, nodeId)
   const wasEmpty = known?.isFound !== true && known?.marker?.hasFiles === false
-  if (marker.hasFiles === false && !wasEmpty && sources.some((copy) => copy.marker?.hasFiles !== false)) {
+  const sourcesHaveFiles = sources.some((copy) => copy.marker?.hasFiles !== false)
+  if (marker.hasFiles === false && !wasEmpty && sourcesHaveFiles) {
     throw wrongState(
       `${volumeKey(volume)} on ${target.hostname} is empty: copy the data there first, or run ${inline(argv('skep volume forget', name))} to start without it`,
     )
@@ -132,9 +136,12 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
   const volume = parseVolumeName(name)
   const copies = node === undefined ? defaultForgotten(tx, volume) : namedCopies(tx, volume, node)
   for (const copy of copies) {
-    // If an update has dropped a part of the copy, the user means only that part.
+    // If an update has dropped some of the copy's mounts, forget only those, as long as a replica uses the rest.
     const dropped = droppedMounts(tx, copy)
-    if (dropped.length > 0 && leaveMounts(tx, copy, dropped).users.length > 0) continue
+    if (dropped.length > 0) {
+      const remaining = leaveMounts(tx, copy, dropped)
+      if (remaining.users.length > 0) continue
+    }
     const task = tasksUsing(tx, copy, copy.nodeId).find(
       (task) => isDesired(task) && isRunning(task) && copy.users.includes(replicaName(task)),
     )
@@ -180,13 +187,15 @@ export function releaseCopy(tx: Tx, copy: LocalVolume): void {
 }
 
 /**
- * Replaces a copy's tasks so that they start empty. Retires the copies that a search found, or the tasks would use
- * those.
+ * Replaces a copy's tasks so that they start empty. Marks the copies that a search has found as old, or the new tasks
+ * would start on those.
  */
 function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task: Task) => boolean): void {
   replaceTasks(tx, copy, reason, concerns)
-  for (const other of copy.users.length > 0 ? listCopies(tx, copy) : [])
+  if (copy.users.length === 0) return
+  for (const other of listCopies(tx, copy)) {
     if (other.isFound && other.marker?.hasFiles !== false) markCopyOld(tx, other)
+  }
 }
 
 /**
@@ -194,51 +203,76 @@ function startEmpty(tx: Tx, copy: LocalVolume, reason: string, concerns?: (task:
  * established.
  */
 export function recordDataNodes(tx: Tx, services: readonly Service[], dataNodes: readonly DataNode[]): void {
-  const wanted = services.flatMap((service) => {
-    const own = dataNodes.filter(
-      ({ serviceName, nodeId }) => serviceName === service.spec.Name && tx.nodes.get(nodeId),
-    )
-    const slots =
-      own.length === 0 ? 0 : Math.min(maxPlacedSlots, service.spec.Mode?.Replicated?.Replicas || 1)
-    return Array.from({ length: slots }, (_, at) => buildReplicaIdentity(service, at + 1)).flatMap(
-      (replica) =>
-        listTaskMounts(replica).flatMap((mount) => {
-          const nodeId = own.find(({ target }) => target === mount.target)?.nodeId
-          return nodeId !== undefined && isData(service.spec, mount) ? { replica, mount, nodeId } : []
-        }),
-    )
-  })
+  const planned = services.flatMap((service) => planCopies(tx, service, dataNodes))
   // Writers come first, because a reader needs a record of its own only if nobody writes to its files.
-  for (const { replica, mount, nodeId } of wanted.toSorted(
-    (a, b) => Number(a.mount.isReadOnly) - Number(b.mount.isReadOnly),
-  )) {
-    const isThere = (copy: LocalVolume) => copy.nodeId === nodeId
-    const isPlaced =
-      listCopies(tx, mount).some((copy) =>
-        isChosen(copy) ? isThere(copy) || isWritten(copy) : isThere(copy) && !isCurrent(copy),
-      ) ||
-      (readsPath(mount) && copiesToRead(tx, replica, mount).some(isThere))
-    if (isPlaced || isNonLocal(tx, volumeKey(mount))) continue
+  planned.sort((a, b) => Number(a.mount.isReadOnly) - Number(b.mount.isReadOnly))
+  for (const plan of planned) {
+    const { mount, nodeId } = plan
+    if (isAlreadyPlaced(tx, plan) || isNonLocal(tx, volumeKey(mount))) continue
+    // Any other chosen copy is only an earlier plan, or has only been read.
     for (const { id } of listCopies(tx, mount).filter(isChosen)) tx.remove('localVolumes', id)
-    tx.update('localVolumes', ensureCopy(tx, mount, nodeId).id, { ...inUse, marker: undefined })
+    const copy = ensureCopy(tx, mount, nodeId)
+    tx.update('localVolumes', copy.id, { ...inUse, marker: undefined })
   }
+}
+
+/** A replica's data mount, and the node that a deployment has chosen for it. */
+interface PlannedCopy {
+  readonly replica: ReplicaIdentity
+  readonly mount: LocalMount
+  readonly nodeId: string
+}
+
+function planCopies(view: View, service: Service, dataNodes: readonly DataNode[]): readonly PlannedCopy[] {
+  const { spec } = service
+  const chosen = dataNodes.filter(
+    ({ serviceName, nodeId }) => serviceName === spec.Name && view.nodes.get(nodeId),
+  )
+  if (chosen.length === 0) return []
+
+  const planned: PlannedCopy[] = []
+  const slots = Math.min(maxPlacedSlots, spec.Mode?.Replicated?.Replicas || 1)
+  for (let slot = 1; slot <= slots; slot++) {
+    const replica = buildReplicaIdentity(service, slot)
+    for (const mount of listTaskMounts(replica)) {
+      const nodeId = chosen.find(({ target }) => target === mount.target)?.nodeId
+      if (nodeId !== undefined && isData(spec, mount)) planned.push({ replica, mount, nodeId })
+    }
+  }
+  return planned
+}
+
+/** Whether the existing records make the plan needless, or forbid it. */
+function isAlreadyPlaced(view: View, { replica, mount, nodeId }: PlannedCopy): boolean {
+  for (const copy of listCopies(view, mount)) {
+    const isOnNode = copy.nodeId === nodeId
+    if (isChosen(copy)) {
+      if (isOnNode || isWritten(copy)) return true
+    } else if (isOnNode && !isCurrent(copy)) {
+      // Only a user may bring an old copy back.
+      return true
+    }
+  }
+  return readsPath(mount) && copiesToRead(view, replica, mount).some((copy) => copy.nodeId === nodeId)
 }
 
 /** Whether a copy may contain a service's writes. False if it was only planned by a deployment, or only read. */
 function isWritten({ type, users, mountedBy, marker, lock }: LocalVolume): boolean {
   const isOnlyRead =
     type === 'bind' && mountedBy.length > 0 && mountedBy.every(({ isReadOnly }) => isReadOnly)
-  return (users.length > 0 && !isOnlyRead) || (marker ?? lock) !== undefined
+  if (users.length > 0 && !isOnlyRead) return true
+  return marker !== undefined || lock !== undefined
 }
 
-/** Chooses the copies that hold tasks up or were dropped, or else all. */
+/** Chooses the copies to forget if the user names no node: the unavailable ones, else the dropped ones, else all. */
 function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[] {
   const copies = listCopies(view, volume).filter(isCurrent)
   if (copies.length === 0)
     throw notFound('volume', volume.source, `the swarm has no record of ${volumeKey(volume)}`)
   const unavailable = copies.filter((copy) => copy.isUnconfirmed === true || !takesTasks(view, copy))
+  if (unavailable.length > 0) return unavailable
   const dropped = copies.filter((copy) => droppedMounts(view, copy).length > 0)
-  return [unavailable, dropped].find(({ length }) => length > 0) ?? copies
+  return dropped.length > 0 ? dropped : copies
 }
 
 /** Finds the copy on the node with this hostname, or with this ID or a prefix of it. The node may have been removed. */

@@ -89,7 +89,9 @@ export interface ChoiceContext {
   readonly fitsWithout: (nodeId: string, others: readonly Task[]) => boolean
 }
 
-/** After this many quick failures in a row, a task leaves its anonymous volumes, because their node may be the cause. */
+/**
+ * After this many quick failures in a row, a task gives up its anonymous volumes, because their node may be at fault.
+ */
 const maxFailuresNearData = 5
 
 const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
@@ -97,47 +99,68 @@ const wait = (reason: DataWait): Choice => ({ kind: 'wait', reason })
 /** Decides where a pending task with local mounts goes. */
 export function chooseByData(task: Task, context: ChoiceContext): Choice {
   const { view, placed } = context
+  // A task that already has its node, such as a global service's, can only wait for a lock.
   if (task.nodeId !== undefined) {
     const locked = findLock(view, task, task.nodeId)
-    return locked === undefined ? { kind: 'node', nodeId: task.nodeId } : wait({ kind: 'locked', ...locked })
+    if (locked !== undefined) return wait({ kind: 'locked', ...locked })
+    return { kind: 'node', nodeId: task.nodeId }
   }
-  const locations = findDataLocations(view, task)
-  // A lock also concerns scratch, because a move or a backup of another service's data must have no writer.
-  const locked = findFirstLock(
-    listTaskMounts(task).flatMap((mount) => {
-      const own = locations.find(({ volume }) => volume.index === mount.index)?.own
-      return own ?? copiesInReach(view, mount)
-    }),
-  )
-  if (locked !== undefined) return wait({ kind: 'locked', ...locked })
-  const leased = listTaskMounts(task)
-    .flatMap((mount) => leasesLeftBy(view, replicaName(task), mount))
-    .find(({ id }) => !locations.some(({ own }) => own?.id === id))
-  if (leased !== undefined) return wait({ kind: 'leased', copy: copyName(view, leased) })
-  if (locations.length === 0)
-    return (
-      nearAnonymousData(task, context) ??
-      nearScratch(task, { kind: 'anywhere', constraints: [], avoided: new Set() }, context)
-    )
 
+  const locations = findDataLocations(view, task)
+  const blocked = awaitLocks(view, task, locations) ?? awaitLeases(view, task, locations)
+  if (blocked !== undefined) return blocked
+
+  if (locations.length === 0) {
+    const anywhere: Choice = { kind: 'anywhere', constraints: [], avoided: new Set() }
+    return chooseAnonymousDataNode(task, context) ?? preferScratchNode(task, anywhere, context)
+  }
+
+  // A slot can have two tasks that have not started: its current task and a candidate. They must not wait for each
+  // other.
+  const slotMate = placed(replicaName(task)).find(
+    (other) => other.serviceId === task.serviceId && isActiveTask(other) && !hasStarted(other),
+  )
   const unplaced = locations.filter(
     (location) => location.isShared && requiredCopies(location).every(({ isFound }) => isFound),
   )
-  // A current task and its candidate must not wait for each other's start. Without data yet, they stay together
-  // instead.
-  const mate = placed(replicaName(task)).find(
-    (other) => other.serviceId === task.serviceId && isActiveTask(other) && !hasStarted(other),
-  )
   const sharers = [replicaName(task), ...unplaced.map(({ key }) => key)].flatMap(placed)
-  const others = sharers.filter(({ id }) => id !== mate?.id)
-  return (
+  const others = sharers.filter(({ id }) => id !== slotMate?.id)
+  const delay =
     awaitRecords(view, task, others) ??
     awaitSearch(view, task, locations) ??
-    awaitDuplicates(task, locations, context) ??
-    chooseCopy(task, locations, context) ??
-    (mate?.nodeId === undefined ? undefined : { kind: 'node', nodeId: mate.nodeId, isTaken: true }) ??
-    nearScratch(task, chooseNodeForNewData(task, locations, context), context)
-  )
+    awaitDuplicates(task, locations, context)
+  if (delay !== undefined) return delay
+
+  const choice = chooseCopy(task, locations, context)
+  if (choice !== undefined) return choice
+
+  // The slot has no data yet. Its two tasks must create it on the same node.
+  if (slotMate?.nodeId !== undefined) return { kind: 'node', nodeId: slotMate.nodeId, isTaken: true }
+  return preferScratchNode(task, chooseNodeForNewData(task, locations, context), context)
+}
+
+/**
+ * Waits while a move, restore or backup has locked a volume. That includes scratch, which may be another service's
+ * data.
+ */
+function awaitLocks(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
+  for (const mount of listTaskMounts(task)) {
+    const ownCopy = locations.find(({ volume }) => volume.index === mount.index)?.own
+    const locked = findFirstLock(ownCopy === undefined ? copiesInReach(view, mount) : [ownCopy])
+    if (locked !== undefined) return wait({ kind: 'locked', ...locked })
+  }
+  return undefined
+}
+
+/** Waits while the replica's former task may still write to another copy, under a lease of `skep.failover`. */
+function awaitLeases(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
+  for (const mount of listTaskMounts(task)) {
+    for (const copy of leasesLeftBy(view, replicaName(task), mount)) {
+      const isOwnCopy = locations.some(({ own }) => own?.id === copy.id)
+      if (!isOwnCopy) return wait({ kind: 'leased', copy: copyName(view, copy) })
+    }
+  }
+  return undefined
 }
 
 /** Returns what the node must find in each of the task's data mounts. */
@@ -152,9 +175,9 @@ export function listExpectedData(view: View, task: Task, nodeId: string): NonNul
       ...(wasOnShare(view, task, mount) && { wasOnShare: true as const }),
     }
     if (copy === undefined) {
-      const isElsewhere =
-        !isGlobal(declaringSpec(view, task)) && listCopies(view, mount).some(({ isFound }) => !isFound)
-      return { ...expected, ...(isElsewhere && { mustBeNew: true }) }
+      const isGlobalService = isGlobal(declaringSpec(view, task))
+      const isRecordedElsewhere = !isGlobalService && listCopies(view, mount).some(({ isFound }) => !isFound)
+      return isRecordedElsewhere ? { ...expected, mustBeNew: true } : expected
     }
     const { marker, oldSinceMs, isFound } = copy
     if (oldSinceMs !== undefined) return { ...expected, oldSinceMs }
@@ -166,7 +189,7 @@ export function listExpectedData(view: View, task: Task, nodeId: string): NonNul
  * Chooses the node with the task's anonymous volumes, if it can run the task. Many images declare a `VOLUME` that holds
  * nothing of value, so the task never waits for a node that cannot.
  */
-function nearAnonymousData(
+function chooseAnonymousDataNode(
   task: Task,
   { view, explainUnfit, fitsWithout }: ChoiceContext,
 ): Choice | undefined {
@@ -177,25 +200,31 @@ function nearAnonymousData(
   if (explainUnfit(node.id).length === 0) return { kind: 'node', nodeId: node.id }
   const writers = listOtherWriters(view, task, node.id)
   if (writers.length === 0 || !fitsWithout(node.id, writers)) return undefined
-  return writers.some(runsAsDesired) ? { kind: 'node', nodeId: node.id, isTaken: true } : { kind: 'wait' }
+  // The task fits once the slot's old task is gone. If that is already stopping, a short wait is enough.
+  if (!writers.some(runsAsDesired)) return { kind: 'wait' }
+  return { kind: 'node', nodeId: node.id, isTaken: true }
 }
 
 /** Lets a task that may run anywhere prefer the node with its slot's scratch files. It never waits for that node. */
-function nearScratch(task: Task, choice: Choice, context: ChoiceContext): Choice {
+function preferScratchNode(task: Task, choice: Choice, context: ChoiceContext): Choice {
+  if (choice.kind !== 'anywhere') return choice
   const { view, placed, explainUnfit, fitsWithout } = context
-  const last = newestTask(placed(replicaName(task)).filter(hasStarted))
-  const nodeId = last?.status.data?.localMounts?.length === 0 ? undefined : last?.nodeId
-  if (choice.kind !== 'anywhere' || nodeId === undefined) return choice
+  const lastTask = newestTask(placed(replicaName(task)).filter(hasStarted))
+  if (lastTask?.nodeId === undefined) return choice
+  // The last task had no files on its node's disk.
+  if (lastTask.status.data?.localMounts?.length === 0) return choice
+
+  const { nodeId } = lastTask
   const running = findTaskSharingResources(view, task)
   const replacesIt =
     running?.nodeId === nodeId && task.desiredState === TaskState.Ready && choice.avoided.size === 0
-  // The node may have room, or a host port, only once the old task has stopped.
+  // The node may have the capacity, or a free host port, only once the old task has stopped.
   if (replacesIt && explainUnfit(nodeId).length > 0 && fitsWithout(nodeId, [running]))
     return { kind: 'node', nodeId, isTaken: true }
   return { ...choice, lastNodeId: nodeId }
 }
 
-/** Waits until the nodes have said whether they have the volumes that no task uses. A dead node delays nothing. */
+/** Waits until the nodes have said whether they have the volumes that no task uses yet. Ignores nodes that are down. */
 function awaitSearch(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
   const unknown = locations.find((location) => location.isUnknown)
   if (unknown === undefined) return undefined
@@ -206,46 +235,52 @@ function awaitSearch(view: View, task: Task, locations: readonly DataLocation[])
     .flatMap((id) => view.nodes.get(id) ?? [])
     .filter(mayRespond)
     .map(getHostname)
-  return hostnames.length === 0
-    ? undefined
-    : wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
+  if (hostnames.length === 0) return undefined
+  return wait({ kind: 'unsearched', volume: volumeName(unknown.volume), hostnames })
 }
 
-/** Delays a first start while a duplicate of the service writes to the data that the task would get. */
+/** Delays a first start while a duplicate of the service (see `findDuplicateServices`) writes to the same data. */
 function awaitDuplicates(
   task: Task,
   locations: readonly DataLocation[],
-  { view, placed }: ChoiceContext,
+  context: ChoiceContext,
 ): Choice | undefined {
+  const { view } = context
   const spec = view.services.get(task.serviceId)?.spec ?? {}
-  for (const location of locations.filter(({ volume }) =>
-    isNewTo(task.serviceId, listCopies(view, volume)),
-  )) {
-    const { volume, key } = location
-    const nodes = requiredCopies(location).map(({ nodeId }) => nodeId)
-    // A task without a copy conflicts with a duplicate only if its constraints allow the duplicate's node.
-    const constraints = parseStoredConstraints(task.spec.Placement)
-    const isInReach = ({ nodeId }: Task) => {
-      const node = view.nodes.get(nodeId)
-      return nodes.length > 0
-        ? nodes.some((id) => id === nodeId)
-        : node !== undefined && nodeMatches(constraints, node)
+  for (const location of locations) {
+    const { volume } = location
+    if (!isNewTo(task.serviceId, listCopies(view, volume))) continue
+    for (const duplicate of findDuplicateServices(view, spec, volume)) {
+      if (ownsData(view, duplicate.id, location) || runsInReach(duplicate.id, task, location, context))
+        return wait({ kind: 'duplicate', volume: volumeName(volume), serviceName: duplicate.spec.Name })
     }
-    // Between two of its tasks, as after a reboot, the duplicate still owns the data.
-    const returns = (other: Task) =>
-      isDesired(other) &&
-      requiredCopies(location).some(
-        (copy) => copy.users.includes(replicaName(other)) && !isNewTo(other.serviceId, [copy]),
-      )
-    const duplicate = findDuplicateServices(view, spec, volume).find(
-      ({ id }) =>
-        view.tasks.by('service', id).some(returns) ||
-        placed(key).some((other) => other.serviceId === id && mayRun(other) && isInReach(other)),
-    )
-    if (duplicate !== undefined)
-      return wait({ kind: 'duplicate', volume: volumeName(volume), serviceName: duplicate.spec.Name })
   }
   return undefined
+}
+
+/** Whether a service has used the data, and has a task that should use it, even if none runs now, as after a reboot. */
+function ownsData(view: View, serviceId: string, location: DataLocation): boolean {
+  const usedCopies = requiredCopies(location).filter((copy) => !isNewTo(serviceId, [copy]))
+  const hasCopy = (task: Task) => usedCopies.some(({ users }) => users.includes(replicaName(task)))
+  return view.tasks.by('service', serviceId).some((task) => isDesired(task) && hasCopy(task))
+}
+
+/** Whether a service uses the volume on a node to which `task` may go. */
+function runsInReach(
+  serviceId: string,
+  task: Task,
+  location: DataLocation,
+  { view, placed }: ChoiceContext,
+): boolean {
+  const writers = placed(location.key).filter((other) => other.serviceId === serviceId && mayRun(other))
+  const copies = requiredCopies(location)
+  if (copies.length > 0) return writers.some(({ nodeId }) => copies.some((copy) => copy.nodeId === nodeId))
+  // Without a copy, the task may go to any node that meets its constraints.
+  const constraints = parseStoredConstraints(task.spec.Placement)
+  return writers.some(({ nodeId }) => {
+    const node = view.nodes.get(nodeId)
+    return node !== undefined && nodeMatches(constraints, node)
+  })
 }
 
 /** Chooses the node that has the task's data. Returns undefined if the task has no data yet. */
@@ -256,13 +291,17 @@ function chooseCopy(
 ): Choice | undefined {
   const { view } = context
   const copies = locations.flatMap(requiredCopies)
+  // Only a node that has all of the task's volumes can run it.
   const complete = copies.filter(({ nodeId }) => listMissingVolumes(locations, nodeId).length === 0)
-  const [first] = [...complete, ...copies]
+  const first = complete[0] ?? copies[0]
   if (first === undefined) return undefined
-  const doubted = copies.find(({ isUnconfirmed }) => isUnconfirmed)
-  if (doubted !== undefined) return wait(whyUnconfirmed(view, doubted))
+
+  const unconfirmed = copies.find(({ isUnconfirmed }) => isUnconfirmed)
+  if (unconfirmed !== undefined) return wait(whyUnconfirmed(view, unconfirmed))
   const [apart] = listMissingVolumes(locations, first.nodeId)
   if (apart !== undefined) return wait(whyApart(first, apart, context))
+
+  // A search has found the files on more nodes than the service needs, so the user must choose.
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
   if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
@@ -275,14 +314,16 @@ export function whyUnconfirmed(view: View, copy: LocalVolume): DataWait {
   return { kind: 'unconfirmed', copy: copyName(view, copy), ...fieldGroup({ newerOn, seenOn }) }
 }
 
+/** Explains the wait of a task whose two volumes are on different nodes. */
 function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataWait {
   const { view } = context
   const gone = [a, b].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
   if (gone !== undefined) return whyUnusable(gone, context)
-  // Advise moving the volume rather than the host path, which the host's programs may use. If both have the same type,
+  // Advise moving the volume rather than the host path, which the host's processes may use. If both have the same type,
   // keep the one whose record changed last, because the user has just chosen it.
   const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
-  const [stays, moves] = keepsB ? [b, a] : [a, b]
+  const stays = keepsB ? b : a
+  const moves = keepsB ? a : b
   const oldSinceMs = findCopy(view, moves, stays.nodeId)?.oldSinceMs
   return {
     kind: 'apart',
@@ -304,7 +345,7 @@ function whyUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceContext)
   return { kind: Availability === 'drain' ? 'drained' : 'paused', copy }
 }
 
-// A task stores its reason to wait, so that must not contain whole records.
+// The reason to wait is stored in the task's status, so it names a copy instead of including the whole record.
 const volumeName = ({ type, source }: VolumeName): VolumeName => ({ type, source })
 const copyName = (view: View, copy: LocalVolume): Copy => ({
   ...volumeName(copy),
@@ -325,21 +366,18 @@ function chooseNodeForNewData(
   const { keys, constraints } = getVolumeGroup(view, task)
   const sharedKeys = locations.filter(({ isShared }) => isShared).map(({ key }) => key)
   const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
-  return (
+  const choice =
     firstUsable(task, copies, context) ??
     chooseOrphaned(task, locations, context) ??
-    awaitRecords(view, task, [...sharedKeys, ...keys].flatMap(placed)) ?? {
-      kind: 'anywhere',
-      constraints,
-      avoided: new Set([
-        ...locations.flatMap((location) => nodesToAvoid(task, location, context)),
-        // A node that has rejected the replica probably lacks one of its paths.
-        ...placed(replicaName(task)).flatMap(
-          ({ status, nodeId }) => (status.state === TaskState.Rejected && nodeId) || [],
-        ),
-      ]),
-    }
-  )
+    awaitRecords(view, task, [...sharedKeys, ...keys].flatMap(placed))
+  if (choice !== undefined) return choice
+
+  const avoided = new Set(locations.flatMap((location) => nodesToAvoid(task, location, context)))
+  // A node that has rejected the replica probably lacks one of its paths.
+  for (const { status, nodeId } of placed(replicaName(task))) {
+    if (status.state === TaskState.Rejected && nodeId) avoided.add(nodeId)
+  }
+  return { kind: 'anywhere', constraints, avoided }
 }
 
 /** Gives a new replica the copy of a removed service, or lets it wait for that copy. */
@@ -353,10 +391,13 @@ function chooseOrphaned(
     const busy = nodesOfSiblings(task, key, context)
     return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
   })
+  const choice = firstUsable(task, copies, context)
+  if (choice !== undefined) return choice
   // If the task has named volumes, they alone decide whether it waits.
   const type = locations.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
   const needed = copies.find((copy) => copy.type === type)
-  return firstUsable(task, copies, context) ?? (needed && wait(whyUnusable(needed, context)))
+  if (needed === undefined) return undefined
+  return wait(whyUnusable(needed, context))
 }
 
 /** Returns the nodes on which other tasks of the same service use a volume. */
@@ -379,17 +420,22 @@ function nodesToAvoid(task: Task, { key, volume }: DataLocation, context: Choice
   )
   const chosen = untaken.filter(({ isFound }) => isFound !== true)
   const free = new Set((chosen.length > 0 ? chosen : untaken).map(({ nodeId }) => nodeId))
-  if (free.size > 0) return view.nodes.unsorted().flatMap(({ id }) => (free.has(id) ? [] : id))
-  return copies
-    .filter((copy) =>
-      isCurrent(copy)
-        ? copy.users.some(isSibling) && !busy.has(copy.nodeId)
-        : copy.marker?.hasFiles !== false,
-    )
-    .flatMap(
-      ({ nodeId, hostname }) => view.nodes.get(nodeId) ?? view.nodes.by('name', hostname.toLowerCase()),
-    )
-    .map(({ id }) => id)
+  if (free.size > 0) {
+    const nodeIds = view.nodes.unsorted().map(({ id }) => id)
+    return nodeIds.filter((id) => !free.has(id))
+  }
+
+  const avoided: string[] = []
+  for (const copy of copies) {
+    const isOldWithFiles = !isCurrent(copy) && copy.marker?.hasFiles !== false
+    const belongsToIdleReplica = isCurrent(copy) && copy.users.some(isSibling) && !busy.has(copy.nodeId)
+    if (!isOldWithFiles && !belongsToIdleReplica) continue
+    // If the node was removed, its host may have joined again under the same name.
+    const node = view.nodes.get(copy.nodeId)
+    const nodes = node === undefined ? view.nodes.by('name', copy.hostname.toLowerCase()) : [node]
+    for (const { id } of nodes) avoided.push(id)
+  }
+  return avoided
 }
 
 /**
@@ -398,7 +444,8 @@ function nodesToAvoid(task: Task, { key, volume }: DataLocation, context: Choice
  */
 function awaitRecords(view: View, task: Task, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((task) => isUnrecorded(view, task))
-  return other && wait({ kind: 'unrecorded', taskName: taskNameFor(getTaskVisibility(task), other) })
+  if (other === undefined) return undefined
+  return wait({ kind: 'unrecorded', taskName: taskNameFor(getTaskVisibility(task), other) })
 }
 
 /** Picks the first node that has a copy of the volume and can run the task, now or soon. */
@@ -410,6 +457,9 @@ function firstUsable(task: Task, copies: readonly LocalVolume[], context: Choice
   return undefined
 }
 
+/**
+ * Chooses the copy's node, or waits for it if the obstacle will pass. Returns undefined if the task cannot run there.
+ */
 function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice | undefined {
   const { view, placed, explainUnfit, fitsWithout } = context
   const { nodeId } = copy
@@ -435,14 +485,17 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   // Only a start-first update lets a task of the service overlap with its successor.
   const writer = predecessors.find((other) => other.serviceId !== task.serviceId || !isDesired(other))
   const running = findTaskSharingResources(view, task)
-  const isThere = running?.nodeId === nodeId
+  const replacesTaskHere = running?.nodeId === nodeId
   if (explainUnfit(nodeId).length === 0) {
-    const isTaken = isThere && task.desiredState === TaskState.Ready
-    return writer === undefined ? { kind: 'node', nodeId, isTaken } : waitForOccupant(writer)
+    if (writer !== undefined) return waitForOccupant(writer)
+    return { kind: 'node', nodeId, isTaken: replacesTaskHere && task.desiredState === TaskState.Ready }
   }
-  if (isThere && writer === undefined && fitsWithout(nodeId, [running]))
+
+  // The task does not fit now. It may fit in place of the slot's running task, or once the stopping tasks have ended.
+  if (replacesTaskHere && writer === undefined && fitsWithout(nodeId, [running]))
     return { kind: 'node', nodeId, isTaken: true }
   const leaving = [...predecessors, ...view.tasks.by('node', nodeId).filter(isStopping)]
-  const [old] = leaving
-  return old !== undefined && fitsWithout(nodeId, leaving) ? waitForOccupant(old) : undefined
+  const [occupant] = leaving
+  if (occupant !== undefined && fitsWithout(nodeId, leaving)) return waitForOccupant(occupant)
+  return undefined
 }

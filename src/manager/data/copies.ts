@@ -32,10 +32,7 @@ import type { Tx, View } from '../../store/store.js'
 import { releaseAfter } from '../policy/current-task.js'
 import { interruptTask } from '../policy/stop-task.js'
 
-/**
- * Patches for a `LocalVolume`. `inUse` clears the flags of an old, found or mismatched copy, and `confirmed` those that
- * say its location is uncertain.
- */
+/** A patch for a `LocalVolume` that clears the flags of an old, found or mismatched copy. */
 export const inUse = {
   oldSinceMs: undefined,
   isMarkedOld: undefined,
@@ -44,6 +41,7 @@ export const inUse = {
   formerUsers: undefined,
   isMismatched: undefined,
 }
+/** A patch for a `LocalVolume` that clears the flags of a copy whose location is uncertain. */
 export const confirmed = { isUnconfirmed: undefined, newerOn: undefined, seenOn: undefined }
 
 /** Returns a local volume's records, one for each node that has a copy of the volume. */
@@ -63,20 +61,19 @@ export function findCopy(
 /** Returns a volume's record for one node. If it is missing, creates one that says only that the volume exists. */
 export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
   const id = copyId({ type, source }, nodeId)
+  const existing = tx.localVolumes.get(id)
+  if (existing !== undefined) return existing
   const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
-  return (
-    tx.localVolumes.get(id) ??
-    tx.create('localVolumes', {
-      id,
-      type,
-      source,
-      nodeId,
-      hostname,
-      users: [],
-      mountedBy: [],
-      marker: { atMs: 0 },
-    })
-  )
+  return tx.create('localVolumes', {
+    id,
+    type,
+    source,
+    nodeId,
+    hostname,
+    users: [],
+    mountedBy: [],
+    marker: { atMs: 0 },
+  })
 }
 
 /** Whether no task uses the volume, and no user has said where it is. The leader must then ask the nodes. */
@@ -110,8 +107,6 @@ export function handOver(
   target: LocalVolume,
   marker: DataMarker | undefined,
 ): LocalVolume {
-  const all = [target, ...sources]
-  const mounts = all.flatMap(({ mountedBy }) => mountedBy)
   for (const source of sources) {
     // If the same host has rejoined as a new node, both records describe one directory. So the source is not an old
     // copy.
@@ -119,15 +114,22 @@ export function handOver(
       tx.remove('localVolumes', source.id)
     else markCopyOld(tx, source)
   }
+
+  const copies = [target, ...sources]
+  const mounts = new Map<string, RecordedMount>()
+  for (const { mountedBy } of copies) {
+    for (const mount of mountedBy) mounts.set(`${mount.serviceName} ${mount.subpath}`, mount)
+  }
+  // Facts about the files carry over only from the records of the same directory.
+  const sameData = copies.filter((copy) => copy.marker?.id === marker?.id)
+  const failed = marker?.id === undefined ? undefined : sameData.find((copy) => copy.failedInit)
   return tx.update('localVolumes', target.id, {
-    users: [...new Set(all.flatMap(({ users }) => users))],
-    mountedBy: [...new Map(mounts.map((mount) => [`${mount.serviceName} ${mount.subpath}`, mount])).values()],
+    users: [...new Set(copies.flatMap(({ users }) => users))],
+    mountedBy: [...mounts.values()],
     marker,
-    failedInit: all.find(
-      (copy) => marker?.id !== undefined && copy.marker?.id === marker.id && copy.failedInit,
-    )?.failedInit,
-    lastChange: all.find((copy) => copy.marker?.id === marker?.id && copy.lastChange)?.lastChange,
-    unsearched: all.find((copy) => copy.unsearched)?.unsearched,
+    failedInit: failed?.failedInit,
+    lastChange: sameData.find((copy) => copy.lastChange)?.lastChange,
+    unsearched: copies.find((copy) => copy.unsearched)?.unsearched,
     ...inUse,
     ...confirmed,
     lock: undefined,
@@ -137,8 +139,9 @@ export function handOver(
 /** Whether a copy is on this node, or on an earlier node that may be the same host. */
 export function isOnHost(view: View, { nodeId, hostname }: LocalVolume, node: Node | undefined): boolean {
   if (node === undefined) return false
-  const own = view.nodes.get(nodeId)
-  return own === undefined ? hostname === getHostname(node) : own.id === node.id || hasRejoinedAs(own, node)
+  const recordedNode = view.nodes.get(nodeId)
+  if (recordedNode === undefined) return hostname === getHostname(node)
+  return recordedNode.id === node.id || hasRejoinedAs(recordedNode, node)
 }
 
 /** Whether a down node's host has joined again as a new node. */
@@ -146,7 +149,7 @@ export function hasRejoined(view: View, old: Node): boolean {
   return view.nodes.by('name', getHostname(old).toLowerCase()).some((node) => hasRejoinedAs(old, node))
 }
 
-/** A clone may have a host's name and its files, but not also its address. */
+/** Compares the address too, because a clone of a host has the same name and files. */
 function hasRejoinedAs(old: Node, node: Node): boolean {
   return (
     old.status.state === 'down' &&
@@ -192,12 +195,9 @@ export function recordMarkers(tx: Tx, task: Task): void {
   if (task.nodeId === undefined) return
   for (const mount of listTaskMounts(task)) {
     const copy = findCopy(tx, mount, task.nodeId)
+    if (!copy?.users.includes(replicaName(task))) continue
     const marker = task.status.data?.markers?.find(({ index }) => index === mount.index)?.marker
-    if (
-      copy?.users.includes(replicaName(task)) &&
-      marker !== undefined &&
-      marker.atMs > (copy.marker?.atMs ?? 0)
-    )
+    if (marker !== undefined && marker.atMs > (copy.marker?.atMs ?? 0))
       tx.update('localVolumes', copy.id, { marker })
   }
 }
@@ -216,19 +216,21 @@ export function replaceTasks(
   reason: string,
   concerns: (task: Task) => boolean = () => true,
 ): void {
-  const usesCopy = (task: Task) =>
-    copy.users.includes(replicaName(task)) ||
-    listTaskMounts(task).some(
-      (mount) =>
-        volumeKey(mount) === volumeKey(copy) &&
-        task.data?.expected?.some(({ index }) => index === mount.index),
-    )
-  for (const task of tx.tasks.by('node', copy.nodeId).filter(mayRun).filter(usesCopy)) {
+  for (const task of tx.tasks.by('node', copy.nodeId)) {
+    if (!mayRun(task) || !usesCopy(task, copy)) continue
     if (!concerns(task) || !listTaskMounts(task).some((mount) => exposes(mount, copy))) continue
     if (isDesired(task)) interruptTask(tx, task, reason)
     // A late report of this task must not bring the record back.
     tx.update('tasks', task.id, { data: { isRecorded: true } })
   }
+}
+
+/** Whether the task's replica is recorded as a user of the copy, or was assigned in order to become one. */
+function usesCopy(task: Task, copy: LocalVolume): boolean {
+  if (copy.users.includes(replicaName(task))) return true
+  const expected = task.data?.expected ?? []
+  const mounts = listTaskMounts(task).filter((mount) => volumeKey(mount) === volumeKey(copy))
+  return mounts.some((mount) => expected.some(({ index }) => index === mount.index))
 }
 
 /** Whether a mount gives access to the files of a copy. */
@@ -238,10 +240,16 @@ export function exposes(mount: LocalMount, copy: VolumeName): boolean {
 
 /** Returns the first lock among these copies. */
 export function findFirstLock(copies: readonly LocalVolume[]): LockedVolume | undefined {
-  return copies.flatMap(({ type, source, lock }) => (lock ? { volume: { type, source }, lock } : []))[0]
+  for (const { type, source, lock } of copies) {
+    if (lock !== undefined) return { volume: { type, source }, lock }
+  }
+  return undefined
 }
 
-/** Like `listCopies`, without the unused copy on the dead target of an aborted move. Its lock concerns no other node. */
+/**
+ * Like `listCopies`, but skips the unused copy that an aborted move has left on a lost target. That copy stays locked,
+ * which must not block tasks on other nodes.
+ */
 export function copiesInReach(view: View, volume: VolumeName): readonly LocalVolume[] {
   return listCopies(view, volume).filter(
     (copy) => copy.lock?.kind !== 'undo' || isChosen(copy) || !isMissing(view, copy),
@@ -282,7 +290,7 @@ export function isRestorable(view: View, replica: string, volume: VolumeName): b
   return isSaved && !isLeftOut(serviceOfReplica(view, replica), replica, volume)
 }
 
-/** Whether a copy is missing, and the backup target has not yet said what it has of it. */
+/** Whether a copy is missing, and the backup target has not yet listed its backups of that copy. */
 export function awaitsCatalogue(view: View, copy: LocalVolume): boolean {
   return getCluster(view)?.backupTarget !== undefined && copy.isCatalogued !== true && isMissing(view, copy)
 }
@@ -292,9 +300,8 @@ export function restoreGoal(view: View, copy: Copy): string | undefined {
   if (listBackups(view, copy.source).some(({ id }) => isRestorable(view, id, copy)))
     return 'restore its last backup'
   const record = findCopy(view, copy, copy.nodeId)
-  return record && awaitsCatalogue(view, record)
-    ? 'restore its last backup, if the target has one'
-    : undefined
+  if (record === undefined || !awaitsCatalogue(view, record)) return undefined
+  return 'restore its last backup, if the target has one'
 }
 
 /** Whether a copy's node is down or removed, or has not shown the files since the swarm was restored. */
@@ -309,12 +316,14 @@ export function isAbandoned(view: View, { users, mountedBy, lock }: LocalVolume)
 }
 
 /**
- * Whether the node's answer shows that somebody has deleted the volume, and perhaps created it again. A missing path
- * proves nothing, because its disk may not be mounted. Nor does a restored swarm, which may have new hosts.
+ * Whether the node's response shows that somebody has deleted the volume, and perhaps created it again. Always false
+ * for a host path, whose disk may not be mounted, and in a restored swarm, which may have new hosts.
  */
 export function wasPruned({ type, marker, isUnconfirmed }: LocalVolume, facts: DataFacts): boolean {
   if (type !== 'volume' || isUnconfirmed) return false
-  return !facts.exists || (facts.isPlain === true && marker?.id !== undefined && facts.marker === undefined)
+  if (!facts.exists) return true
+  // A volume that was created again lacks the marker.
+  return facts.isPlain === true && marker?.id !== undefined && facts.marker === undefined
 }
 
 /** Returns the spec of a replica's next task, which may be that of an earlier release. */
@@ -322,5 +331,6 @@ export function specOfReplica(view: View, replica: string): Service['spec'] | un
   const service = serviceOfReplica(view, replica)
   if (service === undefined || earlierReleases(service).length === 0) return service?.spec
   const task = view.tasks.by('service', service.id).find((task) => replicaName(task) === replica)
-  return ((task && releaseAfter(view, task)) ?? service).spec
+  if (task === undefined) return service.spec
+  return releaseAfter(view, task)?.spec ?? service.spec
 }

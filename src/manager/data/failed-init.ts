@@ -7,14 +7,16 @@ import { findCopy } from './copies.js'
 
 /**
  * Sets or clears `LocalVolume.failedInit` after a report of the task's node.
- * @param before the task before that report, unless its data had no record until now.
+ * @param before the task as it was before that report. Omitted when the task's data is first recorded.
  */
 export function recordInit(tx: Tx, task: Task, before?: Task): void {
   if (before !== undefined && isDead(before)) return
   const replica = replicaName(task)
   for (const { index, init } of task.status.data?.markers ?? []) {
-    const mount = init && listTaskMounts(task).find((mount) => mount.index === index)
-    const copy = mount && findCopy(tx, mount, task.nodeId ?? '')
+    if (init === undefined) continue
+    const mount = listTaskMounts(task).find((mount) => mount.index === index)
+    if (mount === undefined) continue
+    const copy = findCopy(tx, mount, task.nodeId ?? '')
     if (!copy?.users.includes(replica)) continue
     if (init === 'failed') tx.update('localVolumes', copy.id, { failedInit: { taskId: task.id, replica } })
     else if (copy.failedInit?.replica === replica)
@@ -22,10 +24,10 @@ export function recordInit(tx: Tx, task: Task, before?: Task): void {
   }
 }
 
-/** Whether the task is a new database that has yet to open its port. Without a health check, it counts as running. */
+/** Whether the task is a new database that is still initializing. Without a health check, it is RUNNING even then. */
 export function runsInit(task: Task): boolean {
   const markers = task.status.data?.markers ?? []
-  // A client with the database's image has such a directory too, but leaves it empty.
+  // A client that uses the database's image also has a data directory, but leaves it empty.
   const isUnfinished = ({ init, marker }: MountMarker) =>
     init === 'begun' && (isOpeningPorts(task) || (isPortless(task) && marker.hasFiles))
   return runsAsDesired(task) && markers.some(isUnfinished)

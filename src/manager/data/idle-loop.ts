@@ -6,10 +6,10 @@ import type { LoopFactory } from '../loop/loop.js'
 import { serviceOfReplica, tasksUsing } from './copies.js'
 import { hasStarted } from './mounts.js'
 
-/** A user who has put the files back expects the status to recover soon. */
+/** How often to check a copy. A mismatched one comes sooner, so that the status recovers once its files are back. */
 const intervalMs = { usual: 300_000, mismatched: 10_000 }
 
-/** Whether a service has files in the copy, and no task, backup, move or search looks after them. */
+/** Whether a service has files in the copy, and no task, backup, move or search is using or checking them. */
 function isIdle(view: View, copy: LocalVolume): boolean {
   return (
     copy.marker?.hasFiles === true &&
@@ -28,14 +28,13 @@ export function idleDataLoop(inspect: InspectData): LoopFactory {
     const schedule = ({ id, isMismatched }: LocalVolume) =>
       copies.addAfter(id, isMismatched ? intervalMs.mismatched : intervalMs.usual)
 
-    /** Keeps the last verdict if the node does not answer. */
+    /** Keeps the last verdict if the node does not respond. */
     async function isMismatched(copy: LocalVolume): Promise<boolean | undefined> {
       const node = view.nodes.get(copy.nodeId)
       if (node === undefined || !isIdle(view, copy)) return false
       const [facts] = (await inspect(node, [copy])) ?? []
-      return facts === undefined
-        ? copy.isMismatched
-        : facts.isLocal && findBlockingDifference(facts, copy.marker) !== undefined
+      if (facts === undefined) return copy.isMismatched
+      return facts.isLocal && findBlockingDifference(facts, copy.marker) !== undefined
     }
 
     async function checkCopy(id: string): Promise<void> {

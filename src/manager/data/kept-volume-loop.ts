@@ -3,6 +3,7 @@ import { SwarmError } from '../../model/errors.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { LoopFactory } from '../loop/loop.js'
+import { hasAtMostOneReplica } from './anonymous.js'
 import { listLeftVolumes, listOutdatedRecords, setKeptState, type VolumeWithOwner } from './kept-volumes.js'
 
 const backoff = { firstMs: 500, maxMs: 30_000 }
@@ -14,20 +15,21 @@ export function keptVolumeLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue, readEach }) => {
     const { view } = store
     const services = newQueue()
-    /** Apart from `services`, so that a node that hangs delays no record. */
+    /** The services whose nodes must be asked. A separate queue, so that a node that hangs does not delay `record`. */
     const checks = newQueue(backoff)
 
     function markService({ id, spec }: Service): void {
-      const isSingle = (spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1
+      const isSingle = hasAtMostOneReplica(spec)
       const isConcerned = (task: Task) => task.keptVolumes ?? (isSingle && task.status.container?.volumes)
       if (view.tasks.by('service', id).some(isConcerned)) services.add(id)
     }
 
     function markTask({ serviceId, keptVolumes }: Task): void {
       const service = view.services.get(serviceId)
-      // The first test spares a large service a pass over all its tasks.
-      if (service && (service.spec.Mode?.Replicated?.Replicas ?? Infinity) <= 1) markService(service)
-      else if (service && keptVolumes) services.add(service.id)
+      if (service === undefined) return
+      // `markService` reads all tasks of the service, which is too slow for each change in a large one.
+      if (hasAtMostOneReplica(service.spec)) markService(service)
+      else if (keptVolumes) services.add(service.id)
     }
 
     async function record(id: string): Promise<void> {
@@ -36,7 +38,8 @@ export function keptVolumeLoop(inspect: InspectData): LoopFactory {
       if (listOutdatedRecords(view, service).length > 0)
         await store.update((tx) => {
           const current = tx.services.get(id)
-          for (const { taskId, keptVolumes } of current ? listOutdatedRecords(tx, current) : [])
+          if (current === undefined) return
+          for (const { taskId, keptVolumes } of listOutdatedRecords(tx, current))
             tx.update('tasks', taskId, { keptVolumes })
         })
       const left = listLeftVolumes(view, service)

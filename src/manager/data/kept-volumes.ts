@@ -10,7 +10,7 @@ import type { Tx, View } from '../../store/store.js'
 import { mustComplete } from '../policy/completion.js'
 import { isSameContainer, listAnonymousVolumes } from './anonymous.js'
 
-/** Directories whose files, by the Filesystem Hierarchy Standard, no program needs in order to work. */
+/** Directories whose files, by the Filesystem Hierarchy Standard, no application needs in order to work. */
 const transientPath = /^(\/var)?\/(tmp|run|cache|log)(\/|$)/
 
 /** An anonymous volume, with the last task that has run on it. */
@@ -19,7 +19,10 @@ export interface VolumeWithOwner {
   readonly owner: Task
 }
 
-/** Whether the loss of the files at a path is certain to hurt, so that even an update or a scaling keeps them. */
+/**
+ * Whether a path is known to have data: a label says so, or it is a database's directory. Such a volume is kept even
+ * after an update or a scaling to 0.
+ */
 export function isKnownData({ spec }: Service, target: string): boolean {
   const kind = declaredKind(spec, target)
   return kind === undefined ? isDatabaseDirectory(target) : kind === 'data'
@@ -72,15 +75,18 @@ function judgeVolume(
   const isData = isKnownData(service, target)
   const volume = { name, target, state: 'unchecked' } as const
   const [next] = later.toSorted((a, b) => (newestTask([a, b]) === a ? 1 : -1))
+  // No task has followed. The volume is left behind only if the service was scaled to 0.
   if (next === undefined) {
     const isScaledAway = replicas === 0 && owner.slot === 1 && isMarkedForRemoval(owner)
     return isScaledAway && isData ? volume : undefined
   }
+  // An update has replaced the task.
   if (!isSameContainer(owner.spec, next.spec)) {
     // `skep deploy` swaps an anonymous volume for a named one only with the user's consent.
     const isAgreed = next.origin?.fromCompose === true && mountAt({ TaskTemplate: next.spec }, target)?.Source
     return isData && !isAgreed ? volume : undefined
   }
+  // The same container has restarted without its volume, for example on another node.
   if (!isData && transientPath.test(target)) return undefined
   // A task that keeps crashing tries one node after another, and gets a new volume on each. Only the first has data.
   const { firstFailureId, quickFailures = 0 } = next.restart ?? {}
@@ -98,14 +104,16 @@ export function listOutdatedRecords(view: View, service: Service) {
   const outdated: { readonly taskId: string; readonly keptVolumes: KeptVolume[] | undefined }[] = []
   // Each task with the volume needs the record, because the last container to go would delete the volume.
   for (const task of view.tasks.by('service', service.id)) {
-    const own = planned.filter(({ name }) => hasVolume(task, name))
-    if (!isDeepStrictEqual(own, task.keptVolumes ?? []))
-      outdated.push({ taskId: task.id, keptVolumes: own.length === 0 ? undefined : own })
+    const volumes = planned.filter(({ name }) => hasVolume(task, name))
+    if (isDeepStrictEqual(volumes, task.keptVolumes ?? [])) continue
+    outdated.push({ taskId: task.id, keptVolumes: volumes.length === 0 ? undefined : volumes })
   }
   return outdated
 }
 
-/** Lists the volumes that a service has left, and that nobody has deleted, mounted by name or declared scratch. */
+/**
+ * Lists the volumes that a service has left behind, and that nobody has deleted, mounted by name or declared scratch.
+ */
 export function listLeftVolumes(view: View, service: Service): readonly VolumeWithOwner[] {
   const isMounted = ({ name }: KeptVolume) =>
     view.services.countBy('localVolume', volumeKey({ type: 'volume', source: name })) > 0
@@ -128,11 +136,12 @@ export function ownsLeftVolume(view: View, task: Task): boolean {
 
 /** Records what a node has found in a kept volume, or that the volume is gone. */
 export function setKeptState(tx: Tx, nodeId: string, name: string, state: KeptVolume['state']): void {
+  // `released` is final.
+  const needsUpdate = (volume: KeptVolume) =>
+    volume.name === name && volume.state !== state && volume.state !== 'released'
   for (const { id, keptVolumes = [] } of tx.tasks.by('node', nodeId)) {
-    const isDue = (volume: KeptVolume) => volume.name === name && ![state, 'released'].includes(volume.state)
-    if (keptVolumes.some(isDue))
-      tx.update('tasks', id, {
-        keptVolumes: keptVolumes.map((volume) => (isDue(volume) ? { ...volume, state } : volume)),
-      })
+    if (!keptVolumes.some(needsUpdate)) continue
+    const updated = keptVolumes.map((volume) => (needsUpdate(volume) ? { ...volume, state } : volume))
+    tx.update('tasks', id, { keptVolumes: updated })
   }
 }

@@ -29,30 +29,29 @@ export function sourceCopies(view: View, { volumes, from }: Source): readonly Lo
 }
 
 /**
- * Whether tasks may still run on a restore's old node: it vanished without notice, and no lease will stop them. A
- * rebuilt swarm assumes that they are gone.
+ * Whether tasks may still run on a restore's old node, because it vanished without notice and no lease will stop them.
+ * A swarm that was itself restored from a backup assumes that they are gone.
  */
 export function mayStillWrite(view: View, move: Source): boolean {
   const { nodeId } = move.from
-  return (
-    isDownOrRemoved(view, nodeId) &&
-    view.nodes.get(nodeId)?.status.wasAnnounced !== true &&
-    sourceCopies(view, move).some(
-      ({ users, lease, isUnconfirmed }) => users.length > 0 && !lease && !isUnconfirmed,
-    )
-  )
+  if (!isDownOrRemoved(view, nodeId)) return false
+  if (view.nodes.get(nodeId)?.status.wasAnnounced === true) return false
+  const usedCopies = sourceCopies(view, move).filter(({ users }) => users.length > 0)
+  return usedCopies.some(({ lease, isUnconfirmed }) => !lease && !isUnconfirmed)
 }
 
 /** Describes the absence of a restore's old node. Returns undefined if it is present. */
 export function describeOutage(tx: Tx, move: Source): Outage | undefined {
   if (!isDownOrRemoved(tx, move.from.nodeId)) return undefined
   const downSinceMs = tx.nodes.get(move.from.nodeId)?.status.sinceMs
-  const isRebuilt = sourceCopies(tx, move).some(({ isUnconfirmed }) => isUnconfirmed)
-  return {
-    ...(downSinceMs !== undefined && { downSinceMs }),
-    ...(downSinceMs !== undefined && !isRebuilt && { lostAtMs: tx.nowMs - (tx.clusterMs - downSinceMs) }),
-    ...(mayStillWrite(tx, move) && { mayStillWrite: true }),
+  let outage: Outage = {}
+  if (downSinceMs !== undefined) {
+    outage = { downSinceMs }
+    // A restored swarm knows only when it found the node missing, not when the node went down.
+    const isRestoredSwarm = sourceCopies(tx, move).some(({ isUnconfirmed }) => isUnconfirmed)
+    if (!isRestoredSwarm) outage = { ...outage, lostAtMs: tx.nowMs - (tx.clusterMs - downSinceMs) }
   }
+  return mayStillWrite(tx, move) ? { ...outage, mayStillWrite: true } : outage
 }
 
 /** Whether a restore's old node, which was down when the restore began, has come back since. */
@@ -86,18 +85,18 @@ export function restoreWarnings(view: View, move: Restore): readonly string[] {
   if (restore?.replica === undefined) return []
   const { replica, snapshot, jobs = [], rerunsJobs } = restore
   const until = outage?.lostAtMs && `, until ${from.hostname} went down at ${formatSecond(outage.lostAtMs)}`
-  const remedy = (job: string) =>
-    rerunsJobs
-      ? 'It runs again'
-      : `To repeat it after the restore, run ${inline(argv('docker service update --detach --force', job))}`
-  return [
-    `${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`,
-    ...((outage?.mayStillWrite ?? mayStillWrite(view, move)) ? [oldWriterText(move)] : []),
-    ...(mayRestoreDump(view, replica, move)
-      ? [
-          `the backups of ${replica} pause, so that they overwrite no restored dump. Once you have loaded it, run ${inline(argv('skep backup now', parseServiceName(replica)))}`,
-        ]
-      : []),
-    ...jobs.map((job) => `the backup lacks the work of ${job}, which finished later. ${remedy(job)}`),
-  ]
+  const warnings = [`${replica} loses what it wrote after ${formatSecond(snapshot.atMs)}${until ?? ''}`]
+  if (outage?.mayStillWrite ?? mayStillWrite(view, move)) warnings.push(oldWriterText(move))
+  if (mayRestoreDump(view, replica, move)) {
+    const command = inline(argv('skep backup now', parseServiceName(replica)))
+    warnings.push(
+      `the backups of ${replica} pause, so that they overwrite no restored dump. Once you have loaded it, run ${command}`,
+    )
+  }
+  for (const job of jobs) {
+    const command = inline(argv('docker service update --detach --force', job))
+    const remedy = rerunsJobs ? 'It runs again' : `To repeat it after the restore, run ${command}`
+    warnings.push(`the backup lacks the work of ${job}, which finished later. ${remedy}`)
+  }
+  return warnings
 }

@@ -13,7 +13,7 @@ import { askNodes, type SearchResponse } from './search.js'
 
 /** A task waits for the result, so the pauses are short. */
 const backoff = { firstMs: 500, maxMs: 10_000 }
-/** How often a node that is ready may fail to answer before the others decide. */
+/** How often a node that is ready may fail to respond before the loop decides without it. */
 const maxTries = 4
 
 /**
@@ -25,22 +25,24 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
     const copies = newQueue(backoff)
-    const add = (some: readonly LocalVolume[]) =>
-      copies.addAll(some.filter((copy) => hasQuestion(view, copy)))
+    const add = (records: readonly LocalVolume[]) =>
+      copies.addAll(records.filter((copy) => hasQuestion(view, copy)))
 
     async function ask(id: string): Promise<void> {
       const volume = view.localVolumes.get(id)
       if (volume === undefined || !hasQuestion(view, volume)) return
-      // A returned node that stays silent is asked again when the record changes, as it does with each new marker.
+      // If the data is already located, only the nodes that were down during that search remain to be asked.
       const isLate = !needsLocating(view, volume)
       const nodes = isLate
         ? returnedNodes(view, volume)
         : view.nodes.list().filter((node) => mayHave(view, volume, node))
       const waitsForAll = copies.failures(id) < maxTries
       const responses = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
-      const isDone = await store.update((tx) =>
-        isLate ? recordLate(tx, id, responses) || !waitsForAll : record(tx, id, responses, waitsForAll),
-      )
+      const isDone = await store.update((tx) => {
+        if (!isLate) return record(tx, id, responses, waitsForAll)
+        // Give up on a node that stays silent. It is asked again when the record changes, as with each new marker.
+        return recordLate(tx, id, responses) || !waitsForAll
+      })
       if (!isDone) throw new SwarmError('Unavailable', 'no node has shown the data')
     }
 
@@ -52,11 +54,10 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
         // Constraints decide which nodes are asked, and a host that joins again has a new ID and no labels.
         if (table === 'services' && !isDeepStrictEqual(before?.spec, after?.spec))
           add(view.localVolumes.by('service', after?.spec.Name))
-        if (
-          table === 'nodes' &&
-          (before?.status.state !== after?.status.state || !isDeepStrictEqual(before?.spec, after?.spec))
-        )
-          add(view.localVolumes.unsorted())
+        if (table === 'nodes') {
+          const hasNewState = before?.status.state !== after?.status.state
+          if (hasNewState || !isDeepStrictEqual(before?.spec, after?.spec)) add(view.localVolumes.unsorted())
+        }
       },
       tick: () => copies.runEach(ask),
     }
@@ -71,22 +72,17 @@ function hasQuestion(view: View, copy: LocalVolume): boolean {
 const isHost = (node: Node, { nodeId, hostname }: NodeRef) =>
   node.id === nodeId || getHostname(node) === hostname
 
+/** Lists the nodes that the search could not ask, and that are ready now. */
 function returnedNodes(view: View, { unsearched }: LocalVolume): readonly Node[] {
   if (unsearched === undefined) return []
-  return view.nodes
-    .list()
-    .filter(
-      (node) =>
-        node.status.state === 'ready' &&
-        node.witness !== true &&
-        unsearched.nodes.some((unsearched) => isHost(node, unsearched)),
-    )
+  const ready = view.nodes.list().filter((node) => node.status.state === 'ready' && node.witness !== true)
+  return ready.filter((node) => unsearched.nodes.some((ref) => isHost(node, ref)))
 }
 
 function needsLocating(view: View, { isUnconfirmed, users, nodeId, lock }: LocalVolume): boolean {
   if (lock !== undefined || users.length === 0) return false
-  const own = view.nodes.get(nodeId)
-  return isUnconfirmed === true || own === undefined || hasRejoined(view, own)
+  const node = view.nodes.get(nodeId)
+  return isUnconfirmed === true || node === undefined || hasRejoined(view, node)
 }
 
 /** Whether to ask this node for the data. It must meet the constraints, or any node could claim any data. */
@@ -107,13 +103,13 @@ function record(tx: Tx, id: string, responses: readonly SearchResponse[], waitsF
   if (result.kind === 'found') {
     if (result.nodeId === copy.nodeId) tx.update('localVolumes', id, confirmed)
     else switchTo(tx, [copy], ensureCopy(tx, copy, result.nodeId), result.marker)
-    const nodes = responses.flatMap(({ node, facts }) =>
-      facts ? [] : { nodeId: node.id, hostname: getHostname(node) },
-    )
-    if (copy.isUnconfirmed && nodes.length > 0)
-      tx.update('localVolumes', ensureCopy(tx, copy, result.nodeId).id, {
-        unsearched: { nodes, atMs: result.marker.atMs },
-      })
+    // Remember the silent nodes, because one of them may turn out to have newer files.
+    const silent = responses.filter(({ facts }) => facts === undefined)
+    if (copy.isUnconfirmed && silent.length > 0) {
+      const nodes = silent.map(({ node }) => ({ nodeId: node.id, hostname: getHostname(node) }))
+      const located = ensureCopy(tx, copy, result.nodeId)
+      tx.update('localVolumes', located.id, { unsearched: { nodes, atMs: result.marker.atMs } })
+    }
     return true
   }
   const newerOn = result.kind === 'contested' ? result.node : undefined

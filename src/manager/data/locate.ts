@@ -6,6 +6,7 @@ import {
   type FoundDirectory,
   type DataMarker,
 } from '../../model/objects.js'
+import type { Node } from '../../model/objects/node.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View } from '../../store/store.js'
 import { findCopy, isOnHost, serviceOfReplica } from './copies.js'
@@ -14,15 +15,16 @@ import { abandonMove } from './moves.js'
 import { mayRespond, type SearchResponse } from './search.js'
 
 /**
- * Marks all local data of a swarm that was restored from a backup. Its hosts may be new, and empty. Cancels the moves
- * and restores that have not begun to install their files, because these would replace what was written since.
+ * Marks all local data as unconfirmed after the swarm was restored from a backup, because its hosts may be new and
+ * empty. Cancels the moves and restores that have not begun to install their files, because they would overwrite newer
+ * data.
  */
 export function markDataUnconfirmed(tx: Tx): void {
   for (const move of tx.volumeMoves.list())
     if (!hasEnded(move) && move.state !== 'installing') abandonMove(tx, move)
   for (const { id, users, lease } of tx.localVolumes.list()) {
     if (users.length > 0) tx.update('localVolumes', id, { isUnconfirmed: true, isCatalogued: undefined })
-    // The lost swarm has granted it, and this one never renews it.
+    // The lease is from before the backup, and the restored swarm never renews it.
     if (lease !== undefined) tx.update('localVolumes', id, { lease: undefined })
   }
 }
@@ -31,16 +33,23 @@ export function markDataUnconfirmed(tx: Tx): void {
 export type LocateResult =
   /** The newest files are on this node. */
   | { readonly kind: 'found'; readonly nodeId: string; readonly marker: DataMarker }
-  /** The recorded directory may still be the right one, but this host has used another one of that name since. */
+  /** This node has used a different directory of the same name more recently. The user must choose between them. */
   | { readonly kind: 'contested'; readonly node: NodeRef }
-  /** Only the user knows whether `seenOn` is the same host, which has joined again. */
+  /** No node has shown the data. `seenOn` has the same directory, but only the user knows whether it is current. */
   | { readonly kind: 'missing'; readonly seenOn?: FoundDirectory }
   /** A node that may have newer files has not answered yet. */
   | { readonly kind: 'unanswered' }
 
+/** A directory that a node has reported, with its marker. */
+interface ReportedDirectory {
+  readonly node: Node
+  readonly marker: DataMarker
+}
+
 /**
- * Judges the answers of the nodes, after a restore of the swarm or when the copy's node was removed or has rejoined.
- * @param waitsForAll whether to wait for a node that is ready, but does not answer.
+ * Decides from the nodes' responses where a copy's data is. This is needed after a restore of the swarm, and when the
+ * copy's node was removed or has rejoined.
+ * @param waitsForAll whether to wait for a node that is ready, but does not respond.
  */
 export function locate(
   view: View,
@@ -48,57 +57,88 @@ export function locate(
   responses: readonly SearchResponse[],
   waitsForAll: boolean,
 ): LocateResult {
-  const isAwaited = ({ node, facts }: SearchResponse) =>
-    facts === undefined && mayRespond(node) && (waitsForAll || node.status.state !== 'ready')
-  if (responses.some(isAwaited)) return { kind: 'unanswered' }
-  // Without a marker on record, only files are evidence.
-  const recorded = copy.marker?.atMs ? copy.marker : { atMs: 0, hasFiles: true, ...copy.marker }
-  const own = responses.find(({ node }) => node.id === copy.nodeId)?.facts
-  const isIntact = own !== undefined && describeDifference(own, recorded) === undefined
-  const isOld = !isIntact && own?.marker?.oldSinceMs !== undefined
-  const isRemoved = view.nodes.get(copy.nodeId) === undefined
-  const sinceMs = Math.max(recorded.atMs, isIntact ? (own.marker?.atMs ?? 0) : 0)
+  for (const { node, facts } of responses) {
+    if (facts !== undefined || !mayRespond(node)) continue
+    if (waitsForAll || node.status.state !== 'ready') return { kind: 'unanswered' }
+  }
 
-  const newer = responses
-    .flatMap(({ node, facts }) => (facts?.marker === undefined ? [] : { node, marker: toMarker(facts) }))
-    .filter(({ node, marker }) => node.id !== copy.nodeId && marker.atMs >= sinceMs)
-    .filter(
-      ({ node, marker }) => marker.oldSinceMs === undefined && !findCopy(view, copy, node.id)?.users.length,
-    )
-    .toSorted((a, b) => b.marker.atMs - a.marker.atMs)
-  const wasUsedThere = ({ node, marker }: (typeof newer)[number]) => marker.nodeId === node.id
-  // A restored swarm's record is too old to tell whether that host still has the newest files.
-  const isSameHost = ({ node }: (typeof newer)[number]) => !copy.isUnconfirmed && isOnHost(view, copy, node)
-  // A directory that somebody has only copied is not the data while the original may still exist.
-  const same = newer.filter(
-    (response) =>
-      response.marker.id === recorded.id &&
-      (wasUsedThere(response) || isOld || isRemoved || isSameHost(response)),
-  )
-  const others = newer.filter((response) => wasUsedThere(response) && response.marker.id !== recorded.id)
-  const [rival] = copy.isUnconfirmed && hasOneCopy(view, copy) ? others : []
-  // If the recorded directory is retired, a restore or an empty start has replaced it. Accept the other directory then,
-  // unless a copy of the recorded one is in use too.
-  const successor = rival === undefined ? same[0] : isOld && same.length === 0 ? rival : undefined
+  // Check the recorded node first. If the record has no marker, that node must at least have files.
+  const recorded = copy.marker?.atMs ? copy.marker : { atMs: 0, hasFiles: true, ...copy.marker }
+  const facts = responses.find(({ node }) => node.id === copy.nodeId)?.facts
+  const isIntact = facts !== undefined && describeDifference(facts, recorded) === undefined
+  const isOld = !isIntact && facts?.marker?.oldSinceMs !== undefined
+  const lastUsedMs = Math.max(recorded.atMs, isIntact ? (facts.marker?.atMs ?? 0) : 0)
+
+  // A directory with the recorded marker's ID is a copy of the same data. One with another ID has other data.
+  const newer = listNewerDirectories(view, copy, responses, lastUsedMs)
+  const sameData = newer.filter(({ marker }) => marker.id === recorded.id)
+  const successor = sameData.find((directory) => isOld || replacesOriginal(view, copy, directory))
+  const rival = newer.find((directory) => directory.marker.id !== recorded.id && wasUsedThere(directory))
+
+  if (rival !== undefined && copy.isUnconfirmed && hasOneCopy(view, copy)) {
+    const { node, marker } = rival
+    // The recorded directory is old and has no successor, so a restore or an empty start has replaced it.
+    if (isOld && successor === undefined) return { kind: 'found', nodeId: node.id, marker }
+    return { kind: 'contested', node: { nodeId: node.id, hostname: getHostname(node) } }
+  }
   if (successor !== undefined) return { kind: 'found', nodeId: successor.node.id, marker: successor.marker }
-  if (rival !== undefined)
-    return { kind: 'contested', node: { nodeId: rival.node.id, hostname: getHostname(rival.node) } }
-  if (isIntact) return { kind: 'found', nodeId: copy.nodeId, marker: { ...recorded, atMs: sinceMs } }
-  const seen = copy.isUnconfirmed && newer.find(({ marker }) => marker.id === recorded.id)
-  const seenOn = seen && { nodeId: seen.node.id, hostname: getHostname(seen.node), atMs: seen.marker.atMs }
-  return { kind: 'missing', ...(seenOn && { seenOn }) }
+  if (isIntact) return { kind: 'found', nodeId: copy.nodeId, marker: { ...recorded, atMs: lastUsedMs } }
+
+  const [seen] = sameData
+  if (seen === undefined || !copy.isUnconfirmed) return { kind: 'missing' }
+  const seenOn = { nodeId: seen.node.id, hostname: getHostname(seen.node), atMs: seen.marker.atMs }
+  return { kind: 'missing', seenOn }
 }
 
-/** Whether a late answer shows files that an unsearched node has used after those that the restored swarm chose. */
+/**
+ * Lists the directories on other nodes that were in use at `sinceMs` or later, newest first. Skips those that are old,
+ * or that other replicas use.
+ */
+function listNewerDirectories(
+  view: View,
+  copy: LocalVolume,
+  responses: readonly SearchResponse[],
+  sinceMs: number,
+): readonly ReportedDirectory[] {
+  const directories: ReportedDirectory[] = []
+  for (const { node, facts } of responses) {
+    if (facts?.marker === undefined || node.id === copy.nodeId) continue
+    const marker = toMarker(facts)
+    if (marker.atMs < sinceMs || marker.oldSinceMs !== undefined) continue
+    if (!isUsedOnNode(view, copy, node.id)) directories.push({ node, marker })
+  }
+  return directories.sort((a, b) => b.marker.atMs - a.marker.atMs)
+}
+
+/** Whether a task has run on the directory on this node. A directory that was only copied there names another node. */
+function wasUsedThere({ node, marker }: ReportedDirectory): boolean {
+  return marker.nodeId === node.id
+}
+
+/** Whether a directory with the same data takes the place of the recorded one, and is not just somebody's duplicate. */
+function replacesOriginal(view: View, copy: LocalVolume, directory: ReportedDirectory): boolean {
+  if (wasUsedThere(directory)) return true
+  // The original is gone with its node.
+  if (view.nodes.get(copy.nodeId) === undefined) return true
+  // The host has rejoined. But a restored swarm's record is too old to tell whether it still has the newest files.
+  return !copy.isUnconfirmed && isOnHost(view, copy, directory.node)
+}
+
+/** Whether replicas use the volume's copy on this node. */
+function isUsedOnNode(view: View, copy: LocalVolume, nodeId: string): boolean {
+  const users = findCopy(view, copy, nodeId)?.users ?? []
+  return users.length > 0
+}
+
+/** Whether a node that responds late has used its files more recently than those that the restored swarm has chosen. */
 export function showsNewerFiles(view: View, copy: LocalVolume, { node, facts }: SearchResponse): boolean {
-  const { marker } = facts ?? {}
-  if (marker === undefined || marker.oldSinceMs !== undefined || copy.unsearched === undefined) return false
-  return (
-    marker.atMs > copy.unsearched.atMs &&
-    copy.unsearched.nodes.some(({ nodeId }) => nodeId === marker.nodeId) &&
-    !findCopy(view, copy, node.id)?.users.length &&
-    (marker.id === copy.marker?.id || hasOneCopy(view, copy))
-  )
+  const marker = facts?.marker
+  const { unsearched } = copy
+  if (marker === undefined || unsearched === undefined) return false
+  if (marker.oldSinceMs !== undefined || marker.atMs <= unsearched.atMs) return false
+  const isFromUnsearchedNode = unsearched.nodes.some(({ nodeId }) => nodeId === marker.nodeId)
+  if (!isFromUnsearchedNode || isUsedOnNode(view, copy, node.id)) return false
+  return marker.id === copy.marker?.id || hasOneCopy(view, copy)
 }
 
 /**

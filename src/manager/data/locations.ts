@@ -53,38 +53,56 @@ export interface DataLocation {
 /** Returns which nodes hold a task's data, with one entry for each data mount. */
 export function findDataLocations(view: View, task: Task): readonly DataLocation[] {
   const hasOneCopy = wantsOneCopy(declaringSpec(view, task))
-  return listTaskDataMounts(view, task).map((mount) => {
-    const key = volumeKey(mount)
-    const own = copyUsedBy(view, replicaName(task), key) ?? findFormerPath(view, task, mount)
-    const base = { volume: mount, key, own }
-    if (readsPath(mount))
-      return { ...base, isShared: true, shared: copiesToRead(view, task, mount), isUnknown: false }
-    const isLocal = !isNonLocal(view, key)
-    const isRemoved = wasRemoved(view, mount, replicaName(task))
-    const isShared =
-      !isTemplate(mount) && (hasOneCopy || isRemoved || sharesByDefault(view, task, mount)) && isLocal
-    const usable = (isShared ? sameSlotFirst(task, listCopies(view, mount)) : []).filter((copy) => {
-      if (copy === own || !isCurrent(copy)) return false
-      if (copy.isFound) return copy.marker?.hasFiles !== false && suitsSpreadTask(view, copy, task)
-      // A task that only reads would find nothing in a new volume.
-      return (
-        hasOneCopy ||
-        (mount.isReadOnly && own === undefined && hasReplicas(copy)) ||
-        suitsSpreadTask(view, copy, task)
-      )
-    })
-    const shared = usable.every(({ isFound }) => isFound) ? usable : usable.filter(({ isFound }) => !isFound)
-    const location = {
-      ...base,
-      isShared,
-      isUnknown: isLocal && own === undefined && (isRemoved || isUnknown(view, mount)),
+  return listTaskDataMounts(view, task).map((mount) => findDataLocation(view, task, mount, hasOneCopy))
+}
+
+/** @param hasOneCopy whether the service has the label `skep.volume-copies=one`. */
+function findDataLocation(view: View, task: Task, mount: LocalMount, hasOneCopy: boolean): DataLocation {
+  const key = volumeKey(mount)
+  const replica = replicaName(task)
+  const own = copyUsedBy(view, replica, key) ?? findFormerPath(view, task, mount)
+  // A read-only bind mount follows the services that write there.
+  if (readsPath(mount)) {
+    const shared = copiesToRead(view, task, mount)
+    return { volume: mount, key, own, isShared: true, shared, isUnknown: false }
+  }
+
+  const isLocal = !isNonLocal(view, key)
+  const isRemoved = wasRemoved(view, mount, replica)
+  const canShare = isLocal && !isTemplate(mount)
+  const isShared = canShare && (hasOneCopy || isRemoved || sharesByDefault(view, task, mount))
+  const shared = isShared ? listSharedCopies(view, task, mount, own, hasOneCopy) : []
+  const needsSearch = isLocal && own === undefined && (isRemoved || isUnknown(view, mount))
+  const location = { volume: mount, key, own, isShared, shared, isUnknown: needsSearch }
+
+  // Jobs prefer the copy of the volume that a service is using. Otherwise a backup job might read stale or no data.
+  const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
+  if (followsServices && shared.some(hasReplicas))
+    return { ...location, own: undefined, shared: shared.filter(hasReplicas) }
+  return location
+}
+
+/** Lists the copies that a task may use besides its own. Those that only a search has found are the last resort. */
+function listSharedCopies(
+  view: View,
+  task: Task,
+  mount: LocalMount,
+  ownCopy: LocalVolume | undefined,
+  hasOneCopy: boolean,
+): readonly LocalVolume[] {
+  const chosen: LocalVolume[] = []
+  const foundBySearch: LocalVolume[] = []
+  for (const copy of sortSameSlotFirst(task, listCopies(view, mount))) {
+    if (copy === ownCopy || !isCurrent(copy)) continue
+    if (copy.isFound) {
+      if (copy.marker?.hasFiles !== false && suitsSpreadTask(view, copy, task)) foundBySearch.push(copy)
+      continue
     }
-    // Jobs prefer the copy of the volume that a service is using. Otherwise a backup job might read stale or no data.
-    const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
-    if (followsServices && shared.some(hasReplicas))
-      return { ...location, own: undefined, shared: shared.filter(hasReplicas) }
-    return { ...location, shared }
-  })
+    // A task that only reads would find nothing in a new volume.
+    const readsOthersData = mount.isReadOnly && ownCopy === undefined && hasReplicas(copy)
+    if (hasOneCopy || readsOthersData || suitsSpreadTask(view, copy, task)) chosen.push(copy)
+  }
+  return chosen.length > 0 ? chosen : foundBySearch
 }
 
 /** Returns how many nodes may have a copy of a service's volume, with a replica for each. */
@@ -92,7 +110,7 @@ export function copiesNeededBy(spec: ServiceSpec): number {
   return wantsOneCopy(spec) ? 1 : (spec.Mode?.Replicated?.Replicas ?? 1)
 }
 
-/** Whether no task of a service has used any of these copies. Only then can another writer hold it back. */
+/** Whether no task of a service has used any of these copies. Only such a service waits for other writers. */
 export function isNewTo(serviceId: string | undefined, copies: readonly LocalVolume[]): boolean {
   return !copies.some(({ mountedBy }) => mountedBy.some((mount) => mount.serviceId === serviceId))
 }
@@ -103,19 +121,26 @@ export function isNewTo(serviceId: string | undefined, copies: readonly LocalVol
  * `skep.volume-copies=one` declares that the sharing is intended.
  */
 export function findDuplicateServices(view: View, spec: ServiceSpec, volume: VolumeName): readonly Service[] {
-  const summarizeCommand = (serviceSpec: ServiceSpec, hasEnv: boolean) => {
-    const { Image = '', Command = [], Args = [], Env = [] } = serviceSpec.TaskTemplate?.ContainerSpec ?? {}
-    return [parseImageReference(Image)?.path ?? Image, Command, Args, hasEnv && Env]
-  }
-  const writes = (serviceSpec: ServiceSpec) =>
-    !isJob(serviceSpec) &&
-    listDataMounts(serviceSpec).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
-  if (!writes(spec)) return []
-  return view.services.by('localVolume', volumeKey(volume)).filter(({ spec: other }) => {
-    const isSameStack = getStackName({ spec: other }) === getStackName({ spec })
-    if (other.Name === spec.Name || !writes(other) || (isSameStack && wantsOneCopy(spec))) return false
-    return isDeepStrictEqual(summarizeCommand(other, isSameStack), summarizeCommand(spec, isSameStack))
+  if (!writesTo(spec, volume)) return []
+  return view.services.by('localVolume', volumeKey(volume)).filter((other) => {
+    if (other.spec.Name === spec.Name || !writesTo(other.spec, volume)) return false
+    const isSameStack = getStackName(other) === getStackName({ spec })
+    if (isSameStack && wantsOneCopy(spec)) return false
+    return isDeepStrictEqual(summarizeCommand(other.spec, isSameStack), summarizeCommand(spec, isSameStack))
   })
+}
+
+/** Whether a service, other than a job, writes data to the volume. */
+function writesTo(spec: ServiceSpec, volume: VolumeName): boolean {
+  if (isJob(spec)) return false
+  return listDataMounts(spec).some((mount) => volumeKey(mount) === volumeKey(volume) && !mount.isReadOnly)
+}
+
+/** Returns a value that is equal for services that run the same application, in any version. */
+function summarizeCommand(spec: ServiceSpec, includesEnv: boolean) {
+  const { Image = '', Command = [], Args = [], Env = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
+  const repository = parseImageReference(Image)?.path ?? Image
+  return { repository, Command, Args, Env: includesEnv ? Env : [] }
 }
 
 /**
@@ -124,12 +149,12 @@ export function findDuplicateServices(view: View, spec: ServiceSpec, volume: Vol
  */
 export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
   const isRemoved = (replica: string) => serviceOfReplica(view, replica) === undefined
-  return sameSlotFirst(task, listCopies(view, volume)).filter(
+  return sortSameSlotFirst(task, listCopies(view, volume)).filter(
     (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false,
   )
 }
 
-function sameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
+function sortSameSlotFirst({ slot }: Task, copies: readonly LocalVolume[]): readonly LocalVolume[] {
   const hasSlot = ({ users }: LocalVolume) => Number(users.some((replica) => parseSlot(replica) === slot))
   return copies.toSorted((a, b) => hasSlot(b) - hasSlot(a))
 }
@@ -148,21 +173,23 @@ function findFormerPath(view: View, task: Task, mount: LocalMount): LocalVolume 
 }
 
 /**
- * Returns the data that a read-only bind mount shows. A directory such as `/srv` may contain the data of any service,
- * so that of other stacks counts only if there is nothing else.
+ * Returns the copies that a read-only bind mount shows. A directory such as `/srv` may contain the data of any service,
+ * so the data of other stacks counts only if the service's own stack has none there.
  */
 export function copiesToRead(
   view: View,
   { serviceAnnotations }: ReplicaIdentity,
   mount: LocalMount,
 ): readonly LocalVolume[] {
-  const all = view.localVolumes.unsorted().filter((copy) => isChosen(copy) && overlaps(copy, mount))
+  const overlapping = view.localVolumes.unsorted().filter((copy) => isChosen(copy) && overlaps(copy, mount))
   const isOfStack = (replica: string) =>
     serviceOfReplica(view, replica)?.spec.Labels?.[stackLabel] === serviceAnnotations.labels[stackLabel]
-  const own = all.filter(({ source, users }) => source === mount.source || users.every(isOfStack))
-  const above = all.filter(({ source }) => isWithin(mount.source, source))
-  const nearest = above.filter(({ source }) => above.every((other) => isWithin(source, other.source)))
-  return [own, nearest].find(({ length }) => length > 0) ?? all
+  const related = overlapping.filter(({ source, users }) => source === mount.source || users.every(isOfStack))
+  if (related.length > 0) return related
+
+  const parents = overlapping.filter(({ source }) => isWithin(mount.source, source))
+  const nearest = parents.filter(({ source }) => parents.every((other) => isWithin(source, other.source)))
+  return nearest.length > 0 ? nearest : overlapping
 }
 
 /** Returns the copies of a volume on which a task may start. Empty if the volume is new. */
@@ -175,9 +202,13 @@ export function listMissingVolumes(
   locations: readonly DataLocation[],
   nodeId: string,
 ): readonly LocalVolume[] {
-  return locations
-    .map(requiredCopies)
-    .flatMap((copies) => (copies.some((copy) => copy.nodeId === nodeId) ? [] : copies.slice(0, 1)))
+  const missing: LocalVolume[] = []
+  for (const location of locations) {
+    const copies = requiredCopies(location)
+    const [first] = copies
+    if (first !== undefined && !copies.some((copy) => copy.nodeId === nodeId)) missing.push(first)
+  }
+  return missing
 }
 
 /** Describes where a copy is, such as `volume db_data is on node-2`. */
@@ -246,14 +277,14 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = parseStoredConstraints(task.spec.Placement)
   if (node !== undefined && !nodeMatches(constraints, node)) return false
-  const replicas = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(replicaName)]
-  const hasData =
-    copyUsedBy(view, replicaName(task), volumeKey(copy)) !== undefined ||
-    wasRemoved(view, copy, replicaName(task))
-  return replicas
-    .filter(
-      (replica) =>
-        replica !== replicaName(task) && parseServiceName(replica) === task.serviceAnnotations.name,
-    )
-    .every((replica) => !hasData && inheritsData(view, task, replica))
+
+  const replica = replicaName(task)
+  const users = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(replicaName)]
+  const siblings = users.filter(
+    (user) => user !== replica && parseServiceName(user) === task.serviceAnnotations.name,
+  )
+  if (siblings.length === 0) return true
+  // A replica without data may take over the copy of replicas that were scaled away.
+  const hasData = copyUsedBy(view, replica, volumeKey(copy)) !== undefined || wasRemoved(view, copy, replica)
+  return !hasData && siblings.every((sibling) => inheritsData(view, task, sibling))
 }

@@ -6,8 +6,8 @@ import type { LoopFactory } from '../loop/loop.js'
 import { listCopies } from './copies.js'
 
 /**
- * Whether an old copy's marker must say that it is old. Not until a restored swarm has found its data and has asked
- * that copy's node, because the copy may be the newest.
+ * Whether the node must still mark an old copy as old on its disk. A restored swarm first locates its data and asks
+ * this copy's node, because the copy may turn out to be the newest.
  */
 function needsMark(view: View, copy: LocalVolume): boolean {
   if (isCurrent(copy) || copy.isMarkedOld === true || copy.lock !== undefined) return false
@@ -16,12 +16,13 @@ function needsMark(view: View, copy: LocalVolume): boolean {
   return !copy.isNewer && !listCopies(view, copy).some(isInDoubt)
 }
 
-/** Has the nodes write into the marker of each old copy that it is old, because a restored swarm may lack the record. */
+/** Tells the nodes to mark each old copy as old on disk, because a swarm restored from a backup may lack the record. */
 export function dataMarkLoop(mark: MarkOld): LoopFactory {
   return ({ env, store, newQueue }) => {
     const { view } = store
     const copies = newQueue()
-    const add = (some: readonly LocalVolume[]) => copies.addAll(some.filter((copy) => needsMark(view, copy)))
+    const add = (records: readonly LocalVolume[]) =>
+      copies.addAll(records.filter((copy) => needsMark(view, copy)))
 
     async function markCopy(id: string): Promise<void> {
       const copy = view.localVolumes.get(id)

@@ -20,13 +20,17 @@ import type { View } from '../../store/schema.js'
 import { listCopies, serviceOfReplica, exposes } from './copies.js'
 import { findCurrentTask } from '../policy/current-task.js'
 
-/** Returns the spec whose labels decide about a task's mounts. A change of labels replaces no task. */
+/**
+ * Returns the spec whose labels say which of a task's mounts are data. That is the service's newest spec, because a
+ * change of labels does not replace tasks.
+ */
 export function declaringSpec(view: View, task: Task): ServiceSpec {
+  const service = view.services.get(task.serviceId)
+  if (service !== undefined) return service.spec
+  // The service was removed, but the task has a copy of its name and labels.
   const { name: Name, labels: Labels } = task.serviceAnnotations
   const isGlobal = task.slot === 0 && task.jobIteration === undefined
-  return (
-    view.services.get(task.serviceId)?.spec ?? { Name, Labels, ...(isGlobal && { Mode: { Global: {} } }) }
-  )
+  return isGlobal ? { Name, Labels, Mode: { Global: {} } } : { Name, Labels }
 }
 
 /**
@@ -44,52 +48,60 @@ export function isDataMount(view: View, spec: ServiceSpec, mount: LocalMount): b
 /** Returns the mounts of a task that the data rule covers. */
 export function listTaskDataMounts(view: View, task: Task): readonly LocalMount[] {
   const spec = declaringSpec(view, task)
+  return listTaskMounts(task).filter(
+    (mount) =>
+      isDataMount(view, spec, mount) &&
+      isCovered(view, task, spec, mount) &&
+      !isDroppedScratch(view, task, mount),
+  )
+}
+
+/** Whether the data rule applies to a mount that `spec` declares as data, perhaps only since the task was assigned. */
+function isCovered(view: View, task: Task, spec: ServiceSpec, mount: LocalMount): boolean {
+  // The scheduler may still place a task without a node, even one that is about to be removed.
+  if (task.nodeId === undefined) return true
+  // The task's node already treats the mount as data.
+  if (task.data?.expected?.some(({ index }) => index === mount.index)) return true
+
+  // A later change does not turn the mount into data if the task is being removed, or if the service has dropped the
+  // mount.
   const isLeaving =
     task.desiredState === TaskState.Remove ||
     view.services.get(task.serviceId) === undefined ||
     spec.Mode?.Replicated?.Replicas === 0
-  // A change does not turn a mount into data if the task is being removed, or if the service has dropped the mount.
-  // But until the orchestrator has ended a task without a node, the scheduler may still place it.
-  const isCovered = (mount: LocalMount) =>
-    task.nodeId === undefined ||
-    task.data?.expected?.some(({ index }) => index === mount.index) === true ||
-    (!isLeaving && (task.spec === spec.TaskTemplate || mayMount(view, replicaName(task), mount)))
-  return listTaskMounts(task).filter(
-    (mount) => isDataMount(view, spec, mount) && isCovered(mount) && !isDroppedScratch(view, task, mount),
-  )
+  if (isLeaving) return false
+  return task.spec === spec.TaskTemplate || mayMount(view, replicaName(task), mount)
 }
 
 /** Whether the mount is scratch in the task's release, and a newer spec has dropped it, perhaps with its label. */
 function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
   const service = view.services.get(task.serviceId)
-  if (service === undefined || getRelease(service, task) === service) return false
-  return (
-    !mountsCopy(service, replicaName(task), mount) &&
-    !isDataMount(view, getRelease(service, task).spec, mount)
-  )
+  if (service === undefined) return false
+  const release = getRelease(service, task)
+  if (release === service || mountsCopy(service, replicaName(task), mount)) return false
+  return !isDataMount(view, release.spec, mount)
 }
 
 /** Whether a replica such as `db.1` still mounts a copy. True for a removed service, because it may be created again. */
 export function mayMount(view: View, replica: string, copy: VolumeName): boolean {
   const service = serviceOfReplica(view, replica)
   if (service === undefined) return true
-  return [service, asRunBy(view, service, replica)].some((version) => mountsCopy(version, replica, copy))
+  return mountsCopy(service, replica, copy) || mountsCopy(asRunBy(view, service, replica), replica, copy)
 }
 
 /** Whether the service's spec gives a replica a mount that shows the copy. */
 export function mountsCopy(service: Service, replica: string, copy: VolumeName): boolean {
-  return listTaskMounts(buildReplicaIdentity(service, parseSlot(replica) ?? 0)).some((mount) =>
-    exposes(mount, copy),
-  )
+  const identity = buildReplicaIdentity(service, parseSlot(replica) ?? 0)
+  return listTaskMounts(identity).some((mount) => exposes(mount, copy))
 }
 
-/** Returns the service with the spec of an earlier release, as long as the replica runs that. */
+/** Returns the service with the spec that this replica runs. During an update, that may be an earlier release's. */
 export function asRunBy(view: View, service: Service, replica: string): Service {
   if (earlierReleases(service).length === 0) return service
-  const current = findCurrentTask(
-    view.tasks.by('service', service.id).filter((task) => replicaName(task) === replica),
-  )
-  return current && isLive(current) ? { ...service, spec: getRelease(service, current).spec } : service
+  const tasks = view.tasks.by('service', service.id).filter((task) => replicaName(task) === replica)
+  const current = findCurrentTask(tasks)
+  if (current === undefined || !isLive(current)) return service
+  return { ...service, spec: getRelease(service, current).spec }
 }
 
 /**
@@ -115,9 +127,8 @@ export function isUnrecorded(view: View, task: Task): boolean {
  */
 export function nonLocalMounts(task: Task): readonly LocalMount[] {
   const localMounts = task.status.data?.localMounts
-  return localMounts === undefined
-    ? []
-    : listTaskMounts(task).filter(({ index }) => !localMounts.includes(index))
+  if (localMounts === undefined) return []
+  return listTaskMounts(task).filter(({ index }) => !localMounts.includes(index))
 }
 
 /**
@@ -134,12 +145,14 @@ export function isNonLocal(view: View, key: string): boolean {
 /** Whether a task of the same service has found this mount's path on a network file system, and none on a local disk. */
 export function wasOnShare(view: View, { serviceId }: Task, mount: LocalMount): boolean {
   const key = volumeKey(mount)
-  const sawShare = (other: Task) =>
-    other.serviceId === serviceId &&
-    nonLocalMounts(other).some(
-      (mount) => volumeKey(mount) === key && other.status.data?.shareMounts?.includes(mount.index),
-    )
-  return isNonLocal(view, key) && view.tasks.by('localVolume', key).some(sawShare)
+  if (!isNonLocal(view, key)) return false
+  for (const other of view.tasks.by('localVolume', key)) {
+    if (other.serviceId !== serviceId) continue
+    const shareMounts = other.status.data?.shareMounts ?? []
+    const mounts = nonLocalMounts(other).filter(({ index }) => shareMounts.includes(index))
+    if (mounts.some((shared) => volumeKey(shared) === key)) return true
+  }
+  return false
 }
 
 /**
@@ -168,12 +181,11 @@ export function followsData(view: View, task: Task): boolean {
  * Draining that node stops it without a replacement.
  */
 export function isTiedToNode(view: View, task: Task): boolean {
-  return (
-    followsData(view, task) || view.nodes.unsorted().every(({ id, witness }) => id === task.nodeId || witness)
-  )
+  if (followsData(view, task)) return true
+  return view.nodes.unsorted().every(({ id, witness }) => id === task.nodeId || witness)
 }
 
-/** Lists the data that keeps a node from being emptied. A path or a template counts only while a service mounts it. */
+/** Lists the copies on a node that replicas use. A host path or a templated volume counts only while it is mounted. */
 export function listCopiesInUse(view: View, nodeId: string): readonly LocalVolume[] {
   const isMounted = (copy: LocalVolume) =>
     copy.users.some((replica) => serviceOfReplica(view, replica) && mayMount(view, replica, copy))

@@ -28,7 +28,7 @@ import { isDownOrRemoved, sourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
 import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
-/** Updates the `localVolumes` records at each step of moving volumes from one node to another. */
+// Updates the `localVolumes` records at each step of moving volumes from one node to another.
 
 /** Asks the scheduler why a task cannot run on a node. Returns an empty list if it can. */
 export type ObstaclesOn = (
@@ -63,9 +63,13 @@ function tasksFollowing(view: View, copies: readonly LocalVolume[]): readonly Ta
   const tasks = copies.flatMap((copy) =>
     view.tasks.by('localVolume', volumeKey(copy)).filter((task) => copy.users.includes(replicaName(task))),
   )
-  return [...groupBy(tasks, replicaName).values()]
-    .flatMap((own) => newestTask(own) ?? [])
-    .filter((task) => !isMarkedForRemoval(task) && (isActiveTask(task) || !endedByItself(task)))
+  const following: Task[] = []
+  for (const replicaTasks of groupBy(tasks, replicaName).values()) {
+    const task = newestTask(replicaTasks)
+    if (task === undefined || isMarkedForRemoval(task)) continue
+    if (isActiveTask(task) || !endedByItself(task)) following.push(task)
+  }
+  return following
 }
 
 /**
@@ -81,12 +85,12 @@ export function tasksStoppedBy(
     [from, to].flatMap(({ nodeId }) => tasksUsing(view, parseVolumeName(name), nodeId)),
   )
   const readers = listReaders(view, to.nodeId, volumes).map(({ task }) => task)
-  // The last report of a node that is down says nothing.
+  // A task on a lost node may still say RUNNING, but that report is stale.
   const running = [...new Set([...tasks, ...readers])].filter(
     (task) => isActiveTask(task) && isRunning(task) && !isDownOrRemoved(view, task.nodeId ?? ''),
   )
-  const isLost = isDownOrRemoved(view, from.nodeId)
-  return [...running, ...(isLost ? tasksFollowing(view, sourceCopies(view, move)) : [])]
+  if (!isDownOrRemoved(view, from.nodeId)) return running
+  return [...running, ...tasksFollowing(view, sourceCopies(view, move))]
 }
 
 /**
@@ -115,13 +119,17 @@ export function completeMove(
   for (const volume of volumes.map(parseVolumeName)) {
     const source = ensureCopy(tx, volume, from.nodeId)
     const target = ensureCopy(tx, volume, to.nodeId)
-    const successors = restore?.names?.includes(volume.source) === true ? [restore.replica ?? []].flat() : []
-    if (from.nodeId !== to.nodeId) replaceTasks(tx, source, `${volumeKey(volume)} is now on ${to.hostname}`)
-    // The move has waited for the end of the old tasks.
-    if (from.nodeId !== to.nodeId) tx.update('localVolumes', source.id, { lease: undefined })
+    if (from.nodeId !== to.nodeId) {
+      replaceTasks(tx, source, `${volumeKey(volume)} is now on ${to.hostname}`)
+      // The move has waited for the old tasks to end, so their lease is no longer needed.
+      tx.update('localVolumes', source.id, { lease: undefined })
+    }
     // The marker travels with the files. Restored files have none yet.
     const moved = handOver(tx, [source], target, restore ? { atMs: 0 } : source.marker)
-    const users = [...new Set([...moved.users, ...successors])]
+    const replicas = new Set(moved.users)
+    if (restore?.replica !== undefined && restore.names?.includes(volume.source))
+      replicas.add(restore.replica)
+    const users = [...replicas]
     // An old copy stays old, unless it replaces the files of a replica.
     const oldSinceMs = restore || users.length > 0 ? undefined : source.oldSinceMs
     tx.update('localVolumes', target.id, { users, oldSinceMs })
@@ -139,14 +147,14 @@ export function completeMove(
  */
 function listReaders(view: View, nodeId: string, names: readonly string[]) {
   const paths = names.filter((name) => name.startsWith('/'))
-  return view.tasks
-    .by('node', nodeId)
-    .filter(isActiveTask)
-    .flatMap((task) => {
-      const binds = task.spec.ContainerSpec?.Mounts?.filter(({ Source }) => Source?.startsWith('/')) ?? []
-      const path = paths.find((path) => binds.some(({ Source = '' }) => isWithin(Source, path)))
-      return path === undefined ? [] : { task, path }
-    })
+  const readers: { readonly task: Task; readonly path: string }[] = []
+  for (const task of view.tasks.by('node', nodeId)) {
+    if (!isActiveTask(task)) continue
+    const binds = task.spec.ContainerSpec?.Mounts?.filter(({ Source }) => Source?.startsWith('/')) ?? []
+    const path = paths.find((path) => binds.some(({ Source = '' }) => isWithin(Source, path)))
+    if (path !== undefined) readers.push({ task, path })
+  }
+  return readers
 }
 
 /**
@@ -162,14 +170,17 @@ export function abandonMove(tx: Tx, move: VolumeMove, error?: string): void {
   tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error, needsUndo })
 }
 
-/** Keeps tasks away from the target's volumes after an aborted move. @param obstacle why the target cannot restore them. */
+/**
+ * Keeps tasks away from the target's volumes after an aborted move, until the target has put its own files back.
+ * @param obstacle why the target cannot do that now.
+ */
 export function lockForUndo(tx: Tx, { id, volumes, to, placeholders }: VolumeMove, obstacle?: string): void {
   const lock: VolumeLock = { kind: 'undo', ownerId: id, target: to.hostname, ...(obstacle && { obstacle }) }
   for (const name of volumes) {
     const copy = ensureCopy(tx, parseVolumeName(name), to.nodeId)
-    // A placeholder must not pass for the data while its node is away.
-    const oldSinceMs =
-      copy.oldSinceMs ?? (placeholders.includes(copy.id) && copy.users.length === 0 ? tx.nowMs : undefined)
+    // Mark the record that the move has created as old, or the scheduler would take it for real data.
+    const isPlaceholder = placeholders.includes(copy.id) && copy.users.length === 0
+    const oldSinceMs = copy.oldSinceMs ?? (isPlaceholder ? tx.nowMs : undefined)
     if (!isDeepStrictEqual(copy.lock, lock)) tx.update('localVolumes', copy.id, { lock, oldSinceMs })
   }
 }

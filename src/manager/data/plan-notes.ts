@@ -52,13 +52,11 @@ function noteText(note: Note): string {
   if (note.kind === 'loose')
     return `path ${note.path}: ${name} may run on another node than ${note.writer}, and then sees other files. Use a named volume, or constrain both to one node`
   const { targets, hostnames, isPerReplica } = note
-  const tie =
-    hostnames.length > 1
-      ? `each replica to its own files, which differ between ${hostnames.join(', ')}`
-      : isPerReplica
-        ? 'each replica to its node'
-        : `it to ${hostnames[0] ?? 'one node'}`
-  return `${name}: the data in ${targets.join(', ')} ties ${tie}`
+  const prefix = `${name}: the data in ${targets.join(', ')} ties`
+  if (hostnames.length > 1)
+    return `${prefix} each replica to its own files, which differ between ${hostnames.join(', ')}`
+  if (isPerReplica) return `${prefix} each replica to its node`
+  return `${prefix} it to ${hostnames[0] ?? 'one node'}`
 }
 
 function allNotes(
@@ -66,20 +64,23 @@ function allNotes(
   services: readonly ServiceSpec[],
   dataNodes: readonly DataNode[],
 ): readonly Note[] {
-  const loose = services.filter(({ Name }) => !dataNodes.some(({ serviceName }) => serviceName === Name))
-  return services.flatMap((spec) => {
+  const withoutDataNode = services.filter(
+    ({ Name }) => !dataNodes.some(({ serviceName }) => serviceName === Name),
+  )
+  const notes: Note[] = []
+  for (const spec of services) {
     const mounts = listDataMounts(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
-    if (mounts.length === 0) return []
+    if (mounts.length === 0) continue
+    notes.push(tieNote(view, spec, mounts))
     const written = mounts.filter(({ isReadOnly }) => !isReadOnly)
-    const overlapping = spec.UpdateConfig?.Order === 'start-first' ? written : []
-    return [
-      tieNote(view, spec, mounts),
-      ...overlapping.map(({ target }): Note => ({ kind: 'overlap', name: spec.Name, target })),
-      ...written.flatMap(({ type, source }) =>
-        type === 'bind' && wantsOneCopy(spec) ? looseMountNotes(spec, source, loose) : [],
-      ),
-    ]
-  })
+    if (spec.UpdateConfig?.Order === 'start-first') {
+      for (const { target } of written) notes.push({ kind: 'overlap', name: spec.Name, target })
+    }
+    for (const { type, source } of written) {
+      if (type === 'bind' && wantsOneCopy(spec)) notes.push(...looseMountNotes(spec, source, withoutDataNode))
+    }
+  }
+  return notes
 }
 
 function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {

@@ -55,13 +55,14 @@ export function recordTask(tx: Tx, task: Task): void {
   if (nodeId === undefined) return
   // The store tracks only volumes whose data is on the node's own disk, so stop tracking any that the node reports as
   // not local. Such a record either predates the node's report, or its path has since moved to NFS.
-  for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
+  const nonLocal = isSuperseded(tx, task) ? [] : nonLocalMounts(task)
+  for (const mount of nonLocal) {
     const copy = findCopy(tx, mount, nodeId)
     if (copy !== undefined && copy.lock === undefined) tx.remove('localVolumes', copy.id)
   }
   if (!isUnrecorded(tx, task)) return
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
-  for (const mount of mountsToRecord(tx, task)) bind(tx, task, mount, nodeId)
+  for (const mount of mountsToRecord(tx, task)) recordMount(tx, task, mount, nodeId)
   recordMarkers(tx, task)
   recordInit(tx, task)
   if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { data: { isRecorded: true } })
@@ -78,58 +79,81 @@ function mountsToRecord(view: View, task: Task): readonly LocalMount[] {
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
 
+/** Whether a newer task of the same slot has started. */
 function isSuperseded(view: View, task: Task): boolean {
-  return newestTask([task, ...view.tasks.by('slot', slotKey(task)).filter(hasStarted)]) !== task
+  const started = view.tasks.by('slot', slotKey(task)).filter(hasStarted)
+  return newestTask([task, ...started]) !== task
 }
 
 /** Records that the task's slot uses the mount's files on this node. */
-function bind(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
+function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): void {
   const replica = replicaName(task)
-  const isHere = (copy: LocalVolume) => copy.nodeId === nodeId
-  const known = readsPath(mount) ? copiesToRead(tx, task, mount).find(isHere) : findCopy(tx, mount, nodeId)
-  if (known === undefined && readsPath(mount)) return
-  const copy = known ?? ensureCopy(tx, mount, nodeId)
-  // The tasks of a global service have the same name on every node.
-  const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, replica, volumeKey(copy))
-  if (former !== undefined && !isHere(former)) {
-    const users = former.users.filter((other) => other !== replica)
-    if (users.length === 0) markCopyOld(tx, former)
-    else tx.update('localVolumes', former.id, { users })
+  let known: LocalVolume | undefined
+  if (readsPath(mount)) {
+    // A read-only bind mount joins the record of a writer, and never creates one.
+    known = copiesToRead(tx, task, mount).find((copy) => copy.nodeId === nodeId)
+    if (known === undefined) return
+  } else {
+    known = findCopy(tx, mount, nodeId)
   }
+  const copy = known ?? ensureCopy(tx, mount, nodeId)
+
+  // A replica uses one copy of a volume. But the tasks of a global service have the same name on every node.
+  const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, replica, volumeKey(copy))
+  if (former !== undefined && former.nodeId !== nodeId) removeUser(tx, former, replica)
+  removeFormerUser(tx, copy, replica)
+
+  let { users } = copy
+  if (!users.includes(replica)) {
+    // A replica without data takes the place of those that were scaled away.
+    if (former === undefined) users = users.filter((other) => !inheritsData(tx, task, other))
+    users = trimRemovedReplicas(tx, [...users, replica])
+  }
+  const serviceNames = new Set(users.map(parseServiceName))
+  const mountedBy = mergeMount(tx, copy, task, mount).filter(({ serviceName }) =>
+    serviceNames.has(serviceName),
+  )
+  if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
+
+  // The marker of an old or found copy does not describe what this task uses, so drop it. The node reports a new one,
+  // unless it cannot see the path, or was lost before the task started.
+  const wasInUse = known !== undefined && isChosen(known)
+  const wasImported = hasStarted(task) && task.status.data?.localMounts === undefined
+  const patch = { users, mountedBy, ...inUse }
+  tx.update('localVolumes', copy.id, wasInUse || wasImported ? patch : { ...patch, marker: undefined })
+}
+
+/** Removes a replica from a copy's users. The copy becomes old if that was its last user. */
+function removeUser(tx: Tx, copy: LocalVolume, replica: string): void {
+  const users = copy.users.filter((other) => other !== replica)
+  if (users.length === 0) markCopyOld(tx, copy)
+  else tx.update('localVolumes', copy.id, { users })
+}
+
+/** Removes a replica from the records that `docker volume rm` has left on other nodes, now that it uses `copy`. */
+function removeFormerUser(tx: Tx, copy: LocalVolume, replica: string): void {
   for (const { id, formerUsers } of listCopies(tx, copy)) {
     if (id === copy.id || !formerUsers?.includes(replica)) continue
     if (formerUsers.length === 1) tx.remove('localVolumes', id)
     else tx.update('localVolumes', id, { formerUsers: formerUsers.filter((other) => other !== replica) })
   }
-  const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
-  const users = copy.users.includes(replica) ? copy.users : trimmed(tx, [...others, replica])
-  const mountedBy = withMount(tx, copy, task, mount).filter(({ serviceName }) =>
-    users.some((user) => parseServiceName(user) === serviceName),
-  )
-  if (users === copy.users && isDeepStrictEqual(mountedBy, copy.mountedBy)) return
-  // The marker of an old or found copy does not describe what this task uses. If the node reports no new one, it cannot
-  // see the path, or was lost before the task started.
-  const isUsed = known !== undefined && isChosen(known)
-  const wasImported = hasStarted(task) && task.status.data?.localMounts === undefined
-  tx.update('localVolumes', copy.id, {
-    users,
-    mountedBy,
-    ...inUse,
-    ...(!isUsed && !wasImported && { marker: undefined }),
-  })
 }
 
-/** Returns a copy's mounts, with that of the task. A dropped mount stays as it was, so that the status keeps it. */
-function withMount(view: View, copy: LocalVolume, task: Task, mount: LocalMount): readonly RecordedMount[] {
-  const { slot, serviceId = '', serviceAnnotations } = task
+/** Returns a copy's `mountedBy`, with the task's mount added or updated. */
+function mergeMount(view: View, copy: LocalVolume, task: Task, mount: LocalMount): readonly RecordedMount[] {
+  const { slot, serviceId = '' } = task
+  const serviceName = task.serviceAnnotations.name
   const { target, subpath, isReadOnly } = mount
-  const now = { serviceName: serviceAnnotations.name, serviceId, slot, target, subpath, isReadOnly }
-  const before = copy.mountedBy.find(
-    (mount) => mount.serviceName === now.serviceName && mount.subpath === subpath,
+  const current = { serviceName, serviceId, slot, target, subpath, isReadOnly }
+  const recorded = copy.mountedBy.find(
+    (other) => other.serviceName === serviceName && other.subpath === subpath,
   )
-  if (before === undefined) return [...copy.mountedBy, now]
-  const isKept = isDropped(view, copy, before) || (before.target === target && !before.isReadOnly)
-  return copy.mountedBy.map((mount) => (mount !== before ? mount : isKept ? { ...before, serviceId } : now))
+  if (recorded === undefined) return [...copy.mountedBy, current]
+
+  // A dropped mount stays as it was, so that the status keeps reporting it. A writable one stays writable.
+  const isKept = isDropped(view, copy, recorded) || (recorded.target === target && !recorded.isReadOnly)
+  const updated = isKept ? { ...recorded, serviceId } : current
+  return copy.mountedBy.map((other) => (other === recorded ? updated : other))
 }
 
 /** Tells the node of a task which mounts are data, if labels have changed that since its assignment. */
@@ -137,13 +161,14 @@ export function redeclare(tx: Tx, task: Task): void {
   const { id, nodeId } = task
   const expectedData = task.data?.expected ?? []
   if (nodeId === undefined || !isAssigned(task) || !isDesired(task) || !mayRun(task)) return
-  // A task that has already started is not checked against the newly declared data. Its node only begins to write markers.
+  // A task that has already started is not checked against the newly declared data. Its node only begins to write
+  // markers.
   const isPlaced = hasStarted(task) || task.migrated !== undefined
-  const wanted = listExpectedData(tx, task, nodeId).map(
-    (expected) =>
-      expectedData.find(({ index }) => index === expected.index) ??
-      (isPlaced ? { index: expected.index } : expected),
-  )
+  const wanted = listExpectedData(tx, task, nodeId).map((expected) => {
+    const existing = expectedData.find(({ index }) => index === expected.index)
+    if (existing !== undefined) return existing
+    return isPlaced ? { index: expected.index } : expected
+  })
   if (isDeepStrictEqual(wanted, expectedData)) return
   tx.update('tasks', id, { data: { expected: wanted, isRecorded: undefined } })
 }
@@ -163,11 +188,14 @@ export function releaseScratch(tx: Tx, service: Service): void {
     )
     if (scratch.length === 0) continue
     const rest = withoutMounts(copy, scratch)
-    if (rest.users.length > 0 || copy.lock !== undefined) tx.update('localVolumes', copy.id, rest)
-    // Keep the record, because the next task must wait until its lease has expired.
-    else if (isLeased(copy) && isDownOrRemoved(tx, copy.nodeId))
+    if (rest.users.length > 0 || copy.lock !== undefined) {
+      tx.update('localVolumes', copy.id, rest)
+    } else if (isLeased(copy) && isDownOrRemoved(tx, copy.nodeId)) {
+      // Keep the record, because the next task must wait until its lease has expired.
       markCopyOld(tx, tx.update('localVolumes', copy.id, rest))
-    else tx.remove('localVolumes', copy.id)
+    } else {
+      tx.remove('localVolumes', copy.id)
+    }
   }
 }
 
@@ -175,7 +203,7 @@ export function releaseScratch(tx: Tx, service: Service): void {
  * Shortens the list of task slots that have used a volume. Keeps all slots of existing services, but only the newest
  * `maxRemovedReplicas` slots of removed services.
  */
-function trimmed(view: View, replicas: readonly string[]): readonly string[] {
+function trimRemovedReplicas(view: View, replicas: readonly string[]): readonly string[] {
   const removed = replicas.filter((replica) => serviceOfReplica(view, replica) === undefined)
   const surplus = new Set(removed.slice(0, -maxRemovedReplicas))
   return replicas.filter((replica) => !surplus.has(replica))
@@ -194,7 +222,6 @@ export function surplusRecords(view: View): readonly LocalVolume[] {
 /** Whether no service or task mounts the volume, and no volume move is in progress for it. */
 export function isUnused({ services, tasks }: View, copy: LocalVolume): boolean {
   const key = volumeKey(copy)
-  return (
-    copy.lock === undefined && services.countBy('localVolume', key) + tasks.countBy('localVolume', key) === 0
-  )
+  if (copy.lock !== undefined) return false
+  return services.countBy('localVolume', key) === 0 && tasks.countBy('localVolume', key) === 0
 }

@@ -17,8 +17,8 @@ export function dataReleaseLoop(inspect: InspectData): LoopFactory {
   return ({ store, newQueue }) => {
     const { view } = store
     const copies = newQueue(backoff)
-    const add = (some: readonly LocalVolume[]) =>
-      copies.addAll(some.filter((copy) => copies.errors.tryKey(copy.id, () => isAbandoned(view, copy))))
+    const add = (records: readonly LocalVolume[]) =>
+      copies.addAll(records.filter((copy) => copies.errors.tryKey(copy.id, () => isAbandoned(view, copy))))
 
     async function isGone(copy: LocalVolume): Promise<boolean> {
       const node = view.nodes.get(copy.nodeId)

@@ -15,8 +15,10 @@ import { askNodes, summarizeSearch, type SearchResponse, type Question } from '.
 /** How often the leader asks again while a node is silent, or while several nodes have a copy. */
 const repeatMs = 5000
 const silentTimeoutMs = 1000
-/** The keys of the loop's queue: search for the tasks without an answer, or also for those that have one. */
-const [newTasks, allTasks] = ['new', 'all']
+/** The queue key that starts a search for the tasks that have had none yet. */
+const newTasks = 'new'
+/** The queue key that repeats the search for all pending tasks. */
+const allTasks = 'all'
 
 /**
  * Asks the nodes for the volumes and paths of pending tasks that the store knows nothing about. It records the copies
@@ -27,11 +29,11 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
     const queue = newQueue()
     /** The IDs of the pending tasks that have local mounts. */
     const pending = new Set<string>()
-    /** The IDs of the nodes that did not answer their last question. */
+    /** The IDs of the nodes that did not respond to their last question. */
     const silentNodes = new Set<string>()
 
-    /** Queries a node. One that did not answer last time gets a short timeout, so that it does not delay other searches. */
-    function ask(...[node, volumes]: Parameters<InspectData>): ReturnType<InspectData> {
+    /** Queries a node. One that did not respond last time gets a short timeout, so that it delays no other search. */
+    const ask: InspectData = (node, volumes) => {
       const response = inspect(node, volumes).then((facts) => {
         if (facts === undefined) silentNodes.add(node.id)
         else silentNodes.delete(node.id)
@@ -40,19 +42,35 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
       return silentNodes.has(node.id) ? inTime(env, silentTimeoutMs, response) : response
     }
 
-    function note(id: string, task: Task | undefined): void {
+    function trackTask(id: string, task: Task | undefined): void {
       if (task !== undefined && awaitsScheduling(task) && hasLocalMounts(task)) {
         pending.add(id)
         if (task.data?.unsearchedNodes === undefined) queue.add(newTasks)
       } else pending.delete(id)
     }
 
+    /**
+     * Returns the questions for the pending tasks, by task ID.
+     * @param repeats whether to include the tasks that have had a search.
+     */
+    function planSearches(repeats: boolean): ReadonlyMap<string, readonly Question[]> {
+      const searches = new Map<string, readonly Question[]>()
+      for (const id of pending) {
+        const task = store.view.tasks.get(id)
+        if (task === undefined) continue
+        if (!repeats && task.data?.unsearchedNodes !== undefined) continue
+        const questions = queue.errors.tryKey(id, () => planQuestions(store.view, task)) ?? []
+        if (questions.length > 0) searches.set(id, questions)
+      }
+      return searches
+    }
+
     queue.add(allTasks)
-    readEach('tasks', store.view.tasks.unsorted(), (task) => note(task.id, task))
+    readEach('tasks', store.view.tasks.unsorted(), (task) => trackTask(task.id, task))
     return {
       name: 'data search',
       onChange({ table, id, before, after }) {
-        if (table === 'tasks') note(id, after)
+        if (table === 'tasks') trackTask(id, after)
         else if (table === 'nodes' && before?.status.state !== after?.status.state) {
           silentNodes.delete(id)
           if (pending.size > 0) queue.add(allTasks)
@@ -64,17 +82,13 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
         const { errors } = queue
         // Any other key is a task or a volume whose backoff has ended.
         const repeats = queue.take().some((key) => key !== newTasks)
-        const searches = new Map(
-          [...pending]
-            .flatMap((id) => view.tasks.get(id) ?? [])
-            .filter(({ data }) => repeats || data?.unsearchedNodes === undefined)
-            .map((task) => [task.id, errors.tryKey(task.id, () => planQuestions(view, task)) ?? []] as const)
-            .filter(([, questions]) => questions.length > 0),
-        )
+        const searches = planSearches(repeats)
         if (searches.size === 0) return
         const questions = [...searches.values()].flat()
-        const responses = await askNodes((node, volumes) => ask(node, volumes), questions)
+        const responses = await askNodes(ask, questions)
         if (!work.canContinue) return
+
+        // Record the copies that the nodes have.
         const volumes = new Map(questions.map(({ volume }) => [volumeKey(volume), volume]))
         const findings = new Map<string, ReturnType<typeof summarizeSearch>>()
         const record = (tx: Tx, key: string) => {
@@ -89,6 +103,8 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
         await work.updateEach(queue, record, new Set(volumes.keys()))
         // The records must be committed first, or the scheduler could place a task without them.
         await work.end()
+
+        // Mark the tasks as searched, and note which nodes have not responded.
         const isRecorded = (key: string) => findings.has(key) && !errors.isBackingOff(key)
         const markSearched = (tx: Tx, id: string) => {
           const asked = searches.get(id) ?? []
@@ -110,40 +126,58 @@ export function dataSearchLoop(inspect: InspectData): LoopFactory {
 
 /** Asks only the nodes that meet the task's constraints. Another node could otherwise claim any volume. */
 function planQuestions(view: View, task: Task): readonly Question[] {
-  const unknown =
-    task.nodeId === undefined ? findDataLocations(view, task).filter((location) => location.isUnknown) : []
+  if (task.nodeId !== undefined) return []
+  const unknown = findDataLocations(view, task).filter((location) => location.isUnknown)
   if (unknown.length === 0) return []
   const constraints = parseStoredConstraints(task.spec.Placement)
   const nodes = view.nodes.list().filter((node) => node.witness !== true && nodeMatches(constraints, node))
   return unknown.map(({ volume }) => ({ volume, nodes }))
 }
 
-/** Updates the records of found copies from the nodes' answers. Returns an upper bound for the number of changes. */
+/** Updates the records of found copies from the nodes' responses. Returns an upper bound for the number of changes. */
 function recordResponses(tx: Tx, volume: VolumeName, responses: readonly SearchResponse[]): number {
-  if (!isUnknown(tx, volume) && !listCopies(tx, volume).some(({ formerUsers }) => formerUsers)) return 1
+  const wasRemovedByUser = listCopies(tx, volume).some(({ formerUsers }) => formerUsers)
+  // A task or a user has chosen a copy while the nodes were being asked.
+  if (!isUnknown(tx, volume) && !wasRemovedByUser) return 1
+
   const { withData } = summarizeSearch(tx, volume, responses)
-  const holds = new Set(withData.map(({ node }) => node.id))
-  const answered = new Set(responses.flatMap(({ node, facts }) => (facts === undefined ? [] : node.id)))
-  for (const { id, nodeId, marker, formerUsers } of listCopies(tx, volume).filter(({ isFound }) => isFound)) {
-    const isGone = answered.has(nodeId) || tx.nodes.get(nodeId) === undefined
-    if (!isGone || holds.has(nodeId)) continue
-    if (formerUsers === undefined) tx.remove('localVolumes', id)
-    else if (marker?.hasFiles !== false)
-      tx.update('localVolumes', id, { marker: { atMs: 0, hasFiles: false } })
-  }
-  // A task can start empty where an old copy has lost its files, for example by a prune.
-  for (const copy of listCopies(tx, volume).filter((copy) => !isCurrent(copy))) {
-    const { facts } =
-      responses.find((response) => response.facts !== undefined && isOnHost(tx, copy, response.node)) ?? {}
-    if (facts !== undefined && mayHaveData(facts) !== (copy.marker?.hasFiles !== false))
-      tx.update('localVolumes', copy.id, {
-        marker: { atMs: 0, ...copy.marker, hasFiles: mayHaveData(facts) },
-      })
-  }
+  forgetVanishedCopies(tx, volume, responses, new Set(withData.map(({ node }) => node.id)))
+  updateOldCopies(tx, volume, responses)
   for (const { node, facts } of withData) {
     const copy = ensureCopy(tx, volume, node.id)
     if (copy.isFound !== true || copy.marker?.hasFiles !== facts.hasFiles)
       tx.update('localVolumes', copy.id, { isFound: true, marker: toMarker(facts) })
   }
   return 1 + listCopies(tx, volume).length
+}
+
+/** Forgets the copies that an earlier search has found, if their files or their nodes are gone. */
+function forgetVanishedCopies(
+  tx: Tx,
+  volume: VolumeName,
+  responses: readonly SearchResponse[],
+  nodesWithData: ReadonlySet<string>,
+): void {
+  const responded = new Set(responses.filter(({ facts }) => facts !== undefined).map(({ node }) => node.id))
+  for (const { id, nodeId, marker, formerUsers, isFound } of listCopies(tx, volume)) {
+    if (!isFound || nodesWithData.has(nodeId)) continue
+    // A silent node may still have the files.
+    if (!responded.has(nodeId) && tx.nodes.get(nodeId) !== undefined) continue
+    if (formerUsers === undefined) tx.remove('localVolumes', id)
+    else if (marker?.hasFiles !== false)
+      tx.update('localVolumes', id, { marker: { atMs: 0, hasFiles: false } })
+  }
+}
+
+/** Records whether each old copy still has files. If a prune has deleted them, a task can start empty on that node. */
+function updateOldCopies(tx: Tx, volume: VolumeName, responses: readonly SearchResponse[]): void {
+  for (const copy of listCopies(tx, volume)) {
+    if (isCurrent(copy)) continue
+    const response = responses.find(({ node, facts }) => facts !== undefined && isOnHost(tx, copy, node))
+    if (response?.facts === undefined) continue
+    const hadFiles = copy.marker?.hasFiles !== false
+    const hasFiles = mayHaveData(response.facts)
+    if (hasFiles !== hadFiles)
+      tx.update('localVolumes', copy.id, { marker: { atMs: 0, ...copy.marker, hasFiles } })
+  }
 }

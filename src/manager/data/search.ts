@@ -2,16 +2,17 @@ import { mapLimit } from '../../env/map-limit.js'
 import { mayHaveData, type DataFacts } from '../../model/volumes/data-check.js'
 import { isChosen, isCurrent, volumeKey, type VolumeName } from '../../model/volumes/local-volumes.js'
 import type { Node } from '../../model/objects.js'
+import type { LocalVolume } from '../../model/objects/local-volume.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import { listCopies, isOnHost } from './copies.js'
 
 const nodesAtOnce = 100
 
-/** One node's answer about one volume or path. */
+/** One node's response about one volume or path. */
 export interface SearchResponse {
   readonly node: Node
-  /** Undefined if the node did not answer. */
+  /** Undefined if the node did not respond. */
   readonly facts: DataFacts | undefined
 }
 
@@ -21,12 +22,12 @@ export interface Question {
   readonly nodes: readonly Node[]
 }
 
-/** Whether a search waits for a node that has not answered. A user who drains the node gives up on it. */
+/** Whether a search waits for a node that has not responded. A user who drains the node gives up on it. */
 export function mayRespond({ status, spec }: Node): boolean {
   return status.state !== 'down' && spec.Availability !== 'drain'
 }
 
-/** Asks each node once. Returns the answers by `volumeKey`. */
+/** Asks each node once. Returns the responses by `volumeKey`. */
 export async function askNodes(
   inspect: InspectData,
   questions: readonly Question[],
@@ -55,34 +56,47 @@ export async function askNodes(
 
 /** The result of a search: where a task should start. */
 interface Finding {
-  /** The nodes that have files. If none has, those that have an empty directory, unless all have one. */
+  /** The nodes that have files. If there are none, the nodes with an empty directory, unless every node has one. */
   readonly withData: readonly (SearchResponse & { readonly facts: DataFacts })[]
-  /** The nodes that may have files, but did not answer. */
+  /** The nodes that may have files, but did not respond. */
   readonly unsearched: readonly Node[]
 }
 
-/** Derives the search result from the nodes' answers. Ignores copies that are in use, or old by their record or marker. */
-export function summarizeSearch(view: View, volume: VolumeName, all: readonly SearchResponse[]): Finding {
-  const retired = listCopies(view, volume).filter((copy) => !isCurrent(copy))
-  const isOld = ({ node, facts }: SearchResponse) =>
-    facts?.marker?.oldSinceMs !== undefined ||
-    retired.some(
-      (copy) =>
-        copy.nodeId === node.id || (isOnHost(view, copy, node) && copy.marker?.id === facts?.marker?.id),
-    )
-  const isTaken = ({ node }: SearchResponse) =>
-    listCopies(view, volume).some((copy) => copy.nodeId === node.id && isChosen(copy))
-  const responses = all.filter((response) => !isOld(response) && !isTaken(response))
-  const given = responses.flatMap(({ node, facts }) => (facts === undefined ? [] : { node, facts }))
-  const existing = given.filter(({ facts }) => facts.isLocal && facts.exists)
-  const withFiles = existing.filter(({ facts }) => mayHaveData(facts))
-  // All nodes see the same files on a network file system, so a silent node hides nothing.
-  const isShared = withFiles.length === 0 && given.some(({ facts }) => !facts.isLocal)
-  const empty = isShared || existing.length === given.length ? [] : existing
-  return {
-    withData: withFiles.length > 0 ? withFiles : empty,
-    unsearched: isShared
-      ? []
-      : responses.flatMap(({ node, facts }) => (facts === undefined && mayRespond(node) ? node : [])),
+/** Derives the search result from the nodes' responses. Ignores copies that are in use or old. */
+export function summarizeSearch(
+  view: View,
+  volume: VolumeName,
+  responses: readonly SearchResponse[],
+): Finding {
+  const copies = listCopies(view, volume)
+  const responded: (SearchResponse & { readonly facts: DataFacts })[] = []
+  const unsearched: Node[] = []
+  for (const response of responses) {
+    const { node, facts } = response
+    const isInUse = copies.some((copy) => copy.nodeId === node.id && isChosen(copy))
+    if (isInUse || showsOldCopy(view, copies, response)) continue
+    if (facts !== undefined) responded.push({ node, facts })
+    else if (mayRespond(node)) unsearched.push(node)
   }
+
+  const existing = responded.filter(({ facts }) => facts.isLocal && facts.exists)
+  const withFiles = existing.filter(({ facts }) => mayHaveData(facts))
+  if (withFiles.length > 0) return { withData: withFiles, unsearched }
+  // All nodes see the same files on a network file system, so a silent node hides nothing.
+  if (responded.some(({ facts }) => !facts.isLocal)) return { withData: [], unsearched: [] }
+  // An empty directory that every node has says nothing about where the task belongs.
+  if (existing.length === responded.length) return { withData: [], unsearched }
+  return { withData: existing, unsearched }
+}
+
+/** Whether the node's directory is an old copy, according to its marker or to one of these records. */
+function showsOldCopy(view: View, copies: readonly LocalVolume[], { node, facts }: SearchResponse): boolean {
+  if (facts?.marker?.oldSinceMs !== undefined) return true
+  for (const copy of copies) {
+    if (isCurrent(copy)) continue
+    if (copy.nodeId === node.id) return true
+    // The host has joined again as a new node, and still has the same directory.
+    if (isOnHost(view, copy, node) && copy.marker?.id === facts?.marker?.id) return true
+  }
+  return false
 }

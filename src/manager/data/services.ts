@@ -12,6 +12,7 @@ import {
 } from '../../model/volumes/local-volumes.js'
 import { isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { LocalVolume, RecordedMount, RemovedService, Service } from '../../model/objects.js'
+import type { Task } from '../../model/objects/task.js'
 import { isOneOff } from '../../model/services/one-off.js'
 import { earlierReleases } from '../../model/services/releases.js'
 import {
@@ -70,37 +71,47 @@ export function listStoredData(view: View, service: Service): readonly StoredDat
   const { id, spec } = service
   if (isOneOff(spec)) return []
   const local = listSpecMounts(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
-  const isUsedWithoutRecord = ({ Source }: Mount) =>
-    view.tasks.by('service', id).some((task) => {
-      const at = task.spec.ContainerSpec?.Mounts?.findIndex((mount) => mount.Source === Source) ?? -1
-      // If the task has a record that is gone, the user has run `skep volume forget`.
-      const wasRecorded =
-        task.data?.isRecorded === true &&
-        task.status.data?.localMounts?.includes(at) !== false &&
-        listTaskDataMounts(view, task).some(({ index }) => index === at)
-      return at !== -1 && hasStarted(task) && !wasRecorded
-    })
-  return storedData(view, service, (mount) => !local.includes(mount) || isUsedWithoutRecord(mount))
+  return storedData(view, service, (mount) => {
+    if (!local.includes(mount)) return true
+    return view.tasks.by('service', id).some((task) => usesWithoutRecord(view, task, mount))
+  })
+}
+
+/** Whether a task has started on a mount that has never had a record in `localVolumes`. */
+function usesWithoutRecord(view: View, task: Task, { Source }: Mount): boolean {
+  const index = task.spec.ContainerSpec?.Mounts?.findIndex((mount) => mount.Source === Source) ?? -1
+  if (index === -1 || !hasStarted(task)) return false
+  // If the task had a record that is now gone, the user has run `skep volume forget`.
+  const wasRecorded =
+    task.data?.isRecorded === true &&
+    task.status.data?.localMounts?.includes(index) !== false &&
+    listTaskDataMounts(view, task).some((mount) => mount.index === index)
+  return !wasRecorded
 }
 
 /**
- * Whether an update has taken the data of a recorded mount away from its service. Docker's API cannot ask the user
- * first. Data that is still mounted elsewhere counts only if the service has got something else in its place.
+ * Whether an update has taken the data of a recorded mount away from its service. That can happen through Docker's API,
+ * which cannot ask the user first.
  */
 export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount): boolean {
   const service = serviceOfReplica(view, recorded.serviceName)
-  if (service === undefined || recorded.isReadOnly || isDeclaredScratch(service.spec, recorded.target))
-    return false
+  if (service === undefined || recorded.isReadOnly) return false
+  if (isDeclaredScratch(service.spec, recorded.target)) return false
   if (copy.marker?.hasFiles === false || copy.users.length === 0) return false
+
   const replica = buildReplicaIdentity(service, recorded.slot)
-  const hasIt = (mount: Mount) =>
+  const hasTheData = (mount: Mount) =>
     isSameData(getDataId(mount, replica), { ...copy, subpath: recorded.subpath })
-  const there = mountAt(service.spec, recorded.target)
-  if (there !== undefined) return !hasIt(there)
-  const isOthers = copy.users.some(
-    (other) => (serviceOfReplica(view, other) ?? service) !== service && mayMount(view, other, copy),
-  )
-  return !isOthers && !replica.spec.ContainerSpec?.Mounts?.some(hasIt)
+  const currentMount = mountAt(service.spec, recorded.target)
+  if (currentMount !== undefined) return !hasTheData(currentMount)
+
+  // Nothing is mounted at that path now. The data is still in use if another service, or another path, has it.
+  for (const user of copy.users) {
+    const other = serviceOfReplica(view, user)
+    if (other !== undefined && other !== service && mayMount(view, user, copy)) return false
+  }
+  const mounts = replica.spec.ContainerSpec?.Mounts ?? []
+  return !mounts.some(hasTheData)
 }
 
 export function droppedMounts(view: View, copy: LocalVolume): readonly RecordedMount[] {
@@ -120,36 +131,38 @@ export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly Recorded
 
 /** Carries out `--leave-data`. @param names the mounts that the user gives up, each from `mountName`. */
 export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
-  for (const copy of names.length === 0 ? [] : tx.localVolumes.list()) {
+  if (names.length === 0) return
+  for (const copy of tx.localVolumes.list()) {
     const named = droppedMounts(tx, copy).filter((mount) =>
       names.includes(mountName({ Name: mount.serviceName }, mount.target)),
     )
+    if (named.length === 0) continue
     const mountedBy = copy.mountedBy.map((mount): RecordedMount =>
       named.includes(mount) ? { ...mount, isAbandoned: true } : mount,
     )
-    if (named.length > 0) settleLeftMounts(tx, tx.update('localVolumes', copy.id, { mountedBy }))
+    settleLeftMounts(tx, tx.update('localVolumes', copy.id, { mountedBy }))
   }
 }
 
-/** Ends `RecordedMount.isAbandoned` once the earlier releases are gone, or the good one is the spec again and keeps its data. */
+/**
+ * Completes `--leave-data` for the services that can no longer roll back by themselves. If the update has worked, the
+ * service leaves the copy. If it was rolled back, the service keeps its data, and only `isAbandoned` is cleared.
+ */
 export function settleLeftMounts(tx: Tx, copy: LocalVolume): void {
   const due = copy.mountedBy.filter(({ isAbandoned, serviceName }) => {
-    const service = isAbandoned && serviceOfReplica(tx, serviceName)
+    if (!isAbandoned) return false
+    const service = serviceOfReplica(tx, serviceName)
     return service !== undefined && earlierReleases(service).length === 0
   })
   if (due.length === 0) return
-  const rest = leaveMounts(
-    tx,
-    copy,
-    due.filter((mount) => isDropped(tx, copy, mount)),
-  )
-  const unmarked = (marked: RecordedMount) => {
-    const { isAbandoned: _, ...mount } = marked
-    return mount
-  }
-  tx.update('localVolumes', copy.id, {
-    mountedBy: rest.mountedBy.map((mount) => (due.includes(mount) ? unmarked(mount) : mount)),
+
+  const dropped = due.filter((mount) => isDropped(tx, copy, mount))
+  const mountedBy = leaveMounts(tx, copy, dropped).mountedBy.map((mount) => {
+    if (!due.includes(mount)) return mount
+    const { isAbandoned: _, ...unmarked } = mount
+    return unmarked
   })
+  tx.update('localVolumes', copy.id, { mountedBy })
 }
 
 /** Remembers the image and the mounts of a stack's service that is about to be removed, if it has data. */
@@ -159,11 +172,12 @@ export function rememberService(tx: Tx, service: Service): void {
   if (tx.removedServices.get(id) !== undefined) tx.remove('removedServices', id)
   if (data.length === 0 && !disownsVolume(service)) return
   const newestFirst = tx.removedServices.list().toSorted((a, b) => b.version - a.version)
-  for (const [at, other] of newestFirst.entries()) {
-    if (at + 1 >= maxRemovedServices || (remainingData(tx, other).length === 0 && !disownsVolume(other)))
-      tx.remove('removedServices', other.id)
+  for (const [index, other] of newestFirst.entries()) {
+    const isTooOld = index + 1 >= maxRemovedServices
+    const isNeeded = !isTooOld && (remainingData(tx, other).length > 0 || disownsVolume(other))
+    if (!isNeeded) tx.remove('removedServices', other.id)
   }
-  const unrecordedTargets = data.flatMap(({ target, nodes }) => (nodes.length === 0 ? target : []))
+  const unrecordedTargets = data.filter(({ nodes }) => nodes.length === 0).map(({ target }) => target)
   tx.create('removedServices', { id, spec: pickDataFields(service.spec), unrecordedTargets })
 }
 
@@ -191,26 +205,29 @@ function storedData(
   hasData: (mount: Mount) => boolean,
 ): StoredData[] {
   const { Name } = service.spec
-  const uses = view.localVolumes
-    .by('service', Name)
-    .flatMap((copy) =>
-      copy.users.flatMap((replica) =>
-        parseServiceName(replica) === Name ? { copy, slot: parseSlot(replica) ?? 0 } : [],
-      ),
-    )
-  return protectedMounts(service.spec).flatMap((mount) => {
-    const own = uses.filter(({ copy, slot }) => {
+  const uses: { readonly copy: LocalVolume; readonly slot: number }[] = []
+  for (const copy of view.localVolumes.by('service', Name)) {
+    for (const replica of copy.users) {
+      if (parseServiceName(replica) === Name) uses.push({ copy, slot: parseSlot(replica) ?? 0 })
+    }
+  }
+
+  const stored: StoredData[] = []
+  for (const mount of protectedMounts(service.spec)) {
+    const mountUses = uses.filter(({ copy, slot }) => {
       const id = getDataId(mount, buildReplicaIdentity(service, slot))
       return isSameData(id, { ...copy, subpath: id.subpath })
     })
-    const copies = [...new Set(own.map(({ copy }) => copy))]
+    if (mountUses.length === 0 && !hasData(mount)) continue
+    const copies = [...new Set(mountUses.map(({ copy }) => copy))]
     const nodes = copies.map((copy) => ({ nodeId: copy.nodeId, hostname: hostnameOfCopy(view, copy) }))
-    const slots = [...new Set(own.map(({ slot }) => slot))]
-    return nodes.length > 0 || hasData(mount) ? { ...mountLocation(mount), nodes, slots } : []
-  })
+    const slots = [...new Set(mountUses.map(({ slot }) => slot))]
+    stored.push({ ...mountLocation(mount), nodes, slots })
+  }
+  return stored
 }
 
-/** Keeps only what decides which data a service uses, and with which program. The environment may hold passwords. */
+/** Keeps only what decides which data a service uses, and with which image. The environment may hold passwords. */
 function pickDataFields({
   Name,
   Labels = {},

@@ -29,7 +29,9 @@ export function describeRemedy({ goal, command }: DataRemedy): string {
   return command === undefined ? goal : `run ${inline(command)} to ${goal}`
 }
 
-/** The first remedy keeps the data. There is none if the wait ends by itself. */
+/**
+ * Returns the cause of a wait, and its remedies. The first remedy keeps the data. A wait that ends by itself has none.
+ */
 export function describeWait(
   view: View,
   wait: DataWait,
@@ -90,17 +92,17 @@ export function describeWait(
           },
           ...withoutCopy(view, copy),
         ]
-      return newerOn === undefined
-        ? [
-            `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and no node has shown it since`,
-            { goal: 'bring its node or its files back' },
-            ...withoutCopy(view, copy),
-          ]
-        : [
-            `${location}, but the restored swarm has found newer files on ${newerOn.hostname}`,
-            { goal: 'take the newer files', command: useCommand(view, copy, nodeArgument(view, newerOn)) },
-            { goal: 'keep the older ones', command: useCommand(view, copy, nodeArgument(view, copy)) },
-          ]
+      if (newerOn === undefined)
+        return [
+          `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and no node has shown it since`,
+          { goal: 'bring its node or its files back' },
+          ...withoutCopy(view, copy),
+        ]
+      return [
+        `${location}, but the restored swarm has found newer files on ${newerOn.hostname}`,
+        { goal: 'take the newer files', command: useCommand(view, copy, nodeArgument(view, newerOn)) },
+        { goal: 'keep the older ones', command: useCommand(view, copy, nodeArgument(view, copy)) },
+      ]
     }
     case 'apart': {
       const { stays, moves, oldSinceMs } = wait
@@ -127,13 +129,17 @@ export function describeWait(
           },
           ...fromBackup(view, wait.copy),
         ]
-      return wait.kind === 'down'
-        ? [`${location}, which is down`, { goal: 'bring the node back' }, ...withoutCopy(view, wait.copy)]
-        : [
-            `${location}, which was removed from the swarm`,
-            { goal: 'join that host again' },
-            ...withoutCopy(view, wait.copy),
-          ]
+      if (wait.kind === 'down')
+        return [
+          `${location}, which is down`,
+          { goal: 'bring the node back' },
+          ...withoutCopy(view, wait.copy),
+        ]
+      return [
+        `${location}, which was removed from the swarm`,
+        { goal: 'join that host again' },
+        ...withoutCopy(view, wait.copy),
+      ]
     case 'disconnected':
       return [`${location}, which has not reconnected yet`]
     case 'drained':
@@ -165,7 +171,8 @@ export function describeWait(
  */
 function relocate(view: View, copy: Copy, target?: string, { replace = false } = {}): DataRemedy {
   if (isTemplate(copy)) return copyByHand(view, copy, target)
-  const [node, needsNode] = [target ?? 'NODE', target === undefined]
+  const node = target ?? 'NODE'
+  const needsNode = target === undefined
   const options = { '--from': hasOtherCopies(view, copy) && nodeArgument(view, copy), '--replace': replace }
   return { goal: 'move the data', command: argv('skep volume move', copy.source, node, options), needsNode }
 }
