@@ -13,7 +13,7 @@ import { findWebSocketRoute, type WebSockets } from './web-sockets.js'
 import { pathPattern, splitRoute } from './schema/route-name.js'
 import { undefinedRoute } from './access/roles.js'
 import { relayedRoutes } from './schema/engine/routes.js'
-import type { ContainerNames } from './containers/names.js'
+import type { ContainerNames } from './container-names.js'
 
 /** The engine's routes on which a client may hijack the connection. */
 const upgradable = [

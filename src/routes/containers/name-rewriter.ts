@@ -8,7 +8,7 @@ import type { RequestAccess } from '../access/request-access.js'
 import type { RouteContext } from '../context.js'
 import { matchPatterns } from '../http/patterns.js'
 import { parseQuery } from '../http/query.js'
-import { chooseCurrent, type ContainerNames, type NamedTask } from './names.js'
+import { chooseCurrent, type ContainerNames, type NamedTask } from '../container-names.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
 /**

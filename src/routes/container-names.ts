@@ -1,27 +1,27 @@
-import { containersShape, type ContainerSummary } from '../../client/responses.js'
-import { tryOr } from '../../env/expected-errors.js'
-import { groupBy } from '../../env/group-by.js'
-import { confinedLabel } from '../../model/access/access.js'
-import { SwarmError, wrongState } from '../../model/errors.js'
-import { filtersQuery } from '../../model/filters.js'
-import { containerNameLabel } from '../../model/networks/network-labels.js'
-import { taskName, type Task, type TaskReport } from '../../model/objects.js'
+import { containersShape, type ContainerSummary } from '../client/responses.js'
+import { tryOr } from '../env/expected-errors.js'
+import { groupBy } from '../env/group-by.js'
+import { confinedLabel } from '../model/access/access.js'
+import { SwarmError, wrongState } from '../model/errors.js'
+import { filtersQuery } from '../model/filters.js'
+import { containerNameLabel } from '../model/networks/network-labels.js'
+import { taskName, type Task, type TaskReport } from '../model/objects.js'
 import {
   composeLabels,
   composeProjectLabel,
   composeServiceLabel,
   findComposeName,
   type ComposeName,
-} from '../../model/stacks/container-names.js'
-import { stackLabel } from '../../model/stacks/stack.js'
-import type { AssignedTask } from '../../model/tasks/assigned-task.js'
-import { isCandidate, isDead, isDesired, isRunning } from '../../model/tasks/task-predicates.js'
-import { TaskState } from '../../model/tasks/task-state.js'
-import type { View } from '../../store/store.js'
-import { EngineApi } from '../../worker/engine/api.js'
-import type { RequestAccess } from '../access/request-access.js'
-import type { Backend } from '../backend.js'
-import { locate } from '../task-container.js'
+} from '../model/stacks/container-names.js'
+import { stackLabel } from '../model/stacks/stack.js'
+import type { AssignedTask } from '../model/tasks/assigned-task.js'
+import { isCandidate, isDead, isDesired, isRunning } from '../model/tasks/task-predicates.js'
+import { TaskState } from '../model/tasks/task-state.js'
+import type { View } from '../store/store.js'
+import { EngineApi } from '../worker/engine/api.js'
+import type { RequestAccess } from './access/request-access.js'
+import type { Backend } from './backend.js'
+import { locate } from './task-container.js'
 
 /** A task of this node or of the store, with its newest known status. */
 export interface KnownTask {
