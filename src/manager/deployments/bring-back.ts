@@ -1,4 +1,5 @@
-// Brings back the services that a failed deployment has removed first, as for a rename that keeps its port.
+// A deployment removes an old service early if a new one needs its port, route or data, as when `web` is renamed to
+// `app`. The old service is then "displaced". This file recreates it if the deployment fails.
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
 import { getStackVisibility } from '../../model/access/visibility.js'
@@ -20,7 +21,8 @@ import { stopService } from '../policy/stop-service.js'
 import { deployedServices, rollbackTarget, type Attempted } from '../policy/deployments.js'
 
 /**
- * Recreates the services that a halted deployment removed, and clears `Attempt.displaced`. Only logs a refusal.
+ * Recreates the displaced services of a halted deployment, and clears `Attempt.displaced`. If the swarm refuses such a
+ * service, this logs a warning and does not try again.
  * @param write runs a transaction, unless another attempt has begun.
  */
 export async function settleDisplaced(
@@ -44,49 +46,84 @@ export async function settleDisplaced(
 }
 
 /**
- * Recreates each displaced service whose successors, the new services that replaced it, have all failed or are blocked.
- * A successor loses its ports and routes, but stays for its logs. If it also conflicts otherwise, such as over data, it
- * is removed. If such a successor has already started, the old service is not recreated. As in a rollback, a site
- * returns only if it can be as strict as both versions. A service returns stopped if it, or its successor, was switched off.
+ * Recreates each displaced service from the last deployment that worked, if `mayReturn` allows it.
  * @throws {SwarmError} if a user could not create such a service now either.
  */
 function bringBack(env: Env, parts: readonly ControlPart[], tx: Tx, deployment: Attempted): void {
-  const { cause, displaced = [], resumed = [], byDeployer } = deployment.attempt
-  const good = rollbackTarget(tx, deployment)
-  if (good === undefined) return
-  const isLost = ({ spec, waitsFor }: Service) =>
-    (spec.Name === cause?.serviceName || waitsFor !== undefined) &&
-    good.services.every(({ Name }) => Name !== spec.Name)
+  const { displaced = [], resumed = [], byDeployer } = deployment.attempt
+  const lastGood = rollbackTarget(tx, deployment)
+  if (lastGood === undefined) return
   const deployed = deployedServices(tx, deployment)
-  // The features' checks must not take this write for an administrator's.
-  if (byDeployer) tx.visibility = getStackVisibility(good.stack)
-  for (const stored of good.services.filter(({ Name }) => displaced.includes(Name))) {
-    const spec = withNetworkIds(tx, stored)
-    const successors = deployed.filter((service) => findNeededResource(tx, { spec }, service.spec))
-    const rivals = successors.filter((successor) =>
-      findNeededResource(tx, { spec }, unpublished(successor.spec)),
-    )
-    if (!successors.every(isLost) || rivals.some(({ id }) => tx.tasks.by('service', id).some(mayHaveStarted)))
-      continue
-    if (successors.some((successor) => protectionObstacle(tx, successor.spec, spec))) continue
-    if (byDeployer) for (const { spec: old } of successors) mustAllow(obstacleToDeployer(tx, old))
+  // The features' checks must not mistake this write for an administrator's.
+  if (byDeployer) tx.visibility = getStackVisibility(lastGood.stack)
+
+  for (const storedSpec of lastGood.services) {
+    if (!displaced.includes(storedSpec.Name)) continue
+    const spec = withNetworkIds(tx, storedSpec)
+    const conflicts = findConflicts(tx, spec, deployed)
+    if (!mayReturn(tx, spec, conflicts, deployment, lastGood)) continue
+
+    const { successors, rivals } = conflicts
+    if (byDeployer) {
+      for (const successor of successors) throwIfRefused(obstacleToDeployer(tx, successor.spec))
+    }
     for (const successor of successors) {
+      // A successor stays if it can, so that the user can read its logs.
       if (rivals.includes(successor)) deleteService(tx, successor.id)
       else unpublishSuccessor(tx, successor)
     }
+
     const id = newId(env)
-    const protectedSpec = successors.reduce(
-      (old, successor) => withCommonAccessRules(tx, successor.spec, old),
-      spec,
-    )
-    if (byDeployer) mustAllow(obstacleToDeployer(tx, undefined, protectedSpec))
-    create(tx, id, protectedSpec, good, deployed)
-    if (resumed.includes(spec.Name) || successors.some(isSwitchedOff)) stopService(tx, findService(tx, id))
+    let protectedSpec = spec
+    for (const successor of successors)
+      protectedSpec = withCommonAccessRules(tx, successor.spec, protectedSpec)
+    if (byDeployer) throwIfRefused(obstacleToDeployer(tx, undefined, protectedSpec))
+    create(tx, id, protectedSpec, lastGood, deployed)
+    const wasSwitchedOff = resumed.includes(spec.Name) || successors.some(isSwitchedOff)
+    if (wasSwitchedOff) stopService(tx, findService(tx, id))
     admitService(parts, tx, id)
   }
 }
 
-function mustAllow(obstacle: string | undefined): void {
+interface Conflicts {
+  /** The new services that use a port, a route or data of the displaced service. */
+  readonly successors: readonly Service[]
+  /** The successors that would conflict with it even without their ports and routes, for example over a volume. */
+  readonly rivals: readonly Service[]
+}
+
+function findConflicts(tx: Tx, spec: WithName<ServiceSpec>, deployed: readonly Service[]): Conflicts {
+  const successors = deployed.filter((service) => findNeededResource(tx, { spec }, service.spec))
+  const rivals = successors.filter((service) =>
+    findNeededResource(tx, { spec }, withoutPortsAndRoutes(service.spec)),
+  )
+  return { successors, rivals }
+}
+
+/** Whether the displaced service with this spec can take the place of its successors again. */
+function mayReturn(
+  tx: Tx,
+  spec: WithName<ServiceSpec>,
+  { successors, rivals }: Conflicts,
+  deployment: Attempted,
+  lastGood: Deployment,
+): boolean {
+  // Only a new service that has failed, or is blocked by the failure, gives way.
+  for (const successor of successors) {
+    const name = successor.spec.Name
+    const isCulprit = name === deployment.attempt.cause?.serviceName
+    if (!isCulprit && successor.waitsFor === undefined) return false
+    if (lastGood.services.some(({ Name }) => Name === name)) return false
+  }
+  // A rival that has started may have upgraded the data.
+  for (const rival of rivals) {
+    if (tx.tasks.by('service', rival.id).some(mayHaveStarted)) return false
+  }
+  // As in a rollback, the old site must not admit clients that the new one refuses.
+  return !successors.some((successor) => protectionObstacle(tx, successor.spec, spec))
+}
+
+function throwIfRefused(obstacle: string | undefined): void {
   if (obstacle !== undefined) throw wrongState(obstacle)
 }
 
@@ -98,7 +135,7 @@ function withNetworkIds(tx: Tx, spec: WithName<ServiceSpec>): WithName<ServiceSp
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ...(Networks && { Networks }) } }
 }
 
-function unpublished(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
+function withoutPortsAndRoutes(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
   const { Ports: _, ...EndpointSpec } = spec.EndpointSpec ?? {}
   const kept = Object.entries(spec.Labels ?? {}).filter(
     ([name]) => !/^skep\.(http|update\.errors)\b/.test(name),
@@ -110,7 +147,7 @@ function unpublished(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
 function unpublishSuccessor(tx: Tx, { id, spec, version, endpoint }: Service): void {
   const message = 'its ports and routes went back to the service that it was to replace'
   tx.update('services', id, {
-    spec: unpublished(spec),
+    spec: withoutPortsAndRoutes(spec),
     specVersion: version,
     // The allocator would free the ports only after this transaction.
     endpoint: endpoint && { ...endpoint, ports: [] },
@@ -120,23 +157,19 @@ function unpublishSuccessor(tx: Tx, { id, spec, version, endpoint }: Service): v
   })
 }
 
-/**
- * Recreates a service from the history. That has no registry logins, so it reuses the login of a `deployed` service
- * with the same image repository.
- */
+/** Recreates a service from the stack's history. */
 function create(
   tx: Tx,
   id: string,
   spec: WithName<ServiceSpec>,
-  good: Deployment,
+  lastGood: Deployment,
   deployed: readonly Service[],
 ): void {
-  const { registryAuth = '' } =
-    deployed.find((service) => repositoryOfImage(service.spec) === repositoryOfImage(spec)) ?? {}
-  addService(tx, { id, spec, registryAuth })
-  const isOwn = ({ serviceName }: { readonly serviceName: string }) => serviceName === spec.Name
+  // The history stores no registry logins, so borrow one from a service with the same image repository.
+  const lender = deployed.find((service) => repositoryOfImage(service.spec) === repositoryOfImage(spec))
+  addService(tx, { id, spec, registryAuth: lender?.registryAuth ?? '' })
   tx.update('services', id, {
-    compose: good.composeServices?.find(isOwn),
-    dependsOn: good.dependencies.filter(isOwn),
+    compose: lastGood.composeServices?.find(({ serviceName }) => serviceName === spec.Name),
+    dependsOn: lastGood.dependencies.filter(({ serviceName }) => serviceName === spec.Name),
   })
 }

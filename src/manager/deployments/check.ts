@@ -5,7 +5,7 @@ import type { Deployment, Service } from '../../model/objects.js'
 export interface StableDeployment {
   readonly deployment: Deployment
   readonly services: readonly Service[]
-  /** How long this leader has been asking the checks about them without success. */
+  /** For how long the checks of these services have been failing under this leader. */
   readonly checkedForMs: number
 }
 
@@ -16,8 +16,9 @@ export interface CheckFailure {
 }
 
 /**
- * A feature's part in the verdict. A deployment is done when no check objects. After a failure, the leader keeps asking
- * to learn when the stack is repaired. A check must limit its own time.
+ * Lets a feature object to a deployment whose tasks are healthy, for example because a site responds only with errors.
+ * A deployment is done when no check objects. After a failure, the leader keeps calling the checks to learn when the
+ * stack is repaired. A check must set its own timeout.
  */
 export type DeploymentCheck = (
   trial: StableDeployment,

@@ -15,7 +15,9 @@ import { halt } from './halt.js'
 import { ReleaseChecks, undoRegressions } from './release-checks.js'
 import { judgeDeployment, judgeRepair } from './verdict.js'
 
-/** How often a deployment is judged without a commit. A failed one needs that less often, and may stay for days. */
+/**
+ * How often the loop judges a deployment while nothing changes. A failed one may stay for days, so it is polled slowly.
+ */
 const checkEveryMs = { running: 500, ended: 5000 }
 
 /** A deployment that is neither done nor repaired. */
@@ -29,7 +31,10 @@ interface OpenAttempt {
 /** Runs `change` in a transaction, with the verdict computed again. Does nothing if the attempt has changed. */
 type Write = (change: (tx: Tx, verdict: ReleaseVerdict) => void) => Promise<void>
 
-/** Decides the state of each stack's last deployment, and notices when a stack is repaired. Its keys are their IDs. */
+/**
+ * Decides whether the last deployment of each stack has worked, and notices when a failed stack is repaired. The work
+ * queue holds deployment IDs.
+ */
 export function deploymentLoop(
   readLogs: ReadLogs,
   checks: readonly DeploymentCheck[] = [],
@@ -42,44 +47,59 @@ export function deploymentLoop(
     const open = new Map<string, OpenAttempt>()
 
     function track(stack: string): void {
-      const [known, now] = [open.get(stack), openDeployment(view, stack)]
-      if (known?.id === now?.id && known?.startedAtMs === now?.attempt.startedAtMs) return
-      if (known !== undefined) queue.forget(known.id)
-      if (now === undefined) return void open.delete(stack)
+      const tracked = open.get(stack)
+      const latest = openDeployment(view, stack)
+      const isSameAttempt = tracked?.id === latest?.id && tracked?.startedAtMs === latest?.attempt.startedAtMs
+      if (isSameAttempt) return
+      if (tracked !== undefined) queue.forget(tracked.id)
+      if (latest === undefined) {
+        open.delete(stack)
+        return
+      }
       open.set(stack, {
-        id: now.id,
-        startedAtMs: now.attempt.startedAtMs,
-        checks: new ReleaseChecks(now, checks),
+        id: latest.id,
+        startedAtMs: latest.attempt.startedAtMs,
+        checks: new ReleaseChecks(latest, checks),
       })
-      queue.add(now.id)
+      queue.add(latest.id)
     }
 
     async function advance(id: string, signal: AbortSignal): Promise<void> {
       const deployment = openDeployment(view, view.deployments.get(id)?.stack)
-      const tracked = deployment && open.get(deployment.stack)
-      if (deployment === undefined || tracked === undefined) return
+      if (deployment === undefined) return
+      const { stack, attempt } = deployment
+      const tracked = open.get(stack)
+      if (tracked === undefined) return
       const write: Write = (change) =>
         store.update((tx) => {
-          if (isDeepStrictEqual(openDeployment(tx, deployment.stack)?.attempt, deployment.attempt))
-            change(tx, judge(tx, deployment, tx.clusterMs))
+          const isSameAttempt = isDeepStrictEqual(openDeployment(tx, stack)?.attempt, attempt)
+          if (isSameAttempt) change(tx, judge(tx, deployment, tx.clusterMs))
         })
-      if (deployment.attempt.isHalted && deployment.attempt.displaced !== undefined)
+
+      // The clean-up after a failure comes first.
+      if (attempt.isHalted && attempt.displaced !== undefined)
         return settleDisplaced(env, parts, deployment, write)
-      if (planStopAgain(view, deployment.stack).length > 0)
-        return write((tx) => stopAgain(tx, deployment.stack))
+      if (planStopAgain(view, stack).length > 0) return write((tx) => stopAgain(tx, stack))
+
       const verdict = judge(view, deployment, clock.nowMs())
-      const { state, pruned } = deployment.attempt
       if (verdict.state === 'done') return checkHealthy(deployment, tracked.checks, write, signal)
-      if (verdict.state === 'running')
-        queue.addAfter(id, checkEveryMs[state === 'running' ? 'running' : 'ended'])
-      if (state !== 'running') return checkUntried(deployment, tracked.checks, write, signal)
+      if (verdict.state === 'running') queue.addAfter(id, getCheckIntervalMs(deployment))
+      if (attempt.state !== 'running') return checkUntried(deployment, tracked.checks, write, signal)
+
+      // The deployment has just failed, or was superseded.
       if ('cause' in verdict) {
         const cause = await withLastLines(env, readLogs, verdict.cause)
         signal.throwIfAborted()
-        return write((tx, now) => now.state === verdict.state && end(tx, deployment, verdict.state, cause))
+        return write((tx, latest) => {
+          if (latest.state === verdict.state) end(tx, deployment, verdict.state, cause)
+        })
       }
-      if (pruned.length > 0)
-        await write((tx, now) => now.state === 'running' && pruneToFreeResources(tx, deployment))
+
+      // It is still running. Its new tasks may need resources that an obsolete service reserves.
+      if (attempt.pruned.length === 0) return
+      await write((tx, latest) => {
+        if (latest.state === 'running') pruneToFreeResources(tx, deployment)
+      })
     }
 
     /** Runs the checks on a deployment whose tasks are all healthy, and stores their result. */
@@ -89,7 +109,7 @@ export function deploymentLoop(
       write: Write,
       signal: AbortSignal,
     ): Promise<void> {
-      const pauseMs = checkEveryMs[deployment.attempt.state === 'running' ? 'running' : 'ended']
+      const pauseMs = getCheckIntervalMs(deployment)
       queue.addAfter(deployment.id, pauseMs)
       if (releases.wasAskedWithin(pauseMs, clock.nowMs())) return
       const failures = await releases.ask(
@@ -99,13 +119,19 @@ export function deploymentLoop(
         signal,
       )
       await write((tx, { state }) => {
-        // After a rollback, the verdict follows once the previous release runs again.
-        if (state !== 'done' || undoRegressions(tx, deployment, failures)) return
-        storeResult(tx, deployment, failures.find((failure) => failure.isFinal) ?? failures[0])
+        if (state !== 'done') return
+        const hasRolledBack = undoRegressions(tx, deployment, failures)
+        // The verdict then waits until the previous release runs again.
+        if (hasRolledBack) return
+        const worst = failures.find((failure) => failure.isFinal) ?? failures[0]
+        storeResult(tx, deployment, worst)
       })
     }
 
-    /** Checks the other releases of a failed deployment. One broken image may crash a worker, and break a site too. */
+    /**
+     * Runs the checks on the services of a failed deployment that have no result yet. The image that crashed a worker
+     * may also have broken a site, which must then roll back too.
+     */
     async function checkUntried(
       deployment: Attempted,
       releases: ReleaseChecks,
@@ -120,13 +146,18 @@ export function deploymentLoop(
       await write((tx) => undoRegressions(tx, deployment, failures))
     }
 
-    new Set(view.deployments.unsorted().map(({ stack }) => stack)).forEach(track)
+    const stacks = new Set(view.deployments.unsorted().map(({ stack }) => stack))
+    for (const stack of stacks) track(stack)
     return {
       name: 'deployments',
       onChange(change) {
         if (change.table === 'deployments') track((change.after ?? change.before)?.stack ?? '')
-        const concerned = change.table === 'nodes' ? open.values() : [open.get(getChangedStack(change) ?? '')]
-        for (const deployment of concerned) if (deployment !== undefined) queue.add(deployment.id)
+        if (change.table === 'nodes') {
+          for (const { id } of open.values()) queue.add(id)
+          return
+        }
+        const affected = open.get(getChangedStack(change) ?? '')
+        if (affected !== undefined) queue.add(affected.id)
       },
       tick: () => queue.runEach(advance),
     }
@@ -139,8 +170,13 @@ function getChangedStack({ table, before, after }: Change): string | undefined {
   return table === 'services' ? getStackName(before ?? after ?? { spec: {} }) : undefined
 }
 
+function getCheckIntervalMs({ attempt }: Attempted): number {
+  return attempt.state === 'running' ? checkEveryMs.running : checkEveryMs.ended
+}
+
 function judge(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
-  return (deployment.attempt.state === 'running' ? judgeDeployment : judgeRepair)(view, deployment, nowMs)
+  if (deployment.attempt.state === 'running') return judgeDeployment(view, deployment, nowMs)
+  return judgeRepair(view, deployment, nowMs)
 }
 
 /** Stores the result of the features' checks for a deployment whose tasks are healthy. */

@@ -9,27 +9,32 @@ import { deployedServices, hasChanged, type Attempted, rollbackTarget } from '..
 
 /**
  * Pauses the updates of a failed deployment's other services.
- * @returns false if the deployment goes on: no working version needs protection, or the culprit is optional, or was
- *   broken before.
+ * @param culprit the name of the service that has failed.
+ * @returns false if the failure is no reason to halt, so that the other services keep updating.
  */
 export function halt(tx: Tx, deployment: Attempted, culprit: string): boolean {
   const { attempt, dependencies, number } = deployment
+  // The stack has never worked, so there is no earlier version to protect.
+  if (rollbackTarget(tx, deployment) === undefined) return false
   const uses = dependencies.filter(({ dependsOn }) => dependsOn === culprit)
   const isOptional = uses.length > 0 && !uses.some(({ required }) => required)
-  if (rollbackTarget(tx, deployment) === undefined || isOptional || !hasChanged(deployment, culprit))
-    return false
+  if (isOptional) return false
+  // The culprit was broken before. It must not block every later deployment of its stack.
+  if (!hasChanged(deployment, culprit)) return false
+
   const message = `update paused because ${culprit} failed in deployment ${number}`
   for (const service of deployedServices(tx, deployment)) {
     if (attempt.byDeployer && obstacleToDeployer(tx, service.spec) !== undefined) continue
-    if (service.spec.Name !== culprit && hasSlotsToAdmit(tx, service))
-      tx.update('services', service.id, {
-        updateStatus: { ...service.updateStatus, state: 'paused', message },
-      })
+    if (service.spec.Name === culprit || !hasSlotsLeftToUpdate(tx, service)) continue
+    tx.update('services', service.id, {
+      updateStatus: { ...service.updateStatus, state: 'paused', message },
+    })
   }
   return true
 }
 
-function hasSlotsToAdmit(view: View, service: Service): boolean {
+/** Whether the service is updating, and some slot has no task of the new release yet. */
+function hasSlotsLeftToUpdate(view: View, service: Service): boolean {
   if (!isUpdating(service) || isRollback(service)) return false
   return listSlots(view, service).some((tasks) =>
     fillingTasks(service, tasks).every((task) => isTaskDirty(service, task, view.nodes.get(task.nodeId))),

@@ -1,26 +1,38 @@
-import { createdClusterMs, type Task } from '../../model/objects.js'
+import { createdClusterMs } from '../../model/objects.js'
 import { slowStartMs } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'
 import { runsInit } from '../data/failed-init.js'
 import { failedInitProblems } from '../problems/data.js'
-import type { DeploymentCheck } from './check.js'
+import type { CheckFailure, DeploymentCheck, StableDeployment } from './check.js'
 
-/** Fails each deployment whose services run on half-initialized data. It first waits a while for running init scripts. */
+/**
+ * Fails a deployment if one of its databases runs on half-initialized data, because an init script has failed. While an
+ * init script is still running, the deployment waits for up to `slowStartMs`.
+ */
 export function initCheck(view: View): DeploymentCheck {
-  return ({ deployment, services, checkedForMs }) => {
-    const names = new Set(services.map(({ spec }) => spec.Name))
-    const [cause] = failedInitProblems(view).flatMap(({ text, services: users }) =>
-      users.flatMap((serviceName) =>
-        names.has(serviceName) ? ({ kind: 'half-initialized', serviceName, text } as const) : [],
-      ),
-    )
-    if (cause !== undefined) return Promise.resolve({ cause, isFinal: true })
-    const isNew = (task: Task) => createdClusterMs(task) >= (deployment.attempt?.startedAtMs ?? 0)
-    const busy = services.find(({ id }) => view.tasks.by('service', id).filter(isNew).some(runsInit))?.spec
-      .Name
-    // A database on a Unix socket never opens a port.
-    if (busy === undefined || checkedForMs >= slowStartMs) return Promise.resolve(undefined)
-    const text = 'its new database does not listen yet'
-    return Promise.resolve({ cause: { kind: 'half-initialized', serviceName: busy, text }, isFinal: false })
+  return (trial) => Promise.resolve(findInitFailure(view, trial))
+}
+
+function findInitFailure(
+  view: View,
+  { deployment, services, checkedForMs }: StableDeployment,
+): CheckFailure | undefined {
+  const kind = 'half-initialized'
+  const names = new Set(services.map(({ spec }) => spec.Name))
+  for (const problem of failedInitProblems(view)) {
+    const serviceName = problem.services.find((name) => names.has(name))
+    if (serviceName !== undefined) return { cause: { kind, serviceName, text: problem.text }, isFinal: true }
   }
+
+  // The wait needs a limit, because a database that uses only a Unix socket never opens a port.
+  if (checkedForMs >= slowStartMs) return undefined
+  const startedAtMs = deployment.attempt?.startedAtMs ?? 0
+  for (const { id, spec } of services) {
+    const newTasks = view.tasks.by('service', id).filter((task) => createdClusterMs(task) >= startedAtMs)
+    if (newTasks.some(runsInit)) {
+      const text = 'its new database does not listen yet'
+      return { cause: { kind, serviceName: spec.Name, text }, isFinal: false }
+    }
+  }
+  return undefined
 }

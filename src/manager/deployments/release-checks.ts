@@ -10,7 +10,7 @@ import { deployedServices, hasChanged, type Attempted } from '../policy/deployme
 import type { CheckFailure, DeploymentCheck } from './check.js'
 import { judgeService } from './service-verdict.js'
 
-/** A node takes only a few probes at once. */
+/** A node accepts only a few concurrent probes. */
 const servicesAtOnce = 2
 
 interface ServiceFailure extends CheckFailure {
@@ -18,8 +18,12 @@ interface ServiceFailure extends CheckFailure {
   readonly isNew: boolean
 }
 
-/** Remembers which releases have their result. That stays in memory, so a new leader undoes none after a failure. */
+/**
+ * Runs the checks for one deployment, and remembers which changed services have a result. Only memory holds that. So if
+ * the leader changes after the deployment has failed, the new leader rolls no further service back.
+ */
 export class ReleaseChecks {
+  /** The deployment as it was when this leader first saw it. */
   readonly #begun: Attempted
   readonly #checks: readonly DeploymentCheck[]
   /** The names of the changed services without a result. */
@@ -36,7 +40,10 @@ export class ReleaseChecks {
       if (hasChanged(deployment, name)) this.#untried.add(name)
   }
 
-  /** Lists the services without a result that can be checked now. A site is not to blame while its database is down. */
+  /**
+   * Lists the healthy services that have no result yet. Skips a service while one of its dependencies does not serve,
+   * because a site is not to blame for errors while its database is down.
+   */
   listUntried(view: View, nowMs: number): readonly Service[] {
     const serves = (service: Service) => hasReached(view, service, 'serving', nowMs)
     return deployedServices(view, this.#begun).filter(
@@ -51,7 +58,7 @@ export class ReleaseChecks {
     return nowMs - this.#lastMs < periodMs
   }
 
-  /** @returns at most one failure for each service. */
+  /** Runs the checks on these services. Returns at most one failure for each. */
   async ask(
     deployment: Attempted,
     services: readonly Service[],
@@ -59,29 +66,45 @@ export class ReleaseChecks {
     signal: AbortSignal,
   ): Promise<readonly ServiceFailure[]> {
     this.#lastMs = nowMs
-    const askAbout = async (service: Service): Promise<readonly ServiceFailure[]> => {
-      const { Name } = service.spec
-      const isNew = this.#untried.has(Name)
-      const firstMs = this.#firstMs.get(Name) ?? nowMs
-      this.#firstMs.set(Name, firstMs)
-      const trial = {
-        deployment: isNew ? this.#begun : deployment,
-        services: [service],
-        checkedForMs: nowMs - firstMs,
-      }
-      const results = await Promise.all(this.#checks.map((check) => check(trial, signal)))
-      signal.throwIfAborted()
-      const failure =
-        results.find((result) => result?.isFinal) ?? results.find((result) => result !== undefined)
-      if (failure === undefined) this.#firstMs.delete(Name)
-      if (deployment.attempt.state !== 'running' && failure?.isFinal !== false) this.#untried.delete(Name)
-      return failure === undefined ? [] : [{ ...failure, isNew }]
+    const results = await Promise.all(
+      mapLimit(services, servicesAtOnce, (service) => this.#checkService(deployment, service, nowMs, signal)),
+    )
+    return results.filter((failure) => failure !== undefined)
+  }
+
+  /** Runs all checks on one service. Returns its worst failure, if any. */
+  async #checkService(
+    deployment: Attempted,
+    service: Service,
+    nowMs: number,
+    signal: AbortSignal,
+  ): Promise<ServiceFailure | undefined> {
+    const { Name } = service.spec
+    const isNew = this.#untried.has(Name)
+    const firstMs = this.#firstMs.get(Name) ?? nowMs
+    this.#firstMs.set(Name, firstMs)
+    const trial = {
+      deployment: isNew ? this.#begun : deployment,
+      services: [service],
+      checkedForMs: nowMs - firstMs,
     }
-    return (await Promise.all(mapLimit(services, servicesAtOnce, askAbout))).flat()
+    const results = await Promise.all(this.#checks.map((check) => check(trial, signal)))
+    signal.throwIfAborted()
+
+    const failures = results.filter((result) => result !== undefined)
+    const failure = failures.find(({ isFinal }) => isFinal) ?? failures[0]
+    const hasResult = failure === undefined || failure.isFinal
+    if (hasResult && deployment.attempt.state !== 'running') this.#untried.delete(Name)
+    if (failure !== undefined) return { ...failure, isNew }
+    this.#firstMs.delete(Name)
+    return undefined
   }
 }
 
-/** Fails the new release of each site that answers only with errors. @returns whether there was any. */
+/**
+ * Fails the update of each site whose new release responds only with errors, which normally rolls it back.
+ * @returns whether there was such a site.
+ */
 export function undoRegressions(tx: Tx, deployment: Attempted, failures: readonly ServiceFailure[]): boolean {
   let hasUndone = false
   for (const { cause, isFinal, isNew } of failures) {
@@ -95,10 +118,12 @@ export function undoRegressions(tx: Tx, deployment: Attempted, failures: readonl
   return hasUndone
 }
 
+/** Whether a rollback can be expected to end the site's errors. */
 function hasBetterRelease(view: View, { attempt }: Attempted, service: Service): boolean {
-  // A new site may always answer its root with an error. It must stay, so that a person can acknowledge that.
+  // For a new site, an error at `/` may be normal. The site stays, so that the user can acknowledge the problem.
   if (!isSite(service.previousSpec?.Labels)) return false
-  // A user who rolls back during an outage must not get the release that had it.
-  if (attempt.isRollback && (service.outage?.sinceMs ?? Infinity) < attempt.startedAtMs) return false
+  // The user is rolling back because of an outage. Undoing that would restore the release that caused it.
+  const wasDownBefore = service.outage !== undefined && service.outage.sinceMs < attempt.startedAtMs
+  if (attempt.isRollback && wasDownBefore) return false
   return mayRollBack(view, service)
 }

@@ -36,9 +36,9 @@ const done: ReleaseVerdict = { state: 'done' }
 export const running: ReleaseVerdict = { state: 'running' }
 
 /**
- * Says whether a service works with its spec, by the verdicts of its tasks and the state of its update.
+ * Decides whether a service works with its spec, from the verdicts of its tasks and the state of its update.
  * @param nowMs cluster time.
- * @param until how far the replicas must come. A rollback has worked before, so it only needs to serve.
+ * @param until the stage that all replicas must reach. A rollback's release has worked before, so it only needs to serve.
  */
 export function judgeService(
   view: View,
@@ -49,87 +49,118 @@ export function judgeService(
   if (service.isStopped) return hasYetToEnd(view, service) ? running : done
   // Deploying a cron job does not run it.
   if (service.cron !== undefined) return done
+
   const { state } = serviceState(view, service, nowMs)
-  const isUndone = hasUndoneItself(view, service)
-  if (isUndone && state === 'updating') return running
+  if (hasUndoneItself(view, service)) {
+    // The release has failed, but the verdict waits for the end of the rollback.
+    if (state === 'updating') return running
+    return { state: 'failed', cause: whyFailed(view, service, nowMs) }
+  }
+
   const stage = findStage(view, service, nowMs)
-  if (isUndone || state === 'paused' || stage === 'failed')
+  if (state === 'paused' || stage === 'failed')
     return { state: 'failed', cause: whyFailed(view, service, nowMs) }
   if (stage === 'watched' && state !== 'updating' && state !== 'pending') return done
-  return until !== 'watched' && hasReached(view, service, until, nowMs) ? done : running
+  // An earlier stage can be reached while the update still monitors its tasks.
+  if (until !== 'watched' && hasReached(view, service, until, nowMs)) return done
+  return running
 }
 
-/** Returns the cause that a failed service's update has recorded, or else the end of one of its replicas. */
+/** Explains why a service has failed. Prefers the cause that its update has recorded, because the task may be gone. */
 export function whyFailed(view: View, service: Service, nowMs: number): DeploymentCause {
-  const { cause } = service.updateStatus ?? {}
+  const cause = service.updateStatus?.cause
   if (cause === undefined) return whyDown(view, service, nowMs)
-  const failsToo = isPaused(service) && hasUndoneItself(view, service)
-  return failsToo ? { ...cause, text: `${cause.text}; its previous release fails too` } : cause
+  const hasRollbackFailed = isPaused(service) && hasUndoneItself(view, service)
+  if (hasRollbackFailed) return { ...cause, text: `${cause.text}; its previous release fails too` }
+  return cause
 }
 
+/** Explains why replicas are down: how the newest of their tasks ended, or else what the service waits for. */
 function whyDown(view: View, service: Service, nowMs: number): DeploymentCause {
-  const task = newestTask(
-    slotStates(view, slotFacts(view, service, nowMs)).flatMap(({ ended }) => ended ?? []),
-  )
+  const slots = slotStates(view, slotFacts(view, service, nowMs))
+  const endedTasks = slots.map(({ ended }) => ended).filter((task) => task !== undefined)
+  const task = newestTask(endedTasks)
   if (task !== undefined && endedByItself(task)) return causeOfTask(view, service, task)
   return { kind: 'stalled', serviceName: service.spec.Name, text: serviceState(view, service, nowMs).reason }
 }
 
-/** Whether a failed release keeps the service from converging, whatever its replicas do. */
-function isUnderFailedRelease(view: View, service: Service): boolean {
+/** Whether an earlier failure keeps the service from converging, even if all its replicas run. */
+function isBlockedByFailure(view: View, service: Service): boolean {
   if (service.isStopped) return false
-  const { attempt } = openDeployment(view, getStackName(service)) ?? {}
-  return (
-    isPaused(service) ||
-    hasUndoneItself(view, service) ||
-    (attempt?.isHalted === true && (service.waitsFor !== undefined || mustComplete(view, service)))
-  )
+  if (isPaused(service) || hasUndoneItself(view, service)) return true
+  const deployment = openDeployment(view, getStackName(service))
+  if (!deployment?.attempt.isHalted) return false
+  return service.waitsFor !== undefined || mustComplete(view, service)
 }
 
 /**
- * Judges a stop, a start, a restart or a scaling. The replicas of a release that has worked only need to serve. Under a
- * failed release, any release of a replica counts.
+ * Decides whether a stop, a start, a restart or a scaling has worked. If an earlier update of the service has failed,
+ * a running replica counts whichever release it has.
+ * @param nowMs cluster time.
  */
 export function judgeReplicas(view: View, service: Service, nowMs: number): ReleaseVerdict {
-  const [rejected] = listSlots(view, service).flatMap((tasks) => failedRestart(tasks) ?? [])
-  if (rejected !== undefined) {
-    const cause = causeOfTask(view, service, rejected)
+  for (const tasks of listSlots(view, service)) {
+    const failed = findFailedRestart(tasks)
+    if (failed === undefined) continue
+    const cause = causeOfTask(view, service, failed)
     return { state: 'failed', cause: { ...cause, text: `${cause.text}; the old task runs on` } }
   }
-  const hasNeverWorked =
-    openDeployment(view, getStackName(service))?.attempt.state === 'failed' &&
-    !hasProvenRelease(view, service)
-  // A restart that applies an edited file is an update.
-  const isNew = service.good !== undefined || isUpdating(service) || hasNeverWorked
-  const verdict = isUnderFailedRelease(view, service)
+
+  const verdict = isBlockedByFailure(view, service)
     ? judgeAnyRelease(view, service, nowMs)
-    : judgeService(view, service, nowMs, isNew && !isRollback(service) ? 'watched' : 'serving')
-  if (verdict.state !== 'done') return verdict
-  const hasSurplus =
-    slotStates(view, slotFacts(view, service, nowMs)).length >
-    (service.spec.Mode?.Replicated?.Replicas ?? Infinity)
-  const isEnding = (task: Task) =>
-    (task.requested?.restart === true && isLive(task)) || blocksSuccessor(task, (id) => view.nodes.get(id))
-  return hasSurplus || view.tasks.by('service', service.id).some(isEnding) ? running : verdict
+    : judgeService(view, service, nowMs, chooseReplicaStage(view, service))
+  if (verdict.state === 'done' && hasTasksLeftToStop(view, service, nowMs)) return running
+  return verdict
 }
 
-/** Returns the failed candidate that keeps a user's restart of this slot from going on. */
-function failedRestart(tasks: readonly Task[]): Task | undefined {
-  const [current, candidate] = [findCurrentTask(tasks), findCandidate(tasks)]
+/** Returns the stage that `judgeReplicas` waits for. Only a release that has not worked yet needs the monitor period. */
+function chooseReplicaStage(view: View, service: Service): Stage {
+  if (isRollback(service)) return 'serving'
+  // A restart that applies an edited file is an update too.
+  if (service.good !== undefined || isUpdating(service)) return 'watched'
+  const hasDeploymentFailed = openDeployment(view, getStackName(service))?.attempt.state === 'failed'
+  if (hasDeploymentFailed && !hasProvenRelease(view, service)) return 'watched'
+  return 'serving'
+}
+
+/** Whether the service still has surplus replicas, tasks that await their restart, or tasks that are stopping. */
+function hasTasksLeftToStop(view: View, service: Service, nowMs: number): boolean {
+  const facts = slotFacts(view, service, nowMs)
+  const replicas = service.spec.Mode?.Replicated?.Replicas ?? Infinity
+  if (slotStates(view, facts).length > replicas) return true
+  for (const task of view.tasks.by('service', service.id)) {
+    if (task.requested?.restart && isLive(task)) return true
+    if (blocksSuccessor(task, facts.nodeOf)) return true
+  }
+  return false
+}
+
+/**
+ * Returns the failed replacement, if a user has restarted this slot and its old task still runs.
+ * @param tasks all tasks of the slot.
+ */
+function findFailedRestart(tasks: readonly Task[]): Task | undefined {
+  const current = findCurrentTask(tasks)
   if (!current?.requested?.restart || !runsAsDesired(current)) return undefined
-  // Another restart asks for a fresh candidate.
-  if (candidate?.restart === undefined || candidate.requested?.retry || isRunning(candidate)) return undefined
+  const candidate = findCandidate(tasks)
+  // The replacement is on its first try, or runs by now.
+  if (candidate?.restart === undefined || isRunning(candidate)) return undefined
+  // The user has restarted the service again, so earlier failures no longer count.
+  if (candidate.requested?.retry) return undefined
   return newestTask(tasks.filter((task) => isCandidate(task) && hasFailed(task)))
 }
 
+/** Decides whether enough replicas run, whichever release they have. */
 function judgeAnyRelease(view: View, service: Service, nowMs: number): ReleaseVerdict {
   const current = serviceState(view, service, nowMs)
   if (current.running >= current.desired || mustComplete(view, service)) return done
   const facts = slotFacts(view, service, nowMs)
+  // The new release may not start yet, and there is no earlier one.
   const hasNoRelease = service.waitsFor !== undefined && service.good === undefined
-  return hasNoRelease || listSlots(view, service).some((tasks) => hasSlotFailed(tasks, facts))
-    ? { state: 'failed', cause: whyDown(view, service, nowMs) }
-    : running
+  if (hasNoRelease || listSlots(view, service).some((tasks) => hasSlotFailed(tasks, facts))) {
+    return { state: 'failed', cause: whyDown(view, service, nowMs) }
+  }
+  return running
 }
 
 /** Whether the service's spec comes from the automatic rollback of a failed update. */

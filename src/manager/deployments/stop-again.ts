@@ -1,4 +1,4 @@
-// A failed deployment returns to the state before it. For a service that was switched off, that state is stopped.
+// A deployment starts the services that a user had stopped. If it fails, this file stops them again.
 import type { Service } from '../../model/objects.js'
 import { isSwitchedOff } from '../../model/services/releases.js'
 import { isActiveTask, isAssigned, isServing } from '../../model/tasks/task-predicates.js'
@@ -25,20 +25,22 @@ export function stopAgain(tx: Tx, stack: string): void {
 }
 
 /**
- * Lists the services that a stack's failed deployment has started, and that can stop now. A new release may be migrating
- * its data, so it first finishes its start, and keeps its dependencies until then.
+ * Lists the services that a stack's failed deployment has started, and that can stop now. A new release that is still
+ * starting may be migrating its data, so neither it nor its dependencies stop yet.
  */
 export function planStopAgain(view: View, stack: string): readonly Service[] {
   const deployment = openDeployment(view, stack)
-  const { resumed = [], cause } = deployment?.attempt ?? {}
-  if (deployment === undefined || resumed.length === 0 || !hasFailedRelease(view, deployment)) return []
+  if (deployment === undefined) return []
+  const { resumed = [], cause } = deployment.attempt
+  if (resumed.length === 0 || !hasFailedRelease(view, deployment)) return []
+
   const services = deployedServices(view, deployment)
   const starting = services.filter((service) => {
     const { Name } = service.spec
     return Name !== cause?.serviceName && hasChanged(deployment, Name) && isStarting(view, service)
   })
-  const needed = [...starting, ...relatedServices(view, starting, 'dependencies')].map(({ id }) => id)
-  return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !needed.includes(id))
+  const neededIds = [...starting, ...relatedServices(view, starting, 'dependencies')].map(({ id }) => id)
+  return services.filter(({ id, spec }) => resumed.includes(spec.Name) && !neededIds.includes(id))
 }
 
 /** Whether a new release has failed the deployment. An optional service does not count, nor one that was broken before. */
@@ -47,12 +49,12 @@ function hasFailedRelease(view: View, deployment: Attempted): boolean {
   if (isHalted) return true
   const [culprit] = view.services.by('name', cause?.serviceName.toLowerCase())
   if (state !== 'failed' || culprit === undefined || hasChanged(deployment, culprit.spec.Name)) return false
-  // The deployment has only retried the release of an earlier one.
+  // The culprit is unchanged. It still counts if its release comes from an earlier deployment that failed too.
   const lastGood = rollbackTarget(view, deployment)
   return lastGood !== undefined && !hasNamedRelease(view, lastGood, culprit)
 }
 
-/** Whether a task is on its first start, or is a migration that has yet to end. */
+/** Whether a task of the service is on its first start, or is a migration that is still running. */
 function isStarting(view: View, service: Service): boolean {
   if (service.isStopped) return false
   return view.tasks.by('service', service.id).some((task) => {

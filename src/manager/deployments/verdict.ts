@@ -11,8 +11,9 @@ import { deployedServices, type Attempted } from '../policy/deployments.js'
 import { hasUndoneItself, judgeService, running, whyFailed, type ReleaseVerdict } from './service-verdict.js'
 
 /**
- * Judges a running deployment by the store. `done` still needs the checks of the features.
+ * Decides from the store whether a running deployment has worked. After `done`, the features' checks must pass too.
  * @param nowMs cluster time.
+ * @param until the stage that all replicas must reach.
  */
 export function judgeDeployment(
   view: View,
@@ -20,79 +21,107 @@ export function judgeDeployment(
   nowMs: number,
   until: Stage = 'watched',
 ): ReleaseVerdict {
-  const { services: listed } = deployment.attempt
-  const services = new Map(deployedServices(view, deployment).map((service) => [service.spec.Name, service]))
-  // A stop during an automatic rollback must not hide that the release has failed.
-  const undone = [...services.values()].find((service) => service.isStopped && hasUndoneItself(view, service))
-  if (undone !== undefined) return { state: 'failed', cause: whyFailed(view, undone, nowMs) }
-  const getStage = (service: Service) =>
-    until === 'watched' && !isUpdating(service) && returnsToProven(view, service) ? 'serving' : until
-  const verdict = pickWorst(
-    listed.map(({ name: serviceName }): ReleaseVerdict => {
-      const service = services.get(serviceName)
-      if (
-        service &&
-        !service.isStopped &&
-        (hasNamedRelease(view, deployment, service) || hasUndoneItself(view, service))
-      )
-        return judgeService(view, service, nowMs, getStage(service))
-      const kind = service === undefined ? 'removed' : service.isStopped ? 'stopped' : 'changed'
-      return {
-        state: 'superseded',
-        cause: { kind, serviceName, text: `it was ${kind} during the deployment` },
-      }
-    }),
-  )
-  // The verdict says what runs now, so it follows the last return.
-  const isReturning = (service: Service) =>
-    hasUndoneItself(view, service) && judgeService(view, service, nowMs).state === 'running'
-  const culprit = verdict.state === 'failed' ? services.get(verdict.cause.serviceName) : undefined
-  const hasReturned = culprit !== undefined && hasUndoneItself(view, culprit) && !isPaused(culprit)
-  if (hasReturned && [...services.values()].some(isReturning)) return running
-  const cause = verdict.state === 'done' ? memoryCause(view, deployment) : undefined
-  return cause === undefined ? verdict : { state: 'failed', cause }
+  const services = deployedServices(view, deployment)
+  // The release has failed even if a user stops the service during its automatic rollback.
+  for (const service of services) {
+    if (service.isStopped && hasUndoneItself(view, service)) {
+      return { state: 'failed', cause: whyFailed(view, service, nowMs) }
+    }
+  }
+
+  const servicesByName = new Map(services.map((service) => [service.spec.Name, service]))
+  const verdicts: ReleaseVerdict[] = []
+  for (const { name } of deployment.attempt.services) {
+    const service = servicesByName.get(name)
+    if (service === undefined) verdicts.push(supersede(name, 'removed'))
+    else verdicts.push(judgeDeployedService(view, deployment, service, nowMs, until))
+  }
+  const verdict = pickWorst(verdicts)
+
+  if (verdict.state === 'failed') {
+    const culprit = servicesByName.get(verdict.cause.serviceName)
+    const hasRolledBack = culprit !== undefined && hasUndoneItself(view, culprit) && !isPaused(culprit)
+    // The verdict tells the user what runs now, so it waits for the rollbacks of the other services too.
+    if (hasRolledBack && services.some((service) => isUndoingItself(view, service, nowMs))) return running
+  }
+  if (verdict.state === 'done') {
+    const cause = findMemoryCause(view, deployment)
+    if (cause !== undefined) return { state: 'failed', cause }
+  }
+  return verdict
 }
 
-/** Judges whether a stack works again after its deployment has ended badly, whichever releases it has by now. */
+/** Judges one service of a running deployment. A user who stops or updates it meanwhile supersedes the deployment. */
+function judgeDeployedService(
+  view: View,
+  deployment: Attempted,
+  service: Service,
+  nowMs: number,
+  until: Stage,
+): ReleaseVerdict {
+  if (service.isStopped) return supersede(service.spec.Name, 'stopped')
+  const wasChangedByUser = !hasNamedRelease(view, deployment, service) && !hasUndoneItself(view, service)
+  if (wasChangedByUser) return supersede(service.spec.Name, 'changed')
+
+  // A release that has worked before needs no monitor period.
+  const onlyNeedsToServe = until === 'watched' && !isUpdating(service) && returnsToProven(view, service)
+  return judgeService(view, service, nowMs, onlyNeedsToServe ? 'serving' : until)
+}
+
+function supersede(serviceName: string, kind: 'removed' | 'stopped' | 'changed'): ReleaseVerdict {
+  return { state: 'superseded', cause: { kind, serviceName, text: `it was ${kind} during the deployment` } }
+}
+
+/** Whether an automatic rollback of the service is in progress. */
+function isUndoingItself(view: View, service: Service, nowMs: number): boolean {
+  return hasUndoneItself(view, service) && judgeService(view, service, nowMs).state === 'running'
+}
+
+/** Decides whether a stack works again after a failed or superseded deployment, whichever releases it has by now. */
 export function judgeRepair(view: View, deployment: Attempted, nowMs: number): ReleaseVerdict {
   const services = deployedServices(view, deployment)
-  // Stopping the culprit repairs nothing, so the services that it holds back must go on waiting.
-  if (
-    services.some(({ spec, isStopped }) => isStopped && spec.Name === deployment.attempt.cause?.serviceName)
-  )
-    return running
+  const culprit = services.find(({ spec }) => spec.Name === deployment.attempt.cause?.serviceName)
+  // Stopping the service that failed is no repair: its dependents must keep waiting.
+  if (culprit?.isStopped) return running
   return pickWorst(services.map((service) => judgeService(view, service, nowMs)))
 }
 
+/** Returns the first verdict that is failed or superseded. Without one, the result is done once all are done. */
 export function pickWorst(verdicts: readonly ReleaseVerdict[]): ReleaseVerdict {
-  const unfinished = verdicts.find(({ state }) => state === 'running')
-  return verdicts.find((verdict) => 'cause' in verdict) ?? unfinished ?? { state: 'done' }
+  const failure = verdicts.find((verdict) => 'cause' in verdict)
+  if (failure !== undefined) return failure
+  return verdicts.some(({ state }) => state === 'running') ? running : { state: 'done' }
 }
 
 /**
  * Blames the deployment if a node with one of its new tasks has run out of memory, and the kernel has killed a healthy
  * task of any stack.
  */
-function memoryCause(view: View, deployment: Attempted): DeploymentCause | undefined {
+function findMemoryCause(view: View, deployment: Attempted): DeploymentCause | undefined {
   const { services, startedAtMs } = deployment.attempt
-  const changed = new Set(services.flatMap(({ name, isChanged }) => (isChanged ? name : [])))
-  const isVictim = (task: Task) =>
-    isCrowdedOut(task, startedAtMs) &&
-    !task.restart?.quickFailures &&
-    !changed.has(task.serviceAnnotations.name)
-  const newcomers = deployedServices(view, deployment)
+  const changedNames = new Set(services.filter(({ isChanged }) => isChanged).map(({ name }) => name))
+  const newTasks = deployedServices(view, deployment)
     .flatMap(({ id }) => view.tasks.by('service', id))
-    .filter((task) => createdClusterMs(task) >= startedAtMs && changed.has(task.serviceAnnotations.name))
-  for (const [nodeId, own] of groupBy(newcomers, (task) => task.nodeId))
-    for (const victim of view.tasks.by('node', nodeId).filter(isVictim)) {
-      const culprit = own.find((task) => createdClusterMs(task) <= statusTimeMs(victim))
-      if (culprit === undefined) continue
-      const serviceName = culprit.serviceAnnotations.name
+    .filter((task) => createdClusterMs(task) >= startedAtMs && changedNames.has(task.serviceAnnotations.name))
+
+  for (const [nodeId, newTasksOnNode] of groupBy(newTasks, (task) => task.nodeId)) {
+    for (const victim of view.tasks.by('node', nodeId)) {
+      if (!isCrowdedOut(victim, startedAtMs)) continue
       const { name, labels } = victim.serviceAnnotations
+      // This task was crashing already, or the deployment replaces it anyway.
+      if (victim.restart?.quickFailures || changedNames.has(name)) continue
+      const culprit = newTasksOnNode.find((task) => createdClusterMs(task) <= statusTimeMs(victim))
+      if (culprit === undefined) continue
+
       // A deployer must not learn the names in other stacks.
-      const whom = labels[stackLabel] === deployment.stack ? name : foreignService
-      return { kind: 'memory', serviceName, text: `the kernel killed ${whom} for memory beside its new task` }
+      const victimName = labels[stackLabel] === deployment.stack ? name : foreignService
+      return {
+        kind: 'memory',
+        serviceName: culprit.serviceAnnotations.name,
+        text: `the kernel killed ${victimName} for memory beside its new task`,
+      }
     }
+  }
   return undefined
 }
 

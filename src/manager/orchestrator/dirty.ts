@@ -37,11 +37,9 @@ export function isTaskDirty(service: Release, task: DirtyTask, node: Node | unde
   if (labelsReplaceTasks(task.serviceAnnotations.labels, service.spec.Labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)
-  if (sameButPlacement(task.spec, desired)) {
-    if (authDiffers(service, task)) return true
-    return !sameValue(desired.Placement, task.spec.Placement) && !mayStay(task.spec, desired, node)
-  }
-  return true
+  if (!sameButPlacement(task.spec, desired) || authDiffers(service, task)) return true
+  if (sameValue(desired.Placement, task.spec.Placement)) return false
+  return !mayStay(task.spec, desired, node)
 }
 
 /** Whether an update or a rollback is running, is paused, or has yet to begin. */
@@ -62,7 +60,8 @@ function authDiffers(service: Release, task: DirtyTask): boolean {
 
 /** Whether two specs describe the same tasks. */
 export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
-  const [template, other] = [a.TaskTemplate ?? {}, b.TaskTemplate ?? {}]
+  const template = a.TaskTemplate ?? {}
+  const other = b.TaskTemplate ?? {}
   return (
     sameButPlacement(template, other) &&
     sameValue(template.Placement, other.Placement) &&
@@ -71,7 +70,7 @@ export function sameRelease(a: ServiceSpec, b: ServiceSpec): boolean {
   )
 }
 
-/** Whether the service still has the release that the deployment named. Scaling and `--force` keep it. */
+/** Whether the service still has the spec that the deployment gave it, apart from scaling and `--force`. */
 export function hasNamedRelease(view: View, { services }: Deployment, { spec }: Service): boolean {
   const named = services.find(({ Name }) => Name === spec.Name)
   return named !== undefined && sameRelease(named, withNames(view, spec))
@@ -84,15 +83,16 @@ export function hasProvenRelease(view: View, service: Service): boolean {
   )
 }
 
-/** Whether a deployment, or its failure, returns the service to a release that has worked. That needs no watch. */
+/** Whether the service is rolling back, during a deployment, to a release that has worked. That needs no monitor period. */
 export function returnsToProven(view: View, service: Service): boolean {
-  const { attempt } = openDeployment(view, getStackName(service)) ?? {}
+  const attempt = openDeployment(view, getStackName(service))?.attempt
   if (attempt === undefined) return false
-  const returns = isRollback(service) || (attempt.isRollback === true && attempt.state === 'running')
-  return returns && hasProvenRelease(view, service)
+  const isStackRollingBack = attempt.isRollback === true && attempt.state === 'running'
+  if (!isRollback(service) && !isStackRollingBack) return false
+  return hasProvenRelease(view, service)
 }
 
-/** Whether the node meets the new placement of a task that it has. */
+/** Whether a task can stay on its node after a change of its service's placement. */
 function mayStay(before: TaskSpec, { Placement: placement }: TaskSpec, node: Node | undefined): boolean {
   if (node === undefined) return false
   const { Platforms = [] } = placement ?? {}

@@ -46,6 +46,7 @@ import {
 import type { NewTaskOptions } from './task.js'
 import { findCandidate, findCurrentTask, releaseOfSlot, wouldRevert } from '../policy/current-task.js'
 
+/** Everything that `planSlot` needs to know about one slot. */
 export interface SlotView extends SlotContext {
   readonly tasks: readonly Task[]
   /** See `isTiedToNode`. */
@@ -86,9 +87,11 @@ const stopMarginMs = 10_000
 const budgetCheckMs = 500
 
 /**
- * Decides what must happen in one slot, without writing anything. The current task and the candidate are planned apart:
- * the current task heals whatever the update does, and its crashes do not cancel the candidate. They meet only in the
- * commit.
+ * Decides what must happen in one slot, without writing anything.
+ *
+ * A slot has a current task and, during a rollout, a candidate that will replace it. Each is planned by itself: the
+ * current task restarts with its own release whatever the update does, and its crashes do not cancel the candidate. A
+ * `commit` makes the candidate the current task.
  *
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Unlike in swarmkit, a replacement keeps its slot's
  * release, a new task waits at least for the old task's grace period, and a serving task on a draining node stays until
@@ -101,41 +104,46 @@ export function planSlot(view: SlotView): Actions {
   // The slot is new, or is being removed. Whether it needs a task is decided for the whole service.
   if (current === undefined) return live.map(stop)
 
-  const ofCandidate = candidate === undefined ? [] : planCandidate(candidate, current, view)
-  const isDisplaced = ofCandidate.some(({ kind }) => kind === 'commit')
-  const actions = [
-    ...(isDisplaced ? [stop(current)] : planCurrentTask(current, view)),
-    ...ofCandidate,
-    ...live.filter((task) => task !== current && task !== candidate).map(stop),
-  ]
+  const candidateActions = candidate === undefined ? [] : planCandidate(candidate, current, view)
+  const isCommitted = candidateActions.some(({ kind }) => kind === 'commit')
+  const currentActions = isCommitted ? [stop(current)] : planCurrentTask(current, view)
+  const actions = [...currentActions, ...candidateActions]
+  for (const task of live) {
+    if (task !== current && task !== candidate) actions.push(stop(task))
+  }
+
   // A start waits for the tasks that are stopping, so it must also wait for those that stop now.
   const stopsAny = actions.some((action) => action.kind === 'stop' && mayRun(action.task))
   return stopsAny ? actions.filter(({ kind }) => kind !== 'start') : actions
 }
 
-/** Keeps the slot's release running. */
+/** Starts, restarts or replaces the current task, so that the slot's release keeps running. */
 function planCurrentTask(current: Task, view: SlotView): Actions {
   const { service, nodeOf } = view
   const release = nextRelease(service, current)
-  const afresh = { release, desiredState: TaskState.Ready }
-  if (current.requested?.retry === true) return [stop(current), create(afresh)]
+  const nextTask = { release, desiredState: TaskState.Ready }
+  if (current.requested?.retry === true) return [stop(current), create(nextTask)]
 
   // A drain or an enforcer has stopped it, or its restart policy has given up.
-  if (!isLive(current))
-    return staysDown(service, current) ? [] : [create({ ...afresh, ...movedRestart(release, current) })]
+  if (!isLive(current)) {
+    if (staysDown(service, current)) return []
+    return [create({ ...nextTask, ...movedRestart(release, current) })]
+  }
 
+  // The task has taken the slot from an earlier release, but its process has not started.
   if (wouldRevert(service, current)) {
-    // The earlier release made room for a program that has not started. It returns at once, whatever its restart policy.
-    if (isDead(current) || hasLostNode(current, view) || !isStillWanted(current, view))
-      return [stop(current), create(afresh)]
-    // Once it is told to run, the slot can no longer return. So its node must first show that it can start.
+    // If it will not start, the earlier release returns at once, whatever the restart policy says.
+    const willNotStart = isDead(current) || hasLostNode(current, view) || !isStillWanted(current, view)
+    if (willNotStart) return [stop(current), create(nextTask)]
+    // Once the task is told to run, the earlier release cannot return. So wait until the node has prepared it.
     return standsBy(current) ? start(current, view) : []
   }
 
-  // On a drained node, it runs on until the rollout has moved its slot.
+  // On a drained node, it keeps running until the rollout has moved its slot.
   const awaitsMove = isDrained(current, nodeOf) && !view.isTied(current)
-  if (isDead(current) || (hasLostNode(current, view) && !awaitsMove))
+  if (isDead(current) || (hasLostNode(current, view) && !awaitsMove)) {
     return replace(current, { release: releaseOfSlot(service, current) }, view)
+  }
   return start(current, view)
 }
 
@@ -144,47 +152,57 @@ function isStillWanted(current: Task, view: SlotView): boolean {
   return !isStuck(current) && !isHeldBack(view.service) && !isOutdated(current, view.service, view)
 }
 
-/** Whether a task waits for something that an earlier release may not need, such as room on a node or its image. */
-function isStuck({ status: { state, err = '', dataWait, data }, notBeforeMs }: Task): boolean {
-  // All releases need the slot's data and an address.
-  const awaitsData = data?.fault !== undefined || (dataWait !== undefined && dataWait.kind !== 'unfit')
-  if (err === '' || awaitsData || state === TaskState.New) return false
-  // A commit sets `notBeforeMs`. A task that was committed unprepared, for its address, would only be committed again.
-  return state === TaskState.Pending || notBeforeMs === undefined
+/** Whether a task waits for something that an earlier release may not need, such as free capacity or its image. */
+function isStuck(task: Task): boolean {
+  const { state, err = '', dataWait, data } = task.status
+  if (err === '') return false
+  // It waits for an address, which every release needs.
+  if (state === TaskState.New) return false
+  // Every release needs the slot's data too.
+  if (data?.fault !== undefined) return false
+  if (dataWait !== undefined && dataWait.kind !== 'unfit') return false
+  // No node fits.
+  if (state === TaskState.Pending) return true
+  // Its node cannot prepare it. A former candidate, which has `notBeforeMs`, stays: it was committed unprepared because it
+  // needed the old task's address, so the next candidate would get stuck in the same way.
+  return task.notBeforeMs === undefined
 }
 
-/** Brings a candidate to its commit. If it ends before that, the slot is as it was. */
+/** Decides whether a candidate starts, waits, takes over the slot, or is cancelled. Cancelling leaves the slot as it was. */
 function planCandidate(candidate: Task, current: Task, view: SlotView): Actions {
   const { service, nodeOf } = view
-  // It is all that serves in this slot, so it stays even if its update has just been paused or replaced.
-  if (isServing(candidate) && !servesAsDesired(current) && !hasLostNode(candidate, view))
-    return commit(candidate)
+  const hasNode = !hasLostNode(candidate, view)
+  // Only the candidate serves in this slot, so it stays even if its update has just been paused or replaced.
+  if (hasNode && isServing(candidate) && !servesAsDesired(current)) return commit(candidate)
 
-  // Another service has halted the update. This task may be migrating a database, so it finishes its start.
+  // Another service's failure has paused the update. This task may be migrating a database, so it finishes its start.
   const isHalted = isPaused(service) && service.updateStatus?.cause === undefined
-  if (isHalted && isStarting(candidate, service) && !hasLostNode(candidate, view))
+  if (hasNode && isHalted && isStarting(candidate, service)) {
     return isServing(candidate) ? commit(candidate) : []
+  }
 
   const release = getTargetRelease(service, current)
+  // The spec has changed again, or the update is held back.
+  if (isOutdated(candidate, release, view)) return [stop(candidate)]
   const mustLeave = isLeaving(current, nodeOf)
   const needsUpdate = !isHeldBack(service) && isOutdated(current, service, view)
-  // The spec has changed again, the update is held back, or the current task may stay after all.
-  if (isOutdated(candidate, release, view) || !(needsUpdate || mustLeave || hasEnded(current)))
-    return [stop(candidate)]
+  // The current task can stay after all, for example because its node is no longer drained.
+  if (!needsUpdate && !mustLeave && !hasEnded(current)) return [stop(candidate)]
 
-  const { isRollback } = candidate.rollout ?? {}
-  const next = { release, role: 'candidate', ...(isRollback && { isRollback }) } as const
-  if (candidate.requested?.retry === true)
-    return [stop(candidate), create({ ...next, desiredState: TaskState.Ready })]
-  if (isDead(candidate) || hasLostNode(candidate, view)) return replace(candidate, next, view, mustLeave)
+  const isRollback = candidate.rollout?.isRollback
+  const nextCandidate = { release, role: 'candidate', ...(isRollback && { isRollback }) } as const
+  if (candidate.requested?.retry === true) {
+    return [stop(candidate), create({ ...nextCandidate, desiredState: TaskState.Ready })]
+  }
+  if (isDead(candidate) || !hasNode) return replace(candidate, nextCandidate, view, mustLeave)
 
   if (isServing(candidate)) {
-    // A canary is compared with the old release, of which the current task may be the only task.
-    return awaitsVerdict(service) && needsUpdate ? [] : commit(candidate)
+    // A canary's error rate is compared with the old release's, so the old task must serve until the verdict.
+    if (awaitsVerdict(service) && needsUpdate) return []
+    return commit(candidate)
   }
-  return runsAsDesired(current)
-    ? succeedRunning(candidate, current, view)
-    : succeedIdle(candidate, current, view)
+  if (runsAsDesired(current)) return takeOverFromRunning(candidate, current, view)
+  return takeOverFromIdle(candidate, current, view)
 }
 
 /** Whether a task of a deployment's newest release has begun its start, and has not ended. */
@@ -194,32 +212,35 @@ function isStarting(task: Task, service: Release): boolean {
 }
 
 /** Decides when a candidate takes over from a current task that runs. */
-function succeedRunning(candidate: Task, current: Task, view: SlotView): Actions {
+function takeOverFromRunning(candidate: Task, current: Task, view: SlotView): Actions {
   const order = chooseUpdateOrder(current, view, candidate)
   if (order === undefined) return []
   if (order === 'start-first') return start(candidate, view)
 
-  if (!isPrepared(candidate, view.nodeOf(candidate.nodeId)) && !lacksOnlyAddress(current, candidate, view))
-    return []
-  // Only a drain is an order. An update or a restart must not take down more slots than its settings allow.
-  if (isServing(current) && !isDrained(current, view.nodeOf) && !view.mayStop()) return [wait(budgetCheckMs)]
+  // With stop-first, the old task runs until the node has pulled the image and created the new container.
+  const isReady =
+    isPrepared(candidate, view.nodeOf(candidate.nodeId)) || lacksOnlyAddress(current, candidate, view)
+  if (!isReady) return []
+  // An update or a restart must not take down more slots than its settings allow. A drain must finish regardless.
+  const needsBudget = isServing(current) && !isDrained(current, view.nodeOf)
+  if (needsBudget && !view.mayStop()) return [wait(budgetCheckMs)]
   return commitWhenDue(candidate, current, view)
 }
 
 /** Decides when a candidate takes over from a current task that has ended, or has yet to run. */
-function succeedIdle(candidate: Task, current: Task, view: SlotView): Actions {
+function takeOverFromIdle(candidate: Task, current: Task, view: SlotView): Actions {
   const { service } = view
-  // There is nothing to keep: the slot would heal with the candidate's release, or not at all.
-  if (releaseOfSlot(service, current) === getRelease(service, candidate) || hasEndedForGood(service, current))
-    return commit(candidate)
-  return standsBy(candidate) || lacksOnlyAddress(current, candidate, view)
-    ? commitWhenDue(candidate, current, view)
-    : []
+  // Waiting protects nothing if the slot would restart with the candidate's release, or not at all.
+  const hasSameRelease = releaseOfSlot(service, current) === getRelease(service, candidate)
+  if (hasSameRelease || hasEndedForGood(service, current)) return commit(candidate)
+
+  const isReady = standsBy(candidate) || lacksOnlyAddress(current, candidate, view)
+  return isReady ? commitWhenDue(candidate, current, view) : []
 }
 
 /**
- * Whether a candidate in a full subnet lacks only the current task's address. The scheduler lets the two share a port
- * or room, but they cannot share that. So the current task stops before the candidate is prepared, as in Docker.
+ * Whether a candidate waits only for an address in a full subnet. The scheduler can promise it the current task's port
+ * or resources, but not its address. So the current task must stop before the candidate is prepared, as in Docker.
  */
 function lacksOnlyAddress(current: Task, candidate: Task, view: SlotView): boolean {
   if (!lacksAddress(candidate) || isDead(current) || current.networks.length === 0) return false
@@ -234,7 +255,8 @@ function commitWhenDue(candidate: Task, current: Task, { service, nowMs }: SlotV
   const delayMs = remainingMs(candidate.notBeforeMs, nowMs)
   if (delayMs > 0) return [wait(delayMs)]
   const earlier = releaseOfSlot(service, current)
-  return commit(candidate, earlier === getRelease(service, candidate) ? undefined : earlier.specVersion)
+  if (earlier === getRelease(service, candidate)) return commit(candidate)
+  return commit(candidate, earlier.specVersion)
 }
 
 function commit(task: Task, returnsTo?: number): Actions {
@@ -243,9 +265,12 @@ function commit(task: Task, returnsTo?: number): Actions {
 
 /** Starts a waiting task once its restart delay is over, and the slot's earlier tasks have stopped. */
 function start(task: Task, view: SlotView): Actions {
-  if (task.desiredState !== TaskState.Ready || task.assignment?.insteadOf !== undefined) return []
+  if (task.desiredState !== TaskState.Ready) return []
+  // Another task still holds its port or resources.
+  if (task.assignment?.insteadOf !== undefined) return []
   const delayMs = promotionDelayMs(task, view)
-  return [delayMs > 0 ? wait(delayMs) : { kind: 'start', task }]
+  if (delayMs > 0) return [wait(delayMs)]
+  return [{ kind: 'start', task }]
 }
 
 /**
@@ -269,7 +294,8 @@ function replace(
     if (isFinal(task) && task.desiredState !== TaskState.Ready) return [stop(task)]
     return [stop(task), create({ ...next, ...movedRestart(origin.release, task) })]
   }
-  // A task may crash for want of another service even after it was healthy, such as when its connection times out.
+
+  // Even a healthy task can crash because another service is still starting, for example when its connection times out.
   const isLateCrash = task.verdict === 'healthy' && isFailure(task)
   const judged = isLateCrash && view.isExcused(task) ? withoutVerdict(task) : task
   const counted = withExcusedAttempts(judged, view.lacksDependency)
@@ -304,12 +330,13 @@ export function promotionDelayMs(
   task: Task,
   { tasks, nowMs, nodeOf }: Pick<SlotView, 'tasks' | 'nowMs' | 'nodeOf'>,
 ): number {
-  const waits = tasks
-    .filter((other) => blocksSuccessor(other, nodeOf))
-    .map((other) =>
-      remainingMs(stopBeginsMs(task, nodeOf(other.nodeId), nowMs) + stopTimeoutMs(other), nowMs),
-    )
-  return Math.max(remainingMs(task.notBeforeMs, nowMs), ...waits)
+  let delayMs = remainingMs(task.notBeforeMs, nowMs)
+  for (const old of tasks) {
+    if (!blocksSuccessor(old, nodeOf)) continue
+    const timeoutAtMs = stopBeginsMs(task, nodeOf(old.nodeId), nowMs) + stopTimeoutMs(old)
+    delayMs = Math.max(delayMs, remainingMs(timeoutAtMs, nowMs))
+  }
+  return delayMs
 }
 
 /**
@@ -319,11 +346,8 @@ export function promotionDelayMs(
  */
 function stopBeginsMs(task: Task, node: Node | undefined, nowMs: number): number {
   if (node?.status.state === 'disconnected') return nowMs
-  return Math.max(
-    task.notBeforeMs ?? 0,
-    createdClusterMs(task),
-    node?.status.state === 'ready' ? (node.status.sinceMs ?? 0) : 0,
-  )
+  const connectedAtMs = node?.status.state === 'ready' ? node.status.sinceMs : undefined
+  return Math.max(task.notBeforeMs ?? 0, createdClusterMs(task), connectedAtMs ?? 0)
 }
 
 function stopTimeoutMs(task: Task): number {
@@ -354,6 +378,6 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): readonly
   if (node.status.state === 'disconnected') return []
   const options = fillSlot(tasks, view)
   // Use the newest release if the older one's constraints exclude this node.
-  const fits = meetsConstraints(options.release, node)
-  return [{ kind: 'create', options: fits ? options : { ...options, release: service } }]
+  if (!meetsConstraints(options.release, node)) return [create({ ...options, release: service })]
+  return [create(options)]
 }

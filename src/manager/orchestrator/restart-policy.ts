@@ -25,7 +25,8 @@ import { restartRules, statusTimeMs } from './spec.js'
 export function shouldRestart(task: Task): boolean {
   const rules = restartRules(task.spec.RestartPolicy)
   if (rules.condition === 'none') return false
-  if (hasCompleted(task) && (task.jobIteration !== undefined || mayComplete(task))) return false
+  const isJobTask = task.jobIteration !== undefined
+  if (hasCompleted(task) && (isJobTask || mayComplete(task))) return false
   // A cron task restarts only up to an explicit `MaxAttempts`, because endless restarts would block all later runs.
   if (cronLabel in task.serviceAnnotations.labels) return (task.restart?.attempts ?? 0) < rules.maxAttempts
   if (rules.maxAttempts === 0 || task.restart === undefined) return true
@@ -40,12 +41,13 @@ export function shouldRestart(task: Task): boolean {
  * replacement even if `MaxAttempts` is used up.
  */
 export function isFinal(task: Task): boolean {
-  return endedByItself(task) ? !shouldRestart(task) : runsOnlyOnce(task) && isAssigned(task)
+  if (endedByItself(task)) return !shouldRestart(task)
+  return runsOnlyOnce(task) && isAssigned(task)
 }
 
 /**
  * Resets an ended task's restart attempts if the failure was not its own: its container was lost, as in a reboot, or a
- * dependency is down. Waiting for that dependency instead would block a program that can run without it.
+ * dependency is down. Waiting for that dependency instead would block an application that can run without it.
  */
 export function withExcusedAttempts(task: Task, lacksDependency: () => boolean): Task {
   if (task.restart === undefined || restartRules(task.spec.RestartPolicy).maxAttempts === 0) return task
@@ -56,7 +58,10 @@ export function withExcusedAttempts(task: Task, lacksDependency: () => boolean):
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 const stableMs = 60_000
 
-/** Whether the task may have exited in order to be restarted: with code 0, and without a port or a route. */
+/**
+ * Whether the task looks like a worker that exits after each batch of work, and relies on its restart policy: it exited
+ * with 0, and has no port or route.
+ */
 export function mayHaveCompletedRun(task: Task): boolean {
   return hasCompleted(task) && !hasDialledPorts(task) && shouldRestart(task)
 }
@@ -86,7 +91,8 @@ export const maxFailures = 3
 /** Whether the task counts as a failure of its slot: by its verdict, or because it has crashed soon after it was healthy. */
 export function isFailure(task: Task): boolean {
   if (task.verdict !== 'healthy') return task.verdict === 'failed'
-  return isMonitored(task) && hasFailed(task) && task.status.failure !== 'lost' && lifetimeMs(task) < stableMs
+  const hasCrashed = hasFailed(task) && task.status.failure !== 'lost'
+  return isMonitored(task) && hasCrashed && lifetimeMs(task) < stableMs
 }
 
 /** Counts the failures in a row in a task's slot, including its own. */
@@ -98,7 +104,10 @@ export function countFailures(task: Task): number {
 
 /** Behaviour: moby restartmanager/restartmanager.go. */
 const engineBackoff = { firstMs: 100, maxMs: 60_000, resetAfterMs: 10_000 }
-/** A task that has ended without a verdict may only wait for another service, and should notice soon that it is up. */
+/**
+ * Limits the back-off after a crash without a verdict. The task may only need another service, and should retry soon
+ * after that is up.
+ */
 const maxUndecidedBackoffMs = 3200
 
 /** Returns the delay with which Compose would restart the task. Undefined if its restart policy sets the delay. */
@@ -106,7 +115,8 @@ function nextBackoffMs(task: Task): number | undefined {
   if (!task.origin?.fromCompose || task.spec.RestartPolicy?.Delay !== undefined) return undefined
   const lastMs = task.restart?.backoffMs
   if (lastMs === undefined || lifetimeMs(task) >= engineBackoff.resetAfterMs) return engineBackoff.firstMs
-  return Math.min(2 * lastMs, task.verdict === undefined ? maxUndecidedBackoffMs : engineBackoff.maxMs)
+  const maxMs = task.verdict === undefined ? maxUndecidedBackoffMs : engineBackoff.maxMs
+  return Math.min(2 * lastMs, maxMs)
 }
 
 /** Returns how long an ended task lasted, from the moment when it was allowed to start. */
@@ -121,10 +131,8 @@ export interface NextRestart {
 
 /**
  * Returns the restart counters and the delay for the task that replaces `task`.
- *
- * The delay is that of the restart policy, or the back-off. If the spec has changed, there is none, so a rollback repairs the service
- * immediately.
  * @param ranMs how long the task was RUNNING; undefined if unknown.
+ * @param failedUpdate whether the task's failure has just been counted against the service's update.
  */
 export function nextRestart(
   service: Pick<Service, 'spec' | 'specVersion'>,
@@ -133,38 +141,45 @@ export function nextRestart(
   nowMs: number,
   failedUpdate: boolean,
 ): NextRestart {
-  const rules = restartRules(task.spec.RestartPolicy)
-  const sameSpec = task.specVersion === service.specVersion
-  const before = sameSpec ? task.restart : undefined
-  const ran = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
-  // A start that fails is no stable run, however long it takes.
-  const wasStable =
-    ran >= Math.max(stableMs, rules.delayMs) && (!isMonitored(task) || task.verdict === 'healthy')
-  // A lost container says nothing about its program.
-  const quick = mayHaveCompletedRun(task)
-    ? !hasCompletedRun(task, ranMs)
-    : isDead(task) && task.status.failure !== 'lost' && !wasStable
-  const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
-  const backoffMs = sameSpec ? nextBackoffMs(task) : undefined
-  const delayMs = sameSpec ? (backoffMs ?? rules.delayMs) : 0
-  const failures = sameSpec ? countFailures(task) : 0
-  const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
-  const counted = windowMs > 0 && maxAttempts > 0
-  const timesMs = counted ? [...(before?.timesMs ?? []).filter((ms) => ms > nowMs - windowMs), nowMs] : []
-  return {
-    delayMs,
-    restart: {
-      attempts: (before?.attempts ?? 0) + 1,
-      quickFailures,
-      ...(failures > 0 && { failures }),
-      ...(backoffMs !== undefined && { backoffMs }),
-      ...(endedByItself(task) && { firstFailureId: (quick && before?.firstFailureId) || task.id }),
-      ...(counted ? { timesMs } : {}),
-      // `failedUpdate` ensures that a slot counts as a failure only once per rolling update. Reset it when the spec
-      // changes, so that the slot can count again during a rollback.
-      ...(sameSpec && (failedUpdate || before?.failedUpdate === true) ? { failedUpdate: true } : {}),
-    },
+  const isSameSpec = task.specVersion === service.specVersion
+  // The counters start again with each spec.
+  const before = isSameSpec ? task.restart : undefined
+  const isQuick = hasFailedQuickly(task, ranMs)
+  const restart: { -readonly [Key in keyof TaskRestart]: TaskRestart[Key] } = {
+    attempts: (before?.attempts ?? 0) + 1,
+    quickFailures: isQuick ? (before?.quickFailures ?? 0) + 1 : 0,
   }
+  if (endedByItself(task)) {
+    // A quick failure continues the crash loop. Any other end may begin a new one.
+    const earlierFailureId = isQuick ? before?.firstFailureId : undefined
+    restart.firstFailureId = earlierFailureId ?? task.id
+  }
+  const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
+  if (windowMs > 0 && maxAttempts > 0) {
+    const recentTimesMs = before?.timesMs?.filter((atMs) => atMs > nowMs - windowMs) ?? []
+    restart.timesMs = [...recentTimesMs, nowMs]
+  }
+  // Another spec starts without a delay, so that a rollback repairs the service immediately.
+  if (!isSameSpec) return { restart, delayMs: 0 }
+
+  const failures = countFailures(task)
+  if (failures > 0) restart.failures = failures
+  // The mark passes from task to task, so that the slot counts only once against its update.
+  if (failedUpdate || before?.failedUpdate) restart.failedUpdate = true
+  const backoffMs = nextBackoffMs(task)
+  if (backoffMs !== undefined) restart.backoffMs = backoffMs
+  return { restart, delayMs: backoffMs ?? restartRules(task.spec.RestartPolicy).delayMs }
+}
+
+/** Whether a task has ended before it became stable, as in a crash loop. */
+function hasFailedQuickly(task: Task, ranMs: number | undefined): boolean {
+  if (mayHaveCompletedRun(task)) return !hasCompletedRun(task, ranMs)
+  // A lost container, as after a reboot, is not the application's fault.
+  if (!isDead(task) || task.status.failure === 'lost') return false
+  // A deployed task that never became healthy was not stable, however long its start took.
+  if (isMonitored(task) && task.verdict !== 'healthy') return true
+  const lastedMs = ranMs ?? statusTimeMs(task) - createdClusterMs(task)
+  return lastedMs < Math.max(stableMs, restartRules(task.spec.RestartPolicy).delayMs)
 }
 
 /** Returns the first failed task of the latest crash loop. Later failures are often only its consequences. */
@@ -191,9 +206,9 @@ export function movedRestart(
   service: Pick<Service, 'specVersion'>,
   task: Task,
 ): Pick<Task, 'restart' | 'notBeforeMs'> {
-  const sameSpec = task.specVersion === service.specVersion
-  return {
-    ...(sameSpec && task.restart !== undefined ? { restart: task.restart } : {}),
-    ...(task.notBeforeMs === undefined ? {} : { notBeforeMs: task.notBeforeMs }),
-  }
+  const inherited: { restart?: TaskRestart; notBeforeMs?: number } = {}
+  const isSameSpec = task.specVersion === service.specVersion
+  if (isSameSpec && task.restart !== undefined) inherited.restart = task.restart
+  if (task.notBeforeMs !== undefined) inherited.notBeforeMs = task.notBeforeMs
+  return inherited
 }

@@ -28,42 +28,55 @@ export function isOutdated(task: Task, release: Release, { nodeOf }: Pick<SlotCo
   return isTaskDirty(release, task, nodeOf(task.nodeId))
 }
 
-/** Returns the release of a slot's candidate. While the update is held back, a rollout only moves and restarts slots. */
+/**
+ * Returns the release that a rollout gives a slot. While the update is paused or waits for a dependency, a slot that
+ * moves or restarts keeps its release.
+ */
 export function getTargetRelease(service: Service, current: Task | undefined): Release {
   return isHeldBack(service) ? releaseOfSlot(service, current) : service
 }
 
 /** Returns the release of the task that follows a current task. */
 export function nextRelease(service: Service, current: Task): Release {
-  // A program that has ended for good, such as an old migration, never heals.
+  // A task that is never restarted, such as an old migration, is followed by the newest release.
   return hasEndedForGood(service, current) ? service : releaseOfSlot(service, current)
 }
 
-/** Describes the task for a slot without `fillingTasks`. */
+/** Describes the task to create for an empty slot, that is, one without `fillingTasks`. */
 export function fillSlot(
   tasks: readonly Task[],
   { service, nodeOf }: SlotContext,
 ): NewTaskOptions & { readonly release: Release } {
   const current = findCurrentTask(tasks)
   const release = current === undefined ? releaseOfSlot(service, current) : nextRelease(service, current)
-  // New replicas try the newest release first if they come in the same write, or if no other one has proved good.
-  const triesNewest =
-    (service.updateStatus === undefined || service.good === undefined) && !isHeldBack(service)
-  if (current === undefined && release !== service && triesNewest)
+  if (current === undefined && release !== service && triesNewestFirst(service)) {
+    // The slot falls back to the older release if this task cannot start.
     return { release: service, returnsTo: release.specVersion, desiredState: TaskState.Ready }
-  const waits = tasks.some((task) => blocksSuccessor(task, nodeOf))
-  return { release, desiredState: waits ? TaskState.Ready : TaskState.Running }
+  }
+  const mustWait = tasks.some((task) => blocksSuccessor(task, nodeOf))
+  return { release, desiredState: mustWait ? TaskState.Ready : TaskState.Running }
+}
+
+/** Whether a new replica starts with the newest release, although the other replicas run an older one. */
+function triesNewestFirst(service: Service): boolean {
+  if (isHeldBack(service)) return false
+  // The update has not begun, so the same write has added the replica and changed the spec.
+  if (service.updateStatus === undefined) return true
+  // The older release has not worked either.
+  return service.good === undefined
 }
 
 /** Whether the current task has ended, and neither its restart policy nor a user asks for another task. */
 export function hasEndedForGood(service: Service, current: Task): boolean {
-  if ((isDesired(current) && !isDead(current)) || current.requested?.retry === true) return false
+  if (isDesired(current) && !isDead(current)) return false
+  if (current.requested?.retry === true) return false
   return isFinal(current) && !wouldRevert(service, current)
 }
 
 /** Returns the key of a slot in indexes and work queues. */
 export function keyOfSlot(serviceId: string, slotId: SlotId): string {
-  return 'slot' in slotId ? `${serviceId}/slot/${slotId.slot}` : `${serviceId}/node/${slotId.nodeId}`
+  if ('slot' in slotId) return `${serviceId}/slot/${slotId.slot}`
+  return `${serviceId}/node/${slotId.nodeId}`
 }
 
 /** The inverse of `keyOfSlot`. */
@@ -74,7 +87,9 @@ export function parseSlotKey(key: string): { readonly serviceId: string; readonl
 
 /** Returns a task's slot: its number for a replicated service, or its node for a global one. */
 export function getSlotId(task: Pick<Task, 'slot' | 'nodeId'>): SlotId {
-  return task.slot === 0 && task.nodeId !== undefined ? { nodeId: task.nodeId } : { slot: task.slot }
+  const { slot, nodeId } = task
+  if (slot === 0 && nodeId !== undefined) return { nodeId }
+  return { slot }
 }
 
 export function groupBySlot(tasks: readonly Task[]): ReadonlyMap<number, readonly Task[]> {
@@ -94,10 +109,13 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
   const desired = tasks.every(isDesired) ? tasks : tasks.filter(isDesired)
   if (desired.length > 0) return desired
   const current = findCurrentTask(tasks)
-  return current !== undefined && staysDown(service, current) ? [current] : []
+  if (current !== undefined && staysDown(service, current)) return [current]
+  return []
 }
 
-/** Whether the restart policy leaves a stopped current task in its slot. A rollback overrides that policy. */
+/**
+ * Whether a slot keeps its stopped task, because the restart policy does not replace it. A rollback does replace it.
+ */
 export function staysDown(service: Service, current: Task): boolean {
   const rollsBack = isRollback(service) && isUpdating(service)
   if (rollsBack && current.specVersion !== service.specVersion) return false
@@ -106,7 +124,8 @@ export function staysDown(service: Service, current: Task): boolean {
 
 /** Whether the next task in the slot must wait for this one: it is stopping, and its node can still report its end. */
 export function blocksSuccessor(task: Task, nodeOf: NodeOf): boolean {
-  return isStopping(task) && task.nodeId !== undefined && !isLostNode(nodeOf(task.nodeId))
+  if (!isStopping(task) || task.nodeId === undefined) return false
+  return !isLostNode(nodeOf(task.nodeId))
 }
 
 /**
@@ -118,23 +137,23 @@ export function isLeaving(task: Task, nodeOf: NodeOf): boolean {
   return isMoving || isDrained(task, nodeOf) || isRestarting(task, nodeOf)
 }
 
-/** Whether a running task is due to be replaced, although its spec and its node are right. */
+/** Whether a running task awaits a restart: a user has asked for one, or it must rejoin its networks. */
 export function isRestarting(task: Task, nodeOf: NodeOf): boolean {
-  return (task.requested?.restart === true && runsAsDesired(task)) || isReconnecting(task, nodeOf)
+  if (task.requested?.restart === true && runsAsDesired(task)) return true
+  return isReconnecting(task, nodeOf)
 }
 
 /**
  * Returns the node to which the rebalancer moves the task. An update or a drain of its node overrides that move.
  */
 export function getMoveTarget(task: Task, { service, nodeOf }: SlotContext): string | undefined {
-  if (task.requested?.moveTo === undefined || isDrained(task, nodeOf)) return undefined
-  return isTaskDirty(service, task, nodeOf(task.nodeId)) ? undefined : task.requested.moveTo.nodeId
+  const moveTo = task.requested?.moveTo
+  if (moveTo === undefined || isDrained(task, nodeOf)) return undefined
+  if (isTaskDirty(service, task, nodeOf(task.nodeId))) return undefined
+  return moveTo.nodeId
 }
 
-/**
- * Returns the order in which a task is replaced, or undefined until the overlap check of its successor is done.
- * Rebalancing is optional, so it never stops a task first.
- */
+/** Returns the order in which a task is replaced, or undefined while its successor waits for the overlap check. */
 export function chooseUpdateOrder(
   task: Task,
   context: SlotContext,
@@ -142,12 +161,17 @@ export function chooseUpdateOrder(
 ): UpdateRules['order'] | undefined {
   // The old task has a port, resources or data that the new one needs.
   if (successor?.assignment?.insteadOf !== undefined) return 'stop-first'
+  // Rebalancing is optional, so it must cause no downtime.
   if (getMoveTarget(task, context) !== undefined) return 'start-first'
+
   const { service } = context
+  if (checksOverlap(service)) {
+    const overlap = successor?.rollout?.overlap
+    if (overlap === undefined) return undefined
+    return overlap.obstacle === undefined ? 'start-first' : 'stop-first'
+  }
   const rollsBack = successor?.rollout?.isRollback ?? isRollingBack(service)
-  if (!checksOverlap(service)) return updateRules(service, rollsBack).order
-  if (successor?.rollout?.overlap === undefined) return undefined
-  return successor.rollout.overlap.obstacle === undefined ? 'start-first' : 'stop-first'
+  return updateRules(service, rollsBack).order
 }
 
 /**

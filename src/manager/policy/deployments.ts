@@ -4,6 +4,7 @@ import type { ServiceSpec, WithName } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
 
+/** An entry in a stack's history that comes from a deployment, rather than from updates of single services. */
 export type Attempted = Deployment & { readonly attempt: Attempt }
 
 export const isAttempted = (deployment: Deployment | undefined): deployment is Attempted =>
@@ -17,14 +18,19 @@ export function listDeployments(
   return view.deployments.by('stack', stack).toSorted((a, b) => a.number - b.number)
 }
 
-export const listAttempts = (entry: Deployment | undefined): readonly Attempt[] =>
-  [entry?.earlier ?? [], entry?.attempt ?? []].flat()
+/** Returns all runs of an entry in a stack's history, oldest first. Deploying an unchanged stack adds a run. */
+export function listAttempts(entry: Deployment | undefined): readonly Attempt[] {
+  const attempts = [...(entry?.earlier ?? [])]
+  if (entry?.attempt !== undefined) attempts.push(entry.attempt)
+  return attempts
+}
 
 /** Finds a run by its ID. Returns its entry in the history, with that run as `attempt`. */
 export function findAttempt(view: Pick<View, 'deployments'>, id: string): Attempted | undefined {
   const entry = view.deployments.get(id.slice(0, id.lastIndexOf('.')))
+  if (entry === undefined) return undefined
   const attempt = listAttempts(entry).find((attempt) => attempt.id === id)
-  return entry && attempt && { ...entry, attempt }
+  return attempt === undefined ? undefined : { ...entry, attempt }
 }
 
 /** Gives a running deployment its final state. */
@@ -43,7 +49,9 @@ export function openDeployment(
   stack: string | undefined,
 ): Attempted | undefined {
   const last = listDeployments(view, stack).at(-1)
-  return isAttempted(last) && last.attempt.state !== 'done' && !last.attempt.isRepaired ? last : undefined
+  if (!isAttempted(last)) return undefined
+  if (last.attempt.state === 'done' || last.attempt.isRepaired) return undefined
+  return last
 }
 
 /** Returns the deployment of a stack that has no verdict yet. While the next one is stored, it may not be the last. */
@@ -61,13 +69,14 @@ export function workingDeployments(
   view: Pick<View, 'deployments'>,
   stack: string | undefined,
 ): readonly Deployment[] {
-  const all = listDeployments(view, stack)
-  // A change of single services has no verdict, and a repeated deployment loses its first one.
-  const good = new Set(all.map(({ attempt }) => attempt?.lastGood))
-  return all.filter(({ number, attempt }) => attempt?.state === 'done' || good.has(number))
+  const history = listDeployments(view, stack)
+  // The state alone misses some: an entry from `docker service update` has no attempt, and a repeated deployment
+  // replaces the attempt that worked. Later attempts still name those entries as `lastGood`.
+  const goodNumbers = new Set(history.map(({ attempt }) => attempt?.lastGood))
+  return history.filter(({ number, attempt }) => attempt?.state === 'done' || goodNumbers.has(number))
 }
 
-/** Returns the deployment that would undo this one, if any has worked. */
+/** Returns the last deployment that worked before this one, if any. */
 export function rollbackTarget(
   view: Pick<View, 'deployments'>,
   { id, stack, attempt }: Attempted,

@@ -11,22 +11,27 @@ import { referencesOf } from '../../store/index-keys.js'
 import type { Tx, View } from '../../store/store.js'
 
 /**
- * Returns the specs from which tasks may still come, the newest first. Once an update has reached all slots, Docker's
- * CLI may report success, and scripts then remove the old secrets.
+ * Returns the specs from which the service may still create tasks, newest first. An earlier release drops out as soon as
+ * no slot runs it: Docker's CLI may report success at that point, and scripts then remove the old secrets.
  */
 export function specsInUse(view: View, service: Service): readonly Service['spec'][] {
-  const isInUse = (release: Release) =>
-    isHeldBack(service) ||
-    service.isStopped ||
-    view.tasks
-      .by('service', service.id)
-      .some((task) => isDesired(task) && getRelease(service, task) === release)
-  return [service, ...earlierReleases(service).filter(isInUse)].map(({ spec }) => spec)
+  const specs = [service.spec]
+  for (const release of earlierReleases(service)) {
+    if (isReleaseInUse(view, service, release)) specs.push(release.spec)
+  }
+  return specs
+}
+
+function isReleaseInUse(view: View, service: Service, release: Release): boolean {
+  if (isHeldBack(service) || service.isStopped) return true
+  const tasks = view.tasks.by('service', service.id)
+  return tasks.some((task) => isDesired(task) && getRelease(service, task) === release)
 }
 
 /**
- * Prepares a user's removal of a secret, config or network. Scripts for Docker remove such an object while the update
- * that drops it runs, so that update gives up its earlier releases. One that is paused or waits needs them, and keeps them.
+ * Makes services forget their earlier releases if one of those uses a secret, config or network that a user is
+ * removing. Docker allows that removal during an update, and scripts rely on it. A service whose update is paused or
+ * waits keeps its releases, because its slots restart with them.
  * @param uses whether a spec needs the object.
  */
 export function dropEarlierReleases(tx: Tx, uses: (spec: ServiceSpec) => boolean): void {
@@ -43,28 +48,33 @@ export function servicesNeeding(view: View, kind: keyof typeof referencesOf, id:
   return view.services.by(kind, id).filter((service) => specsInUse(view, service).some(uses))
 }
 
-/**
- * Returns the ports that only earlier releases publish. Any other service may take them, so that a port can move in one
- * deployment. A port that would lead past a site's new protection closes at once.
- */
+/** Returns the ports that stay open during an update, although only earlier releases publish them. */
 export function keptPorts(view: View, service: Service): readonly PortConfig[] {
-  const { id, spec, endpoint, earlierEndpoints } = service
+  const { endpoint, earlierEndpoints } = service
   if (earlierEndpoints === undefined) return []
-  const bypassesAccessRules = (port: PortConfig) =>
-    listAccessRules(spec.Labels).length > 0 &&
-    liveReleases(service).some((release) =>
-      publishedRoute({ ...release.spec, EndpointSpec: { Ports: [port] } }),
-    )
-  const all = [endpoint ?? [], earlierEndpoints].flat().flatMap(({ ports }) => ports)
-  return earlierEndpoints
-    .flatMap(({ ports }) => ports)
-    .filter(
-      (port) =>
-        releaseWithPort(service, port) !== undefined &&
-        all.find((other) => publishedText(other) === publishedText(port)) === port &&
-        view.services.by('publishedPort', publishedText(port)).every((other) => other.id === id) &&
-        !bypassesAccessRules(port),
-    )
+  const earlierPorts = earlierEndpoints.flatMap(({ ports }) => ports)
+  const allPorts = [...(endpoint?.ports ?? []), ...earlierPorts]
+
+  const kept: PortConfig[] = []
+  for (const port of earlierPorts) {
+    if (releaseWithPort(service, port) === undefined) continue
+    const published = publishedText(port)
+    // The newest release that publishes a port owns it.
+    if (allPorts.find((other) => publishedText(other) === published) !== port) continue
+    // Another service may take the port, so that one deployment can move it.
+    if (view.services.by('publishedPort', published).some(({ id }) => id !== service.id)) continue
+    if (bypassesAccessRules(service, port)) continue
+    kept.push(port)
+  }
+  return kept
+}
+
+/** Whether clients could reach a site through this port, and so avoid its password or its list of allowed addresses. */
+function bypassesAccessRules(service: Service, port: PortConfig): boolean {
+  if (listAccessRules(service.spec.Labels).length === 0) return false
+  return liveReleases(service).some(({ spec }) =>
+    publishedRoute({ ...spec, EndpointSpec: { Ports: [port] } }),
+  )
 }
 
 /** Returns the earlier release to which a port of `Service.earlierEndpoints` belongs. */

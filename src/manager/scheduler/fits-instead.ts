@@ -1,3 +1,4 @@
+// Answers "would this task fit if those tasks were gone?" for the orchestrator and for deployments. Writes nothing.
 import { groupBy } from '../../env/group-by.js'
 import { isOnDataPath } from '../../model/networks/data-path.js'
 import { hasLocalMounts } from '../../model/volumes/local-volumes.js'
@@ -13,8 +14,8 @@ import { NodeSet } from './node-set.js'
 import { getRequirements } from './requirements.js'
 
 /**
- * Whether stopping `old` would let the pending `task` be scheduled, either by making room on the node that `old` runs
- * on or by releasing a cluster volume.
+ * Whether stopping `old` would let the pending `task` be scheduled, either by freeing capacity on its node,
+ * or by releasing a cluster volume.
  */
 export function fitsAsReplacement(store: TimedView, task: Task, old: Task): boolean {
   return findNodeForReplacement(store, task, old) !== undefined
@@ -23,10 +24,12 @@ export function fitsAsReplacement(store: TimedView, task: Task, old: Task): bool
 /** Whether the pending `task` fits on no node for as long as `old` runs, but does afterwards. */
 export function fitsOnlyAsReplacement(store: TimedView, task: Task, old: Task): boolean {
   const { view } = store
-  const fits = fitTest(store, task, [])
+  const fits = createFitTest(store, task, [])
   const nodeIds = task.nodeId === undefined ? view.nodes.list().map(({ id }) => id) : [task.nodeId]
-  const takesIt = (id: string) => fits(id) && !(hasLocalMounts(task) && belongsElsewhere(view, task, id))
-  return !nodeIds.some(takesIt) && fitsAsReplacement(store, task, old)
+  for (const nodeId of nodeIds) {
+    if (fits(nodeId) && !needsDataElsewhere(view, task, nodeId)) return false
+  }
+  return fitsAsReplacement(store, task, old)
 }
 
 /** Returns the ID of a node on which the pending `task` fits once `old` has stopped. */
@@ -34,19 +37,25 @@ export function findNodeForReplacement(store: TimedView, task: Task, old: Task):
   return fitsOnSameNode(store, task, old) ? old.nodeId : findNodeForVolume(store, task, old)
 }
 
-/** Returns the fewest of `others` that must leave one node, so that the pending `task` fits there. Empty if none would help. */
+/**
+ * Returns those of `others` that must leave one node, so that the pending `task` fits there. The result is empty if
+ * removing them would help on no node.
+ */
 export function tasksInTheWay(store: TimedView, task: Task, others: readonly Task[]): readonly Task[] {
   const { view } = store
-  for (const [nodeId, there] of groupBy(others, (other) => other.nodeId)) {
-    if (nodeId === undefined || (task.nodeId ?? nodeId) !== nodeId || belongsElsewhere(view, task, nodeId))
-      continue
+  for (const [nodeId, othersOnNode] of groupBy(others, (other) => other.nodeId)) {
+    if (nodeId === undefined || isBoundToOtherNode(task, nodeId)) continue
+    if (lacksVolumes(view, task, nodeId)) continue
     const stopping = listStoppingTasks(view, nodeId)
-    const fits = (gone: readonly Task[]) => fitsWithout(store, task, nodeId, [...gone, ...stopping])
-    if (!fits(there)) continue
-    return there.reduce((needed, task) => {
-      const fewer = needed.filter((other) => other !== task)
-      return fits(fewer) ? fewer : needed
-    }, there)
+    if (!fitsWithout(store, task, nodeId, [...othersOnNode, ...stopping])) continue
+
+    // Spare each task that does not have to go.
+    let inTheWay = othersOnNode
+    for (const spared of othersOnNode) {
+      const rest = inTheWay.filter((other) => other !== spared)
+      if (fitsWithout(store, task, nodeId, [...rest, ...stopping])) inTheWay = rest
+    }
+    return inTheWay
   }
   return []
 }
@@ -55,26 +64,28 @@ export function tasksInTheWay(store: TimedView, task: Task, others: readonly Tas
 function findNodeForVolume(store: TimedView, task: Task, old: Task): string | undefined {
   const { view } = store
   if (old.assignment?.volumes === undefined || task.nodeId !== undefined) return undefined
-  const [fitsNow, fitsThen] = [fitTest(store, task, []), fitTest(store, task, [old])]
-  const mayGoTo = (id: string) =>
-    id !== old.nodeId && !(hasLocalMounts(task) && belongsElsewhere(view, task, id))
-  const load = (id: string) => view.tasks.by('node', id).filter(isActiveTask).length
-  return view.nodes
-    .list()
-    .map(({ id }) => id)
-    .filter((id) => fitsThen(id) && !fitsNow(id) && mayGoTo(id))
-    .sort((a, b) => load(a) - load(b))[0]
+  const fitsNow = createFitTest(store, task, [])
+  const fitsWithoutOld = createFitTest(store, task, [old])
+
+  let leastBusy: { nodeId: string; taskCount: number } | undefined
+  for (const { id: nodeId } of view.nodes.list()) {
+    if (!fitsWithoutOld(nodeId) || fitsNow(nodeId)) continue
+    if (nodeId === old.nodeId || needsDataElsewhere(view, task, nodeId)) continue
+    const taskCount = view.tasks.by('node', nodeId).filter(isActiveTask).length
+    if (leastBusy === undefined || taskCount < leastBusy.taskCount) leastBusy = { nodeId, taskCount }
+  }
+  return leastBusy?.nodeId
 }
 
 function fitsOnSameNode(store: TimedView, task: Task, old: Task): boolean {
   const { view } = store
   const { nodeId } = old
-  if (nodeId === undefined || (task.nodeId ?? nodeId) !== nodeId) return false
+  if (nodeId === undefined || isBoundToOtherNode(task, nodeId)) return false
   if (!hasLocalMounts(task)) return fitsWithout(store, task, nodeId, [old])
-  // Stopping `old` does not help if the task's data is on another node, or if the task will fit anyway once the tasks
-  // that are already stopping have exited.
+  if (lacksVolumes(view, task, nodeId)) return false
+  // `old` need not stop if the task will fit anyway, once the tasks that are already stopping have exited.
   const stopping = listStoppingTasks(view, nodeId)
-  if (belongsElsewhere(view, task, nodeId) || fitsWithout(store, task, nodeId, stopping)) return false
+  if (fitsWithout(store, task, nodeId, stopping)) return false
   return fitsWithout(store, task, nodeId, [old, ...stopping])
 }
 
@@ -88,33 +99,39 @@ function listStoppingTasks(view: View, nodeId: string): readonly Task[] {
  * the result, so it is fast enough for a transaction.
  */
 export function fitsWithout(store: TimedView, task: Task, nodeId: string, others: readonly Task[]): boolean {
-  return fitTest(store, task, others)(nodeId)
+  const fits = createFitTest(store, task, others)
+  return fits(nodeId)
 }
 
 /** Returns a function that runs the `fitsWithout` check on a given node, so that many nodes can share the setup. */
-function fitTest(store: TimedView, task: Task, others: readonly Task[]): (nodeId: string) => boolean {
+function createFitTest(store: TimedView, task: Task, others: readonly Task[]): (nodeId: string) => boolean {
   const { view } = store
   const facts = new ClusterFacts(store)
   const requirements = getRequirements(task, facts)
-  const gone = new Set(others.map(({ id }) => id))
-  const stays = ({ id }: Task) => !gone.has(id)
-  const isActive = (other: Task) => stays(other) && getTaskLoad(other)?.active === true
+  const goneIds = new Set(others.map(({ id }) => id))
+  const stays = ({ id }: Task) => !goneIds.has(id)
 
-  // For each service named in the affinity rules, load just one active task. All we need to know here is whether that
-  // service is running anywhere.
-  const partners = requirements.affinity
-    .flatMap(({ services }) => [...services])
-    .flatMap((serviceId) => view.tasks.by('service', serviceId).find(isActive) ?? [])
-  const volumeUsers = view.volumes.list().flatMap(({ id }) => view.tasks.by('volume', id))
+  // An affinity rule only needs to know whether a service runs anywhere, so one active task of each is enough.
+  const partners: Task[] = []
+  for (const { services } of requirements.affinity) {
+    for (const serviceId of services) {
+      const partner = view.tasks
+        .by('service', serviceId)
+        .find((other) => stays(other) && getTaskLoad(other)?.active)
+      if (partner !== undefined) partners.push(partner)
+    }
+  }
+
+  // Some filters ask whether the swarm has any node with a data path, or any real node. One of each is enough too.
   const nodes = new NodeSet()
-  for (const node of [
-    view.nodes.list().find(isOnDataPath),
-    view.nodes.list().find(isRealNode),
-    ...partners.map((partner) => view.nodes.get(partner.nodeId)),
-  ]) {
+  const sampleNodes = [view.nodes.list().find(isOnDataPath), view.nodes.list().find(isRealNode)]
+  const partnerNodes = partners.map((partner) => view.nodes.get(partner.nodeId))
+  for (const node of [...sampleNodes, ...partnerNodes]) {
     if (node !== undefined) nodes.setNode(node)
   }
   for (const partner of partners) nodes.setTask(partner)
+
+  const volumeUsers = view.volumes.list().flatMap(({ id }) => view.tasks.by('volume', id))
   for (const other of volumeUsers.filter(stays)) facts.volumes.setTask(other)
   for (const other of others) facts.volumes.assumeReleased(other)
 
@@ -127,6 +144,16 @@ function fitTest(store: TimedView, task: Task, others: readonly Task[]): (nodeId
   }
 }
 
-function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {
+/** Whether the task was created for another node, as the task of a global service is. */
+function isBoundToOtherNode(task: Task, nodeId: string): boolean {
+  return task.nodeId !== undefined && task.nodeId !== nodeId
+}
+
+function needsDataElsewhere(view: View, task: Task, nodeId: string): boolean {
+  return hasLocalMounts(task) && lacksVolumes(view, task, nodeId)
+}
+
+/** Whether some of the task's local volumes are on another node than this one. */
+function lacksVolumes(view: View, task: Task, nodeId: string): boolean {
   return listMissingVolumes(findDataLocations(view, task), nodeId).length > 0
 }

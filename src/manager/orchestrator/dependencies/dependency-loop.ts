@@ -1,5 +1,5 @@
 import { waitingText, type Dependency } from '../../../model/stacks/dependencies.js'
-import type { Service, Task } from '../../../model/objects.js'
+import type { Service } from '../../../model/objects.js'
 import { isJob } from '../../../model/services/service-mode.js'
 import { getStackName } from '../../../model/stacks/stack.js'
 import { isLive } from '../../../model/tasks/task-predicates.js'
@@ -19,15 +19,23 @@ import { hasReached, hasStarted } from '../status/stage.js'
 export const dependencyLoop: LoopFactory = ({ store, newQueue }) => {
   const { view, clock } = store
   const queue = newQueue()
-  const waiting = new Set(
-    view.services.list().flatMap(({ id, waitsFor }) => (waitsFor === undefined ? [] : id)),
-  )
-  const isOutdated = (id: string) => describeWait(view, id, clock.nowMs()) !== view.services.get(id)?.waitsFor
+  const waiting = new Set<string>()
+  for (const { id, waitsFor } of view.services.list()) {
+    if (waitsFor !== undefined) waiting.add(id)
+  }
+
+  function isOutdated(id: string): boolean {
+    const waitsFor = describeWait(view, id, clock.nowMs())
+    return waitsFor !== view.services.get(id)?.waitsFor
+  }
+
   return {
     name: 'dependencies',
     onChange({ table, id, after }) {
-      if (table === 'services' && after?.waitsFor === undefined) waiting.delete(id)
-      else if (table === 'services') waiting.add(id)
+      if (table === 'services') {
+        if (after?.waitsFor === undefined) waiting.delete(id)
+        else waiting.add(id)
+      }
       if (waiting.size > 0) queue.add(wholeCluster)
     },
     tick(work) {
@@ -45,27 +53,29 @@ function refresh(tx: Tx, id: string): number {
 }
 
 /**
- * Says what a waiting service must still wait for. Only the release that the deployment named meets a dependency, so a
- * migration that was rolled back, stopped or removed lets nobody start.
+ * Returns the new `Service.waitsFor` of a waiting service, or undefined if it may start.
  * @param nowMs cluster time.
  */
 function describeWait(view: View, serviceId: string, nowMs: number): string | undefined {
   const service = view.services.get(serviceId)
-  if (service === undefined || service.isStopped) return service?.waitsFor
-  const own = serviceState(view, service, nowMs)
+  if (service === undefined) return undefined
+  if (service.isStopped) return service.waitsFor
   // A service with no new tasks to start need not wait.
-  if (isRollback(service) || (isSettled(own) && own.running > 0 && service.cron === undefined))
-    return undefined
+  const state = serviceState(view, service, nowMs)
+  const runsAlready = isSettled(state) && state.running > 0 && service.cron === undefined
+  if (runsAlready || isRollback(service)) return undefined
+
   const deployment = openDeployment(view, getStackName(service))
-  const unmet = listDependencies(view, service, nowMs).filter((dependency) => {
+  const unmet: Dependency[] = []
+  for (const dependency of listDependencies(view, service, nowMs)) {
     const [other] = view.services.by('name', dependency.dependsOn.toLowerCase())
-    if (deployment !== undefined && lacksNamedRelease(view, deployment, dependency)) return true
-    return other !== undefined && !isMet(view, other, dependency, nowMs)
-  })
-  const isHalted = deployment?.attempt.isHalted === true
-  return (
-    waitingText(unmet) ?? (isHalted ? 'waits for another deployment, because its own has failed' : undefined)
-  )
+    if (deployment !== undefined && lacksNamedRelease(view, deployment, dependency)) unmet.push(dependency)
+    else if (other !== undefined && !isMet(view, other, dependency, nowMs)) unmet.push(dependency)
+  }
+  const text = waitingText(unmet)
+  if (text !== undefined) return text
+  if (deployment?.attempt.isHalted) return 'waits for another deployment, because its own has failed'
+  return undefined
 }
 
 /** Whether a service that began to wait now could wait forever, because of its stack's last deployment. */
@@ -79,6 +89,10 @@ export function mayWaitForever(view: View, service: Service, nowMs: number): boo
   )
 }
 
+/**
+ * Whether a required dependency no longer has the release that the deployment gave it. For example, a migration that was
+ * rolled back, removed or scaled to zero must not let its dependents start.
+ */
 function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, required }: Dependency): boolean {
   const named = deployment.services.find(({ Name }) => Name === dependsOn)
   if (named === undefined || !required) return false
@@ -92,38 +106,46 @@ function lacksNamedRelease(view: View, deployment: Attempted, { dependsOn, requi
  * so nothing else would wait for its database.
  */
 function listDependencies(view: View, { dependsOn = [] }: Service, nowMs: number): readonly Dependency[] {
-  const all = new Map(dependsOn.map((dependency) => [dependency.dependsOn, dependency]))
-  for (const name of all.keys()) {
+  const byName = new Map(dependsOn.map((dependency) => [dependency.dependsOn, dependency]))
+  // The loop also visits the names that it adds.
+  for (const name of byName.keys()) {
     const [other] = view.services.by('name', name.toLowerCase())
     if (other === undefined || serviceState(view, other, nowMs).state !== 'complete') continue
-    for (const next of other.dependsOn ?? []) if (!all.has(next.dependsOn)) all.set(next.dependsOn, next)
+    for (const indirect of other.dependsOn ?? []) {
+      if (!byName.has(indirect.dependsOn)) byName.set(indirect.dependsOn, indirect)
+    }
   }
-  return [...all.values()]
+  return [...byName.values()]
 }
 
 const hasNoReplicas = ({ Mode }: Service['spec']) => Mode?.Replicated?.Replicas === 0
 
-/**
- * Whether `other` meets a `depends_on` condition. One ready replica is enough, because it makes the service reachable.
- * An update must have reached all replicas, though. As in Compose, nobody waits for its monitor period.
- */
+/** Whether `other` meets a `depends_on` condition. As in Compose, a dependent does not wait for the monitor period. */
 function isMet(view: View, other: Service, { condition, required }: Dependency, nowMs: number): boolean {
   if (other.isStopped) return !required
   const { state } = serviceState(view, other, nowMs)
-  const wasUndone = state === 'paused' || state === 'rolled-back'
+  // It was scaled to zero, or has done its work.
   if (state === 'stopped' || state === 'complete') return true
   if (state === 'exited' && condition === 'started') return true
-  if (!required && (state === 'failing' || state === 'exited' || wasUndone)) return true
+
+  const hasUpdateFailed = state === 'paused' || state === 'rolled-back'
+  const isBroken = hasUpdateFailed || state === 'failing' || state === 'exited'
+  if (isBroken && !required) return true
   // Deploying a cron job does not run it, so there is normally nothing to wait for. The exception is the `completed`
   // condition, which waits until the job has succeeded at least once.
   if (other.cron !== undefined) return condition !== 'completed' || other.cron.lastSuccessMs !== undefined
-  if (wasUndone || isJob(other.spec)) return false
-  if (state === 'updating')
-    return hasReached(view, other, condition === 'started' ? 'started' : 'serving', nowMs)
+  if (hasUpdateFailed || isJob(other.spec)) return false
+
+  // An update must have reached all replicas.
+  if (state === 'updating') {
+    const stage = condition === 'started' ? 'started' : 'serving'
+    return hasReached(view, other, stage, nowMs)
+  }
   if (condition === 'completed') return false
   if (state === 'converged') return true
-  const getNode = (id?: string) => view.nodes.get(id)
-  const isReady = (task: Task) =>
-    condition === 'started' ? hasStarted(task, { nodeOf: getNode }) : isSeenRunning(task, getNode)
-  return view.tasks.by('service', other.id).some((task) => isLive(task) && isReady(task))
+  // One ready replica is enough, because it makes the service reachable.
+  const nodeOf = (id?: string) => view.nodes.get(id)
+  const tasks = view.tasks.by('service', other.id).filter(isLive)
+  if (condition === 'started') return tasks.some((task) => hasStarted(task, { nodeOf }))
+  return tasks.some((task) => isSeenRunning(task, nodeOf))
 }

@@ -7,26 +7,30 @@ import { slotKey } from '../../../store/index-keys.js'
 import type { View } from '../../../store/schema.js'
 import { statusTimeMs } from '../spec.js'
 
-/** Follows `depends_on` from some services of one stack. @returns all services that it reaches in one or more steps. */
+/**
+ * Returns the direct and indirect dependencies, or dependents, of some services of one stack.
+ * @param follows selects the `depends_on` entries that count.
+ */
 export function relatedServices(
   view: Pick<View, 'services'>,
   services: readonly Service[],
   direction: 'dependencies' | 'dependents',
   follows: (dependency: Dependency) => boolean = () => true,
 ): readonly Service[] {
-  const [from, to] =
-    direction === 'dependents'
-      ? (['dependsOn', 'serviceName'] as const)
-      : (['serviceName', 'dependsOn'] as const)
-  const stack = view.services.by('stack', services[0] && getStackName(services[0]))
-  const edges = groupBy(
-    stack.flatMap(({ dependsOn = [] }) => dependsOn.filter(follows)),
-    (dependency) => dependency[from],
-  )
-  const next = (name = '') => edges.get(name)?.map((edge) => edge[to]) ?? []
-  const names = new Set(services.flatMap(({ spec }) => next(spec.Name)))
-  for (const name of names) for (const other of next(name)) names.add(other)
-  return stack.filter(({ spec }) => names.has(spec.Name))
+  const from = direction === 'dependents' ? 'dependsOn' : 'serviceName'
+  const to = direction === 'dependents' ? 'serviceName' : 'dependsOn'
+  const stackServices = view.services.by('stack', services[0] && getStackName(services[0]))
+  const edges = stackServices.flatMap(({ dependsOn = [] }) => dependsOn.filter(follows))
+  const edgesByName = groupBy(edges, (edge) => edge[from])
+
+  const reached = new Set<string>()
+  function addNeighbours(name: string): void {
+    for (const edge of edgesByName.get(name) ?? []) reached.add(edge[to])
+  }
+  for (const { spec } of services) addNeighbours(spec.Name)
+  // The loop also visits the names that it adds.
+  for (const name of reached) addNeighbours(name)
+  return stackServices.filter(({ spec }) => reached.has(spec.Name))
 }
 
 /** How long a restarted task may run before it works. A database opens its port, and then recovers its data. */
@@ -38,14 +42,18 @@ const warmUpMs = 120_000
  * @param nowMs cluster time.
  */
 export function lacksDependency(view: View, service: Service, nowMs: number): boolean {
-  const works = (task: Task) =>
-    isServing(task) &&
-    view.nodes.get(task.nodeId)?.status.state === 'ready' &&
-    (nowMs - statusTimeMs(task) >= warmUpMs || !hasRestarted(view, task))
-  return relatedServices(view, [service], 'dependencies').some(({ id }) => {
+  for (const { id } of relatedServices(view, [service], 'dependencies')) {
+    if (id === service.id) continue
     const live = view.tasks.by('service', id).filter(isLive)
-    return id !== service.id && live.length > 0 && !live.some(works)
-  })
+    if (live.length > 0 && !live.some((task) => isWorking(view, task, nowMs))) return true
+  }
+  return false
+}
+
+function isWorking(view: View, task: Task, nowMs: number): boolean {
+  if (!isServing(task) || view.nodes.get(task.nodeId)?.status.state !== 'ready') return false
+  const isWarmingUp = nowMs - statusTimeMs(task) < warmUpMs && hasRestarted(view, task)
+  return !isWarmingUp
 }
 
 /**

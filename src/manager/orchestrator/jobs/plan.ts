@@ -66,24 +66,37 @@ export type JobSlot = SlotOutcome & { readonly slotId: SlotId }
  */
 export function planJob(view: JobView): JobPlan {
   const iteration = view.service.jobStatus?.iteration ?? 0
-  const current = view.tasks.filter((task) => task.jobIteration === iteration)
-  const old = view.tasks.filter((task) => task.jobIteration !== iteration)
-  const { slots, free } = choosePlanner(view.service)(view, current, iteration)
-  // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
-  const keeps = getServiceMode(view.service.spec) === 'replicated-job'
-  const stale = old.filter((task) => !isMarkedForRemoval(task) && !(keeps && isDead(task)))
-  // The runs of a cron job never overlap, so a run waits until the tasks of the previous one have stopped.
-  const waits =
-    view.service.cron !== undefined &&
-    old.some((task) => blocksSuccessor({ ...task, desiredState: TaskState.Remove }, view.nodeOf))
-  const create = { desiredState: TaskState.Complete, jobIteration: iteration }
-  const added = waits ? [] : free.map((slotId): JobSlot => ({ slotId, state: 'running', create }))
-  return {
-    slots: [...slots, ...added],
-    isFinished: free.length === 0 && slots.every(({ state }) => state !== 'running'),
-    removeTaskIds: stale.map(({ id }) => id),
-    forgetTaskIds: surplusHistory(view, iteration),
+  const currentTasks = view.tasks.filter((task) => task.jobIteration === iteration)
+  const oldTasks = view.tasks.filter((task) => task.jobIteration !== iteration)
+  const { slots, free } = planIteration(view, currentTasks, iteration)
+
+  const newSlots: JobSlot[] = []
+  if (!awaitsPreviousRun(view, oldTasks)) {
+    const create = { desiredState: TaskState.Complete, jobIteration: iteration }
+    for (const slotId of free) newSlots.push({ slotId, state: 'running', create })
   }
+
+  const removeTaskIds: string[] = []
+  const isReplicated = getServiceMode(view.service.spec) === 'replicated-job'
+  for (const task of oldTasks) {
+    // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
+    if (isReplicated && isDead(task)) continue
+    if (!isMarkedForRemoval(task)) removeTaskIds.push(task.id)
+  }
+
+  return {
+    slots: [...slots, ...newSlots],
+    isFinished: free.length === 0 && slots.every(({ state }) => state !== 'running'),
+    removeTaskIds,
+    forgetTaskIds: listSurplusHistory(view, iteration),
+  }
+}
+
+/** Whether a task of a cron job's previous run has yet to stop. Its runs never overlap. */
+function awaitsPreviousRun({ service, nodeOf }: JobView, oldTasks: readonly Task[]): boolean {
+  if (service.cron === undefined) return false
+  // The plan tells these tasks to stop, so treat them as stopping already.
+  return oldTasks.some((task) => blocksSuccessor({ ...task, desiredState: TaskState.Remove }, nodeOf))
 }
 
 interface ModePlan {
@@ -92,13 +105,15 @@ interface ModePlan {
   readonly free: readonly SlotId[]
 }
 
-function choosePlanner({ spec, cron }: Service): typeof planReplicatedJob {
-  if (cron !== undefined && cron.run === undefined) return planIdleJob
-  return getServiceMode(spec) === 'global-job' ? planGlobalJob : planReplicatedJob
+function planIteration(view: JobView, tasks: readonly Task[], iteration: number): ModePlan {
+  const { spec, cron } = view.service
+  if (cron !== undefined && cron.run === undefined) return planIdleJob(tasks)
+  if (getServiceMode(spec) === 'global-job') return planGlobalJob(view, tasks, iteration)
+  return planReplicatedJob(view, tasks, iteration)
 }
 
 /** Plans a cron job between runs: creates no tasks, and stops any left over from a run that timed out. */
-function planIdleJob(_view: JobView, tasks: readonly Task[]): ModePlan {
+function planIdleJob(tasks: readonly Task[]): ModePlan {
   const stop = (task: Task): JobSlot => ({ slotId: getSlotId(task), state: 'given up', shutdown: [task] })
   return { slots: tasks.filter(isActiveTask).map(stop), free: [] }
 }
@@ -107,55 +122,62 @@ function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: 
   const mode = view.service.spec.Mode?.ReplicatedJob ?? {}
   const maxConcurrent = mode.MaxConcurrent ?? 1
   const total = mode.TotalCompletions ?? maxConcurrent
-  const slots = [...groupBySlot(tasks)].map(([slot, own]) => ({
-    slotId: { slot },
-    ...planSlot(own, view, jobIteration),
-  }))
-  const taken = new Set(slots.filter(({ state }) => state !== 'empty').map(({ slotId }) => slotId.slot))
+  const slots: JobSlot[] = []
+  const taken = new Set<number>()
+  for (const [slot, slotTasks] of groupBySlot(tasks)) {
+    const outcome = planSlot(slotTasks, view, jobIteration)
+    slots.push({ slotId: { slot }, ...outcome })
+    if (outcome.state !== 'empty') taken.add(slot)
+  }
+
   const running = slots.filter(({ state }) => state === 'running').length
   const toCreate = Math.min(maxConcurrent - running, total - taken.size)
   const free: SlotId[] = []
-  for (let slot = 0; free.length < toCreate; slot++) if (!taken.has(slot)) free.push({ slot })
+  for (let slot = 0; free.length < toCreate; slot++) {
+    if (!taken.has(slot)) free.push({ slot })
+  }
   return { slots, free }
 }
 
 function planGlobalJob(view: JobView, tasks: readonly Task[], jobIteration: number): ModePlan {
   const { service, nodes, nodeOf } = view
   const constraints = parseStoredConstraints(service.spec.TaskTemplate?.Placement)
-  const slots = [...groupByNode(tasks)].map(([nodeId, own]) => ({
-    slotId: { nodeId },
-    ...planSlot(own, view, jobIteration),
-    ...(isInvalidNode(nodeOf(nodeId)) && { create: undefined }),
-  }))
-  const taken = new Set(slots.filter(({ state }) => state !== 'empty').map(({ slotId }) => slotId.nodeId))
-  const open = nodes.filter(
-    (node) => acceptsTasks(node) && !taken.has(node.id) && nodeMatches(constraints, node),
-  )
-  return { slots, free: open.map(({ id }) => ({ nodeId: id })) }
+  const slots: JobSlot[] = []
+  const taken = new Set<string>()
+  for (const [nodeId, slotTasks] of groupByNode(tasks)) {
+    let outcome = planSlot(slotTasks, view, jobIteration)
+    // The slot cannot move, so a lost or drained node gets no replacement.
+    if (isInvalidNode(nodeOf(nodeId))) outcome = { ...outcome, create: undefined }
+    slots.push({ slotId: { nodeId }, ...outcome })
+    if (outcome.state !== 'empty') taken.add(nodeId)
+  }
+
+  const free: SlotId[] = []
+  for (const node of nodes) {
+    if (acceptsTasks(node) && !taken.has(node.id) && nodeMatches(constraints, node))
+      free.push({ nodeId: node.id })
+  }
+  return { slots, free }
 }
 
 function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): SlotOutcome {
   const { service, nowMs, nodeOf } = view
-  if (tasks.some(hasCompleted)) {
-    return { state: 'complete' }
-  }
+  if (tasks.some(hasCompleted)) return { state: 'complete' }
   const desired = tasks.filter(isDesired)
   const task = newestTask(desired)
-  // An interrupted command may have done half of its work, so only its user may repeat it.
-  const runsOnce = isOneOff(service.spec)
-  if (task === undefined) {
-    const last = newestTask(tasks)
-    const isOver = last !== undefined && (runsOnce || (isFinal(last) && last.requested?.retry !== true))
-    if (isOver) return { state: 'given up' }
-    return { state: tasks.some((task) => blocksSuccessor(task, nodeOf)) ? 'running' : 'empty' }
-  }
+  if (task === undefined) return planStoppedSlot(tasks, view)
   if (needsNewSpec(task, service)) return { state: 'empty', shutdown: desired }
-  const lost = !isDead(task) && task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
-  if (!isDead(task) && !lost) return waitOrRun(task, { ...view, tasks })
-  if (isDead(task) && !isDue(task, nowMs)) {
-    return { state: 'running', recheckAtMs: task.notBeforeMs }
+
+  if (isDead(task)) {
+    // A task can be rejected during its own restart delay. Replacing it at once would make a tight loop.
+    if (!isDue(task, nowMs)) return { state: 'running', recheckAtMs: task.notBeforeMs }
+  } else {
+    const hasLostNode = task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
+    if (!hasLostNode) return waitOrRun(task, { ...view, tasks })
   }
-  if (runsOnce || isFinal(task)) return { state: 'given up', shutdown: desired }
+
+  // An interrupted one-off command may have done half of its work, so only its user may repeat it.
+  if (isOneOff(service.spec) || isFinal(task)) return { state: 'given up', shutdown: desired }
   const desiredState = TaskState.Ready
   if (!endedByItself(task)) {
     const options = { desiredState, jobIteration, ...movedRestart(service, task) }
@@ -164,6 +186,17 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)
   const options = { desiredState, jobIteration, restart, notBeforeMs: nowMs + delayMs }
   return { state: 'running', shutdown: desired, create: options }
+}
+
+/** Plans a slot whose tasks have all been told to stop, and of which none has completed. */
+function planStoppedSlot(tasks: readonly Task[], { service, nodeOf }: JobView): SlotOutcome {
+  const last = newestTask(tasks)
+  if (last !== undefined) {
+    if (isOneOff(service.spec)) return { state: 'given up' }
+    if (isFinal(last) && last.requested?.retry !== true) return { state: 'given up' }
+  }
+  const isStillStopping = tasks.some((task) => blocksSuccessor(task, nodeOf))
+  return { state: isStillStopping ? 'running' : 'empty' }
 }
 
 /**
@@ -189,7 +222,7 @@ function waitOrRun(task: Task, view: JobView): SlotOutcome {
  * Returns the IDs of the finished tasks that exceed the history limit. Of the current iteration, it keeps the
  * successful tasks and each slot's newest task, because the job's progress is computed from them.
  */
-function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
+function listSurplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []
   const groups = getServiceMode(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)
   const surplus: string[] = []
@@ -197,11 +230,11 @@ function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: nu
     const count = slotTasks.length - historyLimit
     if (count <= 0) continue
     const last = newestTask(slotTasks.filter((task) => task.jobIteration === iteration))
-    const over = slotTasks
+    const oldestFirst = slotTasks
       .filter((task) => task !== last && isDead(task))
       .filter((task) => task.jobIteration !== iteration || !hasCompleted(task))
       .sort((a, b) => statusTimeMs(a) - statusTimeMs(b))
-    surplus.push(...over.slice(0, count).map(({ id }) => id))
+    surplus.push(...oldestFirst.slice(0, count).map(({ id }) => id))
   }
   return surplus
 }

@@ -1,4 +1,4 @@
-// Counts the verdicts of a service's tasks.
+// Finds how far a service's release has come: whether its replicas have started, serve, or have passed the monitor period.
 import { replicaStages, type ReplicaStage, type Stage } from '../../../model/stacks/deployment.js'
 import { monitorPeriodMs } from '../../../model/services/monitor-period.js'
 import type { Service, Task } from '../../../model/objects.js'
@@ -24,17 +24,26 @@ import { serviceState, listSlots } from './service-state.js'
 import { slotFacts, isSeenRunning, mustBeReplaced, slotState, type SlotFacts } from './slot-state.js'
 
 /**
- * Returns how far the worst replica of a service has come. A stopped service has nothing left to do.
+ * Returns the stage of the service's worst replica. A stopped service has nothing left to do, so it has the last stage.
  * @param nowMs cluster time.
  */
 export function findStage(view: View, service: Service, nowMs: number): ReplicaStage {
   if (runsNoTasks(service)) return 'watched'
   const facts = slotFacts(view, service, nowMs)
-  const slots = listSlots(view, service).flatMap((tasks) => findSlotStage(view, tasks, facts) ?? [])
-  const found = new Set(slots)
+  const slotStages = new Set<ReplicaStage>()
+  let filledSlots = 0
+  for (const tasks of listSlots(view, service)) {
+    const stage = findSlotStage(view, tasks, facts)
+    if (stage === undefined) continue
+    slotStages.add(stage)
+    filledSlots++
+  }
+
   const { state, desired } = serviceState(view, service, nowMs)
-  if (slots.length < desired || (slots.length === 0 && state === 'pending')) found.add('pending')
-  return replicaStages.find((stage) => found.has(stage)) ?? 'watched'
+  const lacksSlots = filledSlots < desired || (filledSlots === 0 && state === 'pending')
+  if (lacksSlots) slotStages.add('pending')
+  // `replicaStages` is ordered from worst to best.
+  return replicaStages.find((stage) => slotStages.has(stage)) ?? 'watched'
 }
 
 /**
@@ -43,32 +52,50 @@ export function findStage(view: View, service: Service, nowMs: number): ReplicaS
  */
 export function hasReached(view: View, service: Service, stage: Stage, nowMs: number): boolean {
   if (service.isComplete) return true
-  if (awaitsVerdict(service) || serviceState(view, service, nowMs).desired === 0) return false
-  return replicaStages.indexOf(findStage(view, service, nowMs)) >= replicaStages.indexOf(stage)
+  // The canary has yet to pass.
+  if (awaitsVerdict(service)) return false
+  if (serviceState(view, service, nowMs).desired === 0) return false
+  const reached = findStage(view, service, nowMs)
+  return replicaStages.indexOf(reached) >= replicaStages.indexOf(stage)
 }
 
+/** Returns the stage of one replica, or undefined if its slot is about to get a task or be removed. */
 function findSlotStage(view: View, tasks: readonly Task[], facts: SlotFacts): ReplicaStage | undefined {
-  const { service, nowMs } = facts
+  const { service } = facts
   const slot = slotState(tasks, facts)
   if (slot === undefined) return undefined
   // Use the newest task, because a start-first update runs the old and the new task at the same time.
   const task = newestTask(tasks.filter(isDesired))
-  if (slot.isOutdated && task?.specVersion !== service.specVersion)
-    return isLeftBehind(service, tasks) ? 'failed' : 'pending'
+
+  const hasOnlyOldRelease = slot.isOutdated && task?.specVersion !== service.specVersion
+  if (hasOnlyOldRelease) return isLeftBehind(service, tasks) ? 'failed' : 'pending'
+  // Its task has exited with 0, as it was meant to.
   if (slot.state === 'done' || slot.state === 'resting') return 'watched'
+  // Its task has ended. It gets another one only if a deployment has asked for that.
   if (task === undefined) return slot.state === 'waiting' ? 'pending' : 'failed'
   if (task.requested?.retry || mustBeReplaced(task, facts)) return 'pending'
-  const isProven =
-    isReachable(task, facts) && (isHealthy(service, task, nowMs) || followsCompletedRun(tasks, task))
+
+  const isProven = hasProvenItself(task, tasks, facts)
   if (!isProven && countFailures(task) >= maxFailures) return 'failed'
   if (!hasStarted(task, facts)) return 'pending'
+  // The old task still holds the slot, or this one has yet to complete or to accept connections.
   if (slot.isOutdated || mustComplete(view, service) || !isReachable(task, facts)) return 'started'
   if (isProven) return 'watched'
   return slot.state === 'running' ? 'serving' : 'started'
 }
 
 /**
- * Whether a running task is healthy. Docker takes silence for success, so its tasks need no stored verdict for that.
+ * Whether a task is reachable, and has either passed its monitor period or follows a run that completed.
+ * @param tasks all tasks of its slot.
+ */
+function hasProvenItself(task: Task, tasks: readonly Task[], facts: SlotFacts): boolean {
+  if (!isReachable(task, facts)) return false
+  return isHealthy(facts.service, task, facts.nowMs) || followsCompletedRun(tasks, task)
+}
+
+/**
+ * Whether a running task has passed its monitor period. A deployed task has a stored verdict. Any other task passes by
+ * running for that long, as in Docker.
  * @param nowMs cluster time.
  */
 export function isHealthy(service: Service, task: Task, nowMs: number): boolean {
@@ -77,8 +104,8 @@ export function isHealthy(service: Service, task: Task, nowMs: number): boolean 
 }
 
 /**
- * Returns how much longer an update watches a task whose health check has passed early. Docker would still call it
- * starting, and so notice its crash.
+ * Returns how much longer an update must monitor a task whose health check has passed early. Docker runs the first
+ * check later. A crash before then fails Docker's update, so it must fail this one too.
  */
 export function extraWatchMs(service: Service, task: Task): number {
   if (isMonitored(task) || !isUpdating(service) || isRollback(service)) return 0
@@ -87,11 +114,10 @@ export function extraWatchMs(service: Service, task: Task): number {
 
 /** Whether a slot has used up its tries, or gets no further task. */
 export function hasSlotFailed(tasks: readonly Task[], facts: SlotFacts): boolean {
-  const { state } = slotState(tasks, facts) ?? {}
+  const state = slotState(tasks, facts)?.state
+  if (state !== 'failing' && state !== 'exited') return false
   const task = newestTask(tasks.filter(isDesired))
-  return (
-    (state === 'failing' || state === 'exited') && (task === undefined || countFailures(task) >= maxFailures)
-  )
+  return task === undefined || countFailures(task) >= maxFailures
 }
 
 /**
@@ -104,20 +130,22 @@ export function hasGivenUp(view: View, service: Service, nowMs: number): boolean
 }
 
 /**
- * Whether an update has tolerated the failure of a slot's new task, and has completed while the slot is back at its old
- * release. Nothing tries that slot again (`deployments/verdict.test.ts`).
+ * Whether the update has completed without this slot: its new task failed, the update's settings tolerated that, and it
+ * runs the old release again. Nothing retries such a slot (see `deployments/verdict.test.ts`).
  */
 export function isLeftBehind(service: Service, tasks: readonly Task[]): boolean {
   if (service.updateStatus === undefined || isMidUpdate(service) || isRollback(service)) return false
   const isNew = ({ specVersion }: Task) => specVersion === service.specVersion
   const desired = tasks.filter(isDesired)
-  return desired.length > 0 && !desired.some(isNew) && tasks.filter(isNew).some(endedByItself)
+  const runsOldRelease = desired.length > 0 && !desired.some(isNew)
+  return runsOldRelease && tasks.filter(isNew).some(endedByItself)
 }
 
 /** Whether the task's container runs, even if it has yet to pass its health check. */
 export function hasStarted(task: Task, { nodeOf }: Pick<SlotFacts, 'nodeOf'>): boolean {
+  if (isSeenRunning(task, nodeOf)) return true
   const { state, container } = task.status
-  return isSeenRunning(task, nodeOf) || (state === TaskState.Starting && container?.startedAtMs !== undefined)
+  return state === TaskState.Starting && container?.startedAtMs !== undefined
 }
 
 /** Whether a task runs, and accepts connections if anybody expects it to. */
@@ -126,18 +154,23 @@ function isReachable(task: Task, { nodeOf }: SlotFacts): boolean {
   if (!isRunning(task) || task.status.container?.pid === 0) return false
   // If the node is not connected, the task may have ended unnoticed.
   if (nodeOf(task.nodeId)?.status.state !== 'ready') return false
-  return isServing(task) || !(hasDialledPorts(task) || mustListen(task))
+  if (isServing(task)) return true
+  const shouldListen = hasDialledPorts(task) || mustListen(task)
+  return !shouldListen
 }
 
 /**
- * Whether an update has yet to accept its first new task: that is a canary, or has passed only an early health check.
+ * Whether an update is still testing its first new task. That task is a canary, or is within its `extraWatchMs`.
  * @param nowMs cluster time.
  */
 export function awaitsFirstTask(view: View, service: Service, nowMs: number): boolean {
   if (awaitsVerdict(service)) return true
-  const isWatched = (task: Task) => Math.max(0, nowMs - statusTimeMs(task)) < extraWatchMs(service, task)
-  const tasks = view.tasks
+  const newTasks = view.tasks
     .by('service', service.id)
     .filter((task) => task.specVersion === service.specVersion && servesAsDesired(task))
-  return tasks.length > 0 && tasks.every(isWatched)
+  for (const task of newTasks) {
+    const ranMs = Math.max(0, nowMs - statusTimeMs(task))
+    if (ranMs >= extraWatchMs(service, task)) return false
+  }
+  return newTasks.length > 0
 }

@@ -33,8 +33,8 @@ import { listSlots } from '../status/service-state.js'
 import { isHealthy } from '../status/stage.js'
 
 /**
- * Returns the last release that has worked, for a write that replaces the service's spec. A job has none, because each
- * of its updates asks for a new run. A cron job's release is good once it has met its dependencies.
+ * Returns the last release of a service that has worked. A write that replaces the spec stores it as `Service.good`, so
+ * that old slots can restart with it, and a rollback can return to it.
  * @param nowMs cluster time.
  * @param isSuperseded whether a newer release follows. An update without failures then needs no full monitor period.
  */
@@ -44,20 +44,29 @@ export function lastGoodRelease(
   nowMs: number,
   isSuperseded = false,
 ): GoodRelease | undefined {
-  const { id, spec, specVersion, good } = service
-  const current = { ...storedRelease(service), untilMs: nowMs }
+  const { good } = service
+  const current = { ...toStoredRelease(service), untilMs: nowMs }
+  // A cron job's release is good once its dependencies are met.
   if (service.cron !== undefined) return service.waitsFor === undefined ? current : good
-  if (isJob(spec) || service.isComplete) return undefined
+  // Each update of a job asks for a new run, so the old release is never needed.
+  if (isJob(service.spec) || service.isComplete) return undefined
   // A user may stop a service so that its old release does not run during a migration.
   if (service.isStopped && good === undefined) return undefined
-  const tasks = view.tasks.by('service', id)
+
+  if (hasReleaseWorked(view, service, nowMs, isSuperseded)) return current
+  if (good === undefined) return undefined
+  const onData = findNewestOnData(service, view.tasks.by('service', service.id))
+  return onData === undefined ? good : { ...good, versionOnData: onData.specVersion }
+}
+
+/** Whether the service's current spec has worked. See `lastGoodRelease` for the parameters. */
+function hasReleaseWorked(view: View, service: Service, nowMs: number, isSuperseded: boolean): boolean {
   const skipsMonitor = isSuperseded && isUpdating(service) && !hasFailures(service)
-  const hasWorked = isUnfinished(view, service, nowMs, skipsMonitor)
-    ? good?.specVersion === specVersion
-    : tasks.some((task) => showsSuccess(view, service, task, nowMs))
-  if (hasWorked) return current
-  const onData = newestOnData(service, tasks)
-  return good && onData ? { ...good, versionOnData: onData.specVersion } : good
+  if (isUnfinished(view, service, nowMs, skipsMonitor)) {
+    // Only a rollback to the good release has worked before its update ends.
+    return service.good?.specVersion === service.specVersion
+  }
+  return view.tasks.by('service', service.id).some((task) => showsSuccess(view, service, task, nowMs))
 }
 
 /**
@@ -68,30 +77,33 @@ export function storeVersionOnData(tx: Tx, service: Service, tasks: readonly Tas
   const good = getFallbackRelease(service)
   if (good === undefined) return service
   const haveRun = tasks.filter(({ status }) => status.state >= TaskState.Running)
-  const versionOnData = newestOnData(service, haveRun)?.specVersion
+  const versionOnData = findNewestOnData(service, haveRun)?.specVersion
   if (versionOnData === undefined || versionOnData === good.versionOnData) return service
   return tx.update('services', service.id, { good: { ...good, versionOnData } })
 }
 
-/** Returns the newest release after the good one that may have run on the service's data. */
-function newestOnData(service: Service, tasks: readonly Task[]): Release | undefined {
-  const hasCrashed = ({ status: { state, failure } }: Task) =>
-    state === TaskState.Failed && failure !== 'start'
-  const hasData = (task: Task) =>
-    (task.data?.expected ?? task.assignment?.volumes) !== undefined ||
-    dataTargets(getRelease(service, task).spec).length > 0
-  const versions = tasks
-    .filter(
-      (task) => isUnproven(service, task) && (mayHaveStarted(task) || hasCrashed(task)) && hasData(task),
-    )
-    .map(({ specVersion }) => specVersion)
-  return liveReleases(service).find(
-    ({ specVersion }) => versions.includes(specVersion) || specVersion === service.good?.versionOnData,
-  )
+/**
+ * Returns the newest unproven release that may have run on the service's data. It may have upgraded that data, so that
+ * the good release can no longer read it.
+ */
+function findNewestOnData(service: Service, tasks: readonly Task[]): Release | undefined {
+  const versions = new Set([service.good?.versionOnData])
+  for (const task of tasks) {
+    if (isUnproven(service, task) && mayHaveWrittenData(service, task)) versions.add(task.specVersion)
+  }
+  return liveReleases(service).find(({ specVersion }) => versions.has(specVersion))
+}
+
+function mayHaveWrittenData(service: Service, task: Task): boolean {
+  const hasCrashed = task.status.state === TaskState.Failed && task.status.failure !== 'start'
+  if (!mayHaveStarted(task) && !hasCrashed) return false
+  if (task.data?.expected !== undefined || task.assignment?.volumes !== undefined) return true
+  return dataTargets(getRelease(service, task).spec).length > 0
 }
 
 /**
- * Returns `Service.slotReleases` for a write that replaces the service's spec: the releases that its slots may heal with.
+ * Returns `Service.slotReleases` for a write that replaces the service's spec. These are the releases, besides the good
+ * one and the new one, that some slot runs and would restart with.
  * @param good the write's `lastGoodRelease`.
  * @param nextVersion the write's `specVersion`.
  */
@@ -105,45 +117,49 @@ export function findSlotReleases(
   const tasks = view.tasks.by('service', service.id)
   // A stopped release must not start by itself, and one that has never had a node may have unmet dependencies.
   if (good === undefined && (runsNoTasks(service) || !tasks.some(isAssigned))) return undefined
-  const needed = new Set([good?.versionOnData])
-  for (const current of [...groupBy(tasks, slotKey).values()].flatMap(
-    (slot) => findCurrentTask(slot) ?? [],
-  )) {
-    needed.add(releaseOfSlot(service, current).specVersion)
-    // A start that is under way may succeed, or give the slot back.
-    if (isActiveTask(current)) needed.add(current.specVersion)
-    if (current.status.state < TaskState.Running) needed.add(current.rollout?.returnsTo)
+
+  const neededVersions = new Set([good?.versionOnData])
+  for (const slotTasks of groupBy(tasks, slotKey).values()) {
+    const current = findCurrentTask(slotTasks)
+    if (current === undefined) continue
+    neededVersions.add(releaseOfSlot(service, current).specVersion)
+    // A task that is starting needs two releases: its own if it succeeds, and the earlier one if it does not.
+    if (isActiveTask(current)) neededVersions.add(current.specVersion)
+    if (current.status.state < TaskState.Running) neededVersions.add(current.rollout?.returnsTo)
   }
-  const slotReleases = liveReleases(service)
-    .filter(
-      ({ specVersion: version }) =>
-        needed.has(version) && version !== good?.specVersion && version !== nextVersion,
-    )
-    .map(storedRelease)
-  return slotReleases.length === 0 ? undefined : slotReleases
+  // The service stores these two in other fields.
+  neededVersions.delete(good?.specVersion)
+  neededVersions.delete(nextVersion)
+
+  const releases = liveReleases(service).filter(({ specVersion }) => neededVersions.has(specVersion))
+  return releases.length === 0 ? undefined : releases.map(toStoredRelease)
 }
 
-function storedRelease({ spec, specVersion, registryAuth }: Release): Release {
+/** Copies only the fields of a release, because the argument may be a whole service. */
+function toStoredRelease({ spec, specVersion, registryAuth }: Release): Release {
   return { spec, specVersion, ...(registryAuth !== undefined && { registryAuth }) }
 }
 
 /**
- * Whether the service's release has yet to work in some slot. An update that was paused by a passing fault is finished
- * once all slots run it stably.
+ * Whether some slot does not run the service's newest release stably yet. A paused update counts as finished once all
+ * slots do, because its failure was then temporary.
  * @param nowMs cluster time.
  * @param skipsMonitor whether a task only needs to serve.
  */
 export function isUnfinished(view: View, service: Service, nowMs: number, skipsMonitor = false): boolean {
-  if (
-    isJob(service.spec) ||
-    (getFallbackRelease(service) === undefined && !hasUnfinishedUpdate(view, service))
-  )
-    return false
-  const works = (task: Task) =>
-    !isTaskDirty(service, task, view.nodes.get(task.nodeId)) &&
-    (isStable(service, task, nowMs, skipsMonitor) || hasDoneItsWork(view, service, task))
+  if (isJob(service.spec)) return false
+  const isBetweenReleases = getFallbackRelease(service) !== undefined || hasUnfinishedUpdate(view, service)
+  if (!isBetweenReleases) return false
+  if (lacksVerdict(service)) return true
+
   const tasks = listSlots(view, service).flatMap((slot) => fillingTasks(service, slot))
-  return lacksVerdict(service) || tasks.length === 0 || !tasks.every(works)
+  if (tasks.length === 0) return true
+  for (const task of tasks) {
+    if (isTaskDirty(service, task, view.nodes.get(task.nodeId))) return true
+    const works = isStable(service, task, nowMs, skipsMonitor) || hasDoneItsWork(view, service, task)
+    if (!works) return true
+  }
+  return false
 }
 
 /**
@@ -160,15 +176,20 @@ export function hasFaultPassed(view: View, service: Service, nowMs: number): boo
 
 const hasFailures = ({ updateStatus }: Service) => (updateStatus?.rollout?.failures ?? 0) > 0
 
-const isStable = (service: Service, task: Task, nowMs: number, skipsMonitor = false) =>
-  isServing(task) && !isUnstable(task, nowMs) && (skipsMonitor || isHealthy(service, task, nowMs))
+function isStable(service: Service, task: Task, nowMs: number, skipsMonitor = false): boolean {
+  if (!isServing(task) || isUnstable(task, nowMs)) return false
+  return skipsMonitor || isHealthy(service, task, nowMs)
+}
 
 /** Whether a task shows that its service has worked, even if it is down now. */
 function showsSuccess(view: View, service: Service, task: Task, nowMs: number): boolean {
-  const { status, restart: { attempts = 0, quickFailures = 0 } = {} } = task
+  const { status } = task
   // The history may hold tasks of earlier releases.
   if (!sameButPlacement(task.spec, service.spec.TaskTemplate ?? {})) return false
-  if (attempts > quickFailures || hasDoneItsWork(view, service, task)) return true
+  // Some restart of this slot followed a task that did not fail quickly.
+  const { attempts = 0, quickFailures = 0 } = task.restart ?? {}
+  if (attempts > quickFailures) return true
+  if (hasDoneItsWork(view, service, task)) return true
   if (task.verdict !== undefined) return task.verdict === 'healthy'
   if (isRunning(task)) return countFailures(task) === 0 || isHealthy(service, task, nowMs)
   const hasRun = isDead(task) && !neverStarted(taskStateName(status.state), status.failure)

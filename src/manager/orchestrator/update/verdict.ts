@@ -1,4 +1,5 @@
-// Gives each task its verdict, once. Everything else only counts verdicts. See DESIGN.md.
+// Decides whether a new task has worked (`healthy`) or not (`failed`). The verdict is stored in the task and never
+// changes. Rollouts and deployments only count the stored verdicts. See "One verdict for each task" in ../DESIGN.md.
 import { createdClusterMs, type Service, type Task, type TaskVerdict } from '../../../model/objects.js'
 import { isOneOff } from '../../../model/services/one-off.js'
 import { getStackName } from '../../../model/stacks/stack.js'
@@ -35,89 +36,137 @@ import { statusTimeMs, updateRules } from '../spec.js'
 import { extraWatchMs } from '../status/stage.js'
 import { wouldRevert } from '../../policy/current-task.js'
 
-/** How long a new service with a closed port excuses the crashes of others. */
+/** For how long a new service that has not opened its port counts as still starting. */
 const slowPortMs = 60_000
 
 /**
- * Returns the verdict on a task, or undefined while it is undecided. A task that ends undecided says nothing about its
- * release.
+ * Returns the verdict on a task, or undefined if there is none yet. A task can also end without a verdict, for example
+ * in a reboot. It then counts neither for nor against its release.
  * @param ranMs how long an ended task was RUNNING; undefined if it never was, or if that is unknown.
  */
 export function judgeTask(view: View, service: Service, task: Task, ranMs?: number): TaskVerdict | undefined {
-  const { state, failure } = task.status
-  if (!isDead(task)) {
-    if (failure === 'unhealthy') return isDockerUpdate(view, service) ? 'failed' : undefined
-    return task.status.isHealthy && isServing(task) && !mustComplete(view, service) ? 'healthy' : undefined
+  if (isDead(task)) return judgeEndedTask(view, service, task, ranMs)
+
+  if (task.status.failure === 'unhealthy') {
+    // Docker fails an update when a health check gives up. A deployment waits, because the task may still recover.
+    return isDockerUpdate(view, service) ? 'failed' : undefined
   }
-  if (state === TaskState.Orphaned) return undefined
-  if (hasSucceeded(view, service, task, ranMs)) return 'healthy'
-  // Docker counts a reboot as a failure. With a canary, the error rate decides instead.
-  if (isDockerUpdate(view, service))
-    return failure === 'lost' && isJudgedByTraffic(service) ? undefined : 'failed'
-  if (failure === 'lost') return undefined
-  return isExcused(view, service, task) ? undefined : 'failed'
+  if (!task.status.isHealthy || !isServing(task)) return undefined
+  // A task that must complete, such as a migration, is judged by its exit.
+  if (mustComplete(view, service)) return undefined
+  return 'healthy'
 }
 
-/** Whether a task has crashed, and may only need another one that is still starting. */
+function judgeEndedTask(
+  view: View,
+  service: Service,
+  task: Task,
+  ranMs: number | undefined,
+): TaskVerdict | undefined {
+  // Its node is gone, so nobody knows how it ended.
+  if (task.status.state === TaskState.Orphaned) return undefined
+  if (hasSucceeded(view, service, task, ranMs)) return 'healthy'
+
+  const hasLostContainer = task.status.failure === 'lost'
+  if (isDockerUpdate(view, service)) {
+    // Docker counts even a reboot as a failure. With a canary, the error rate decides instead.
+    if (hasLostContainer && isJudgedByTraffic(service)) return undefined
+    return 'failed'
+  }
+  if (hasLostContainer || isExcused(view, service, task)) return undefined
+  return 'failed'
+}
+
+/**
+ * Whether a crash does not count, because another task of the stack was still starting. For example, an application
+ * exits until its database accepts connections.
+ */
 export function isExcused(view: View, service: Service, task: Task): boolean {
   const { state, failure } = task.status
-  const mayNeedAnother = state === TaskState.Failed && failure !== 'start' && shouldRestart(task)
-  return mayNeedAnother && isAnotherStarting(view, service, statusTimeMs(task))
+  const hasCrashed = state === TaskState.Failed && failure !== 'start'
+  if (!hasCrashed || !shouldRestart(task)) return false
+  return isAnotherStarting(view, service, statusTimeMs(task))
 }
 
-/** Whether a task that has its verdict fails its slot, because it was the last try. */
+/** Whether this task was its slot's last try, so that the slot counts as a failure of the update. Call it after `judgeTask`. */
 export function failsSlot(view: View, service: Service, task: Task): boolean {
-  // A change of the placement gives a release a new version, and keeps its tasks.
-  const isOfRelease = isMonitored(task)
-    ? !isTaskDirty(service, task, view.nodes.get(task.nodeId))
-    : task.specVersion === service.specVersion
-  if (!isOfRelease || task.restart?.failedUpdate) return false
+  if (!hasNewestRelease(view, service, task)) return false
+  // Each slot counts only once.
+  if (task.restart?.failedUpdate) return false
   if (isDockerUpdate(view, service)) return task.verdict === 'failed'
+
   if (!isFailure(task) || isExcused(view, service, task)) return false
-  return countFailures(task) >= maxFailures || !shouldRestart(task) || wouldRevert(service, task)
+  if (countFailures(task) >= maxFailures) return true
+  // The release gets no further try: the slot stays down, or returns to its earlier release.
+  return !shouldRestart(task) || wouldRevert(service, task)
 }
 
-/** Whether an update is running that no deployment has begun. It keeps Docker's rule: the first failure counts. */
+function hasNewestRelease(view: View, service: Service, task: Task): boolean {
+  // A change of the placement gives a release a new version, but may keep its tasks. So compare the specs.
+  if (isMonitored(task)) return !isTaskDirty(service, task, view.nodes.get(task.nodeId))
+  return task.specVersion === service.specVersion
+}
+
+/**
+ * Whether the service is in an update that belongs to no deployment, such as one by `docker service update`. Docker's
+ * rule then applies: a slot fails at its first failure.
+ */
 function isDockerUpdate(view: View, service: Service): boolean {
   if (!isUpdating(service)) return false
-  const deployment = service.compose && openDeployment(view, getStackName(service))
-  return deployment === undefined || !(isRollback(service) || hasNamedRelease(view, deployment, service))
+  if (service.compose === undefined) return true
+  const deployment = openDeployment(view, getStackName(service))
+  if (deployment === undefined) return true
+  const belongsToDeployment = isRollback(service) || hasNamedRelease(view, deployment, service)
+  return !belongsToDeployment
 }
 
 /** Whether an ended task has outlasted its monitor period, or was meant to end. */
 function hasSucceeded(view: View, service: Service, task: Task, ranMs: number | undefined): boolean {
   const isDone = hasDoneItsWork(view, service, task)
   if (mustComplete(view, service)) return isDone
-  // Docker's updates count an early exit with 0 as a failure, because servers have `on-failure` too.
+
+  // Docker's updates count an early exit with 0 as a failure, because the restart condition `on-failure` does not
+  // show that a task is meant to exit: servers use it too.
   const mayExit = task.origin?.fromCompose === true || !isUpdating(service)
-  // A task that exits while its predecessor still serves can never replace it.
-  if (isDone) return (mayExit || runsOnlyOnce(task)) && findPredecessor(view, task) === undefined
+  if (isDone) {
+    if (!mayExit && !runsOnlyOnce(task)) return false
+    // A task that exits while the old task still serves can never replace it.
+    return findPredecessor(view, task) === undefined
+  }
+  // A worker may exit with 0 after each batch, and rely on its restart policy.
   if (mayExit && !mustListen(task) && hasCompletedRun(task, ranMs)) return true
+
+  // The node times the monitor period of a deployed task. The leader times that of any other.
   if (isMonitored(task)) return task.status.isHealthy === true
-  return ranMs !== undefined && ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)
+  if (ranMs === undefined) return false
+  return ranMs >= updateRules(service).monitorMs + extraWatchMs(service, task)
 }
 
 /**
- * Whether a task of the service's deployment is on its first start. Many programs crash until another service is up,
+ * Whether a task that the service may need is on its first start. Many applications crash until another service is up,
  * often without `depends_on`, or while another replica migrates their database.
  * @param nowMs cluster time.
  */
 function isAnotherStarting(view: View, service: Service, nowMs: number): boolean {
-  const deployment = openDeployment(view, getStackName(service))
+  const stack = getStackName(service)
+  const deployment = openDeployment(view, stack)
   const dependencies = relatedServices(view, [service], 'dependencies')
-  // A dependent may be waiting for this very service.
   const dependents = relatedServices(view, [service], 'dependents')
-  for (const other of view.services.by('stack', getStackName(service))) {
-    if (dependents.includes(other) || other.cron !== undefined || isOneOff(other.spec)) continue
-    // A task that an earlier deployment has left starting must not excuse the crashes of all later ones.
-    const sinceMs =
-      deployment && !hasChanged(deployment, other.spec.Name) ? deployment.attempt.startedAtMs : 0
+
+  for (const other of view.services.by('stack', stack)) {
+    // A dependent may be waiting for this very service.
+    if (dependents.includes(other)) continue
+    if (other.cron !== undefined || isOneOff(other.spec)) continue
+
+    const isUnchanged = deployment !== undefined && !hasChanged(deployment, other.spec.Name)
     for (const task of view.tasks.by('service', other.id)) {
-      if (createdClusterMs(task) < sinceMs) continue
-      if (deployment && other.id !== service.id && mayOpenPort(task, nowMs)) return true
+      // A task that has been stuck since an earlier deployment must not excuse the crashes of all later ones.
+      if (isUnchanged && createdClusterMs(task) < deployment.attempt.startedAtMs) continue
+      if (deployment !== undefined && other.id !== service.id && mayOpenPort(task, nowMs)) return true
       if (!isOnFirstTry(view, task)) continue
       if (!isServing(task) || mustComplete(view, other)) return true
-      // A database opens its port, and then loads its data. Only a health check tells when that is over.
+      // A database opens its port before it has loaded its data. Without a health check, it counts as starting until
+      // it has its verdict.
       if (dependencies.includes(other) && isMonitored(task) && !hasHealthCheck(task)) return true
     }
   }
@@ -125,8 +174,9 @@ function isAnotherStarting(view: View, service: Service, nowMs: number): boolean
 }
 
 /**
- * Whether a task counts as a worker only because it has yet to open its port, and no earlier release tells. It may be a
- * database that is still starting. @param nowMs cluster time.
+ * Whether a task may be a slow database: it declares a port that it has not opened, and its node has stopped waiting
+ * for that. This applies only to a slot's first task, because a predecessor would show whether the service listens.
+ * @param nowMs cluster time.
  */
 function mayOpenPort(task: Task, nowMs: number): boolean {
   const { portWait } = task.status
@@ -135,13 +185,20 @@ function mayOpenPort(task: Task, nowMs: number): boolean {
   return isFirst && nowMs - statusTimeMs(task) < slowPortMs
 }
 
-/** Whether an undecided task is under way, and follows neither a crash nor a completed run. */
+/** Whether a task without a verdict is making progress, and replaces neither a crashed task nor a completed run. */
 function isOnFirstTry(view: View, task: Task): boolean {
-  if (!isActiveTask(task) || task.verdict !== undefined || task.restart?.quickFailures) return false
+  if (!isActiveTask(task) || task.verdict !== undefined) return false
+  if (task.restart?.quickFailures) return false
   if (followsCompletedRun(view.tasks.by('slot', slotKey(task)), task)) return false
-  // These wait for a node, for their image or data, or for other slots to serve. That may never end.
+  return !isBlocked(task)
+}
+
+/** Whether a task waits for something that may never come. */
+function isBlocked(task: Task): boolean {
   const { state, err, data } = task.status
-  const isBlocked =
-    (state < TaskState.Starting && err) || data?.fault || (isCandidate(task) && standsBy(task))
-  return !isBlocked
+  // No node fits, or the pull fails.
+  if (state < TaskState.Starting && err) return true
+  if (data?.fault) return true
+  // It is prepared, and may start only once other slots serve.
+  return isCandidate(task) && standsBy(task)
 }
