@@ -148,9 +148,9 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
   })
 
   test('for a project is the same on a full host', async (t) => {
-    const alone = await workOf(() => deployAndRemove('first'))
+    const alone = await workOf(() => deployAndRemove('early'))
     await fillHost()
-    const amongMany = await workOf(() => deployAndRemove('second'))
+    const amongMany = await workOf(() => deployAndRemove('late'))
     const { programs, engineCalls } = cheapest([alone])
     const budget = { programs: programs.length + 10, engineCalls: engineCalls.length + 15 }
     assertWithin(t, budget, cheapest([amongMany]))
