@@ -38,9 +38,9 @@ export class DaemonClient extends DockerClient {
   }
 
   /**
-   * Sends a request, and returns the response's JSON unchecked. Each line break in its strings is a `foreignLineBreak`,
-   * so no user or container can add a line to a command's output. The request gets its line breaks back, so a command
-   * can return a spec that it has read.
+   * Sends a request, and returns the response's JSON without validating it. Replaces each line break in its strings with
+   * `foreignLineBreak`, so that no user or container can add a line to a command's output. Undoes that replacement in
+   * the request's body, so that a command can send back a spec that it has read.
    */
   override async json(method: Method, path: string, options: SendOptions = {}): Promise<unknown> {
     const json = editJson(options.json, (text) => text.replaceAll(foreignLineBreak, '\\n'))
@@ -65,9 +65,10 @@ export class DaemonClient extends DockerClient {
 
 /** Returns a JSON value as `DaemonClient.json` would. Use it before you compare a local value with a response. */
 export function withMarkedLineBreaks<T>(value: T): T {
-  return editJson(value, (text) =>
-    text.replaceAll(/\\./g, (escape) => (escape === '\\n' ? foreignLineBreak : escape)),
-  ) as T
+  // Matches every escape sequence, so that an escaped backslash before an `n` is not taken for a line break.
+  const markLineBreaks = (json: string) =>
+    json.replaceAll(/\\./g, (escape) => (escape === '\\n' ? foreignLineBreak : escape))
+  return editJson(value, markLineBreaks) as T
 }
 
 function editJson(value: unknown, edit: (json: string) => string): unknown {

@@ -1,44 +1,50 @@
 import { mapValues } from '../env/own.js'
 import type { ComposeModel } from './model.js'
-import { asMapping, isMapping, mappingAt, type Mapping } from './tree.js'
+import { asMapping, isMapping, mappingAt, type Mapping, type Value } from './tree.js'
 
 /** Adds Compose's defaults: resource names, the default network, and dependencies that other keys imply. */
 export function completeModel(tree: Mapping, project: string): ComposeModel {
   const services = mapValues(mappingAt(tree, 'services'), (service) => completeService(asMapping(service)))
-  const named = (kind: string) =>
-    mapValues(mappingAt(tree, kind), (resource, key) => {
-      const { name, ...others } = asMapping(resource)
-      return { name: name ?? (others['external'] === true ? key : `${project}_${key}`), ...others }
-    })
   const model: unknown = {
     name: project,
     services,
-    networks: { default: { name: `${project}_default` }, ...named('networks') },
-    volumes: named('volumes'),
-    configs: named('configs'),
-    secrets: named('secrets'),
+    networks: { default: { name: `${project}_default` }, ...nameResources(tree, 'networks', project) },
+    volumes: nameResources(tree, 'volumes', project),
+    configs: nameResources(tree, 'configs', project),
+    secrets: nameResources(tree, 'secrets', project),
   }
   // The cast is safe because every file was validated against the schema, and all short syntax has been expanded.
   return model as ComposeModel
 }
 
+/** Gives each resource of a section its default `name`: `PROJECT_KEY`, or just the key if it is external. */
+function nameResources(tree: Mapping, section: string, project: string): Mapping {
+  return mapValues(mappingAt(tree, section), (resource, key) => {
+    const { name, ...others } = asMapping(resource)
+    const defaultName = others['external'] === true ? key : `${project}_${key}`
+    return { name: name ?? defaultName, ...others }
+  })
+}
+
 function completeService({ network_mode: mode = '', ...others }: Mapping): Mapping {
+  const service: Record<string, Value> = { ...others }
+
   // Treat an empty `network_mode` as unset. It typically comes from `${MODE:-}` when the variable is not set.
-  const service: Mapping = mode === '' ? others : { ...others, network_mode: mode }
-  const networks = mappingAt(service, 'networks')
-  const written = mapValues(mappingAt(service, 'depends_on'), (dependency) => ({
+  const hasNetworks = Object.keys(mappingAt(service, 'networks')).length > 0
+  if (mode !== '') service['network_mode'] = mode
+  else if (!hasNetworks) service['networks'] = { default: null }
+
+  const declared = mapValues(mappingAt(service, 'depends_on'), (dependency) => ({
     required: true,
     ...asMapping(dependency),
   }))
-  const dependencies = { ...impliedDependencies(service), ...written }
+  const dependencies = { ...findImpliedDependencies(service), ...declared }
+  if (Object.keys(dependencies).length > 0) service['depends_on'] = dependencies
+
   const { build, logging } = service
-  return {
-    ...service,
-    ...(mode === '' && Object.keys(networks).length === 0 ? { networks: { default: null } } : {}),
-    ...(Object.keys(dependencies).length === 0 ? {} : { depends_on: dependencies }),
-    ...(isMapping(logging) ? { logging: completeLogging(logging) } : {}),
-    ...(isMapping(build) ? { build: completeBuild(build) } : {}),
-  }
+  if (isMapping(logging)) service['logging'] = completeLogging(logging)
+  if (isMapping(build)) service['build'] = completeBuild(build)
+  return service
 }
 
 function completeLogging({ options, ...others }: Mapping): Mapping {
@@ -50,16 +56,29 @@ function completeBuild(build: Mapping): Mapping {
 }
 
 /** Returns the dependencies implied by shared namespaces (such as `network_mode`), `links` and `volumes_from`. */
-function impliedDependencies(service: Mapping): Mapping {
-  const texts = (key: string) => [service[key] ?? []].flat().filter((item) => typeof item === 'string')
-  const shared = ['network_mode', 'ipc', 'pid', 'uts', 'cgroup']
-    .flatMap(texts)
-    .flatMap((mode) => (mode.startsWith('service:') ? [mode.slice('service:'.length)] : []))
-  const linked = texts('links').map((link) => link.split(':', 1)[0] ?? '')
-  const mounted = texts('volumes_from')
-    .filter((source) => !source.startsWith('container:'))
-    .map((source) => source.split(':', 1)[0] ?? '')
-  const depends = (restart: boolean) => (name: string) =>
-    [name, { condition: 'service_started', restart, required: true }] as const
-  return Object.fromEntries([...mounted.map(depends(false)), ...[...shared, ...linked].map(depends(true))])
+function findImpliedDependencies(service: Mapping): Mapping {
+  const dependencies = new Map<string, Mapping>()
+  const add = (name: string, { restart }: { restart: boolean }) => {
+    dependencies.set(name, { condition: 'service_started', restart, required: true })
+  }
+
+  for (const source of listStrings(service['volumes_from'])) {
+    const [name = ''] = source.split(':', 1)
+    if (!source.startsWith('container:')) add(name, { restart: false })
+  }
+  for (const key of ['network_mode', 'ipc', 'pid', 'uts', 'cgroup']) {
+    for (const mode of listStrings(service[key])) {
+      if (mode.startsWith('service:')) add(mode.slice('service:'.length), { restart: true })
+    }
+  }
+  for (const link of listStrings(service['links'])) {
+    const [name = ''] = link.split(':', 1)
+    add(name, { restart: true })
+  }
+  return Object.fromEntries(dependencies)
+}
+
+/** Returns the strings of a value that is either one string or a list. */
+function listStrings(value: Value | undefined): string[] {
+  return [value ?? []].flat().filter((item) => typeof item === 'string')
 }

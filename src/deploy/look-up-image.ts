@@ -18,31 +18,63 @@ export async function lookUpImage(
   wantsNewest: boolean,
   context: DeployContext,
 ): Promise<ImageFacts> {
-  const { api, options, written, current, isDeployer, isOneHost, pullHeaders } = context
+  const { api, options, isDeployer, isOneHost, pullHeaders } = context
   const isOnlyEngine = isOneHost && !isDeployer
-  // The engine's answer is kept for later.
-  let [registry] = await Promise.all([askRegistry(api, image, pullHeaders), findOnManager(image, context)])
-  const hasIt = ({ Name }: ServiceSpec) =>
-    current.some((spec) => spec.Name === Name && isSameTag(getImage(spec), image))
-  const isNew = written.services.some((spec) => getImage(spec) === image && !hasIt(spec))
-  const mustPull = !isDeployer && classifyResponse(registry) === 'unsupported'
-  if (mustPull && (wantsNewest || (isNew && (await findOnManager(image, context)) === undefined)))
-    registry = (await askByPull(image, wantsNewest, context)) ?? registry
-  const hasLogin =
-    ['found', 'denied'].includes(classifyResponse(registry)) &&
-    'X-Registry-Auth' in (await pullHeaders(image))
+  const isNew = isNewToAnyService(image, context)
+
+  let registry = await resolveTag(image, wantsNewest, isNew, context)
+  const outcome = classifyResponse(registry)
+  let hasLogin = false
+  if (outcome === 'found' || outcome === 'denied') hasLogin = 'X-Registry-Auth' in (await pullHeaders(image))
+
   let needsLogin = false
-  if (classifyResponse(registry) === 'denied') {
-    // A node tries its own login next.
-    const second = await askRegistry(api, image, 'node')
-    if (['found', 'missing'].includes(classifyResponse(second))) registry = second
+  if (outcome === 'denied') {
+    // A node that is denied tries its own login next, so do the same.
+    const withNodeLogin = await askRegistry(api, image, 'node')
+    const nodeOutcome = classifyResponse(withNodeLogin)
+    if (nodeOutcome === 'found' || nodeOutcome === 'missing') registry = withNodeLogin
   } else if (hasLogin && isNew && !options.withRegistryAuth && !isOnlyEngine) {
-    // The only engine needs no login, because the deployment pulls the image there.
-    needsLogin = classifyResponse(await askRegistry(api, image, 'node')) === 'denied'
+    // The user's login worked, but the nodes will not get it, so check that they can pull without it. A single host
+    // needs no login, because the deployment itself pulls the image there.
+    const withNodeLogin = await askRegistry(api, image, 'node')
+    needsLogin = classifyResponse(withNodeLogin) === 'denied'
   }
+
   const local = await findOnManager(image, context)
   const running = 'digest' in registry ? undefined : await findRunning(image, isNew, context)
   return { registry, local, running, hasLogin, needsLogin, isOnlyEngine }
+}
+
+/** Whether the deployment gives the image to a service that does not have its tag yet. */
+function isNewToAnyService(image: string, { written, current }: DeployContext): boolean {
+  for (const spec of written.services) {
+    if (getImage(spec) !== image) continue
+    const hasTag = current.some((deployed) => deployed.Name === spec.Name && isSameTag(getImage(deployed), image))
+    if (!hasTag) return true
+  }
+  return false
+}
+
+/** Asks the registry for an image, with the user's login. Falls back to a pull if the engine cannot ask, like Podman. */
+async function resolveTag(
+  image: string,
+  wantsNewest: boolean,
+  isNew: boolean,
+  context: DeployContext,
+): Promise<RegistryResponse> {
+  const { api, isDeployer, pullHeaders } = context
+  // Inspect the manager's copy in parallel. `context.images` caches the result for the later calls.
+  const [response] = await Promise.all([askRegistry(api, image, pullHeaders), findOnManager(image, context)])
+  if (isDeployer || classifyResponse(response) !== 'unsupported') return response
+
+  // A pull is slow, so skip it if the services or the manager have the image already.
+  if (!wantsNewest) {
+    if (!isNew) return response
+    const local = await findOnManager(image, context)
+    if (local !== undefined) return response
+  }
+  const pullResponse = await askByPull(image, wantsNewest, context)
+  return pullResponse ?? response
 }
 
 /** Returns undefined after any error of the manager's engine, because a manager can deploy while its engine is down. */
@@ -65,8 +97,9 @@ async function findOnManager(
 }
 
 /**
- * Pulls an image on a manager that cannot look it up. The digest of a pulled image may stand for one platform only, so
- * it is returned only if nothing else would deploy the newest image.
+ * Pulls an image on the manager, to find out whether the registry has it.
+ * @returns the registry's error, or the digest if `wantsNewest`. Otherwise returns undefined, so that the service is not
+ *   pinned: the digest of a pulled image may be valid for the manager's platform only.
  */
 async function askByPull(
   image: string,
@@ -75,24 +108,36 @@ async function askByPull(
 ): Promise<RegistryResponse | undefined> {
   const failure = await images.pull(image)
   if (failure !== undefined) return registryFailure(failure)
-  return wantsNewest ? classifyPull(image, await images.find(image)) : undefined
+  if (!wantsNewest) return undefined
+  return classifyPull(image, await images.find(image))
 }
 
-/** Returns what the registry would have said of an image when it was pulled. */
+/** Builds a registry response from the digest and platform of a pulled image. Returns undefined if it has no digest. */
 export function classifyPull(image: string, pulled: ImageInspect | undefined): RegistryResponse | undefined {
   const [digest] = listDigests(image, pulled)
   const platform = { architecture: pulled?.Architecture ?? '', os: pulled?.Os ?? '' }
   return digest === undefined ? undefined : { digest, platforms: [platform] }
 }
 
-/** Finds a service that is pinned to the image. @param isNew whether a service changes to it. Only then do other stacks count. */
+/**
+ * Finds a deployed service that is pinned to a digest of the image.
+ * @param isNew whether a service changes to this image. If so, the services of other stacks are searched too.
+ */
 async function findRunning(
   image: string,
   isNew: boolean,
   { api, current }: DeployContext,
 ): Promise<ServiceSpec | undefined> {
-  const matches = (other: string) =>
-    image.includes('@') ? imageKey(other) === imageKey(image) : other.includes('@') && isSameTag(other, image)
-  const specs = isNew ? (await call(api, 'GET /services')).map(({ Spec }) => Spec) : current
-  return specs.find((spec) => !usesLocalImage(spec.Labels) && matches(getImage(spec)))
+  let specs = current
+  if (isNew) {
+    const services = await call(api, 'GET /services')
+    specs = services.map(({ Spec }) => Spec)
+  }
+  return specs.find((spec) => !usesLocalImage(spec.Labels) && isPinnedTo(getImage(spec), image))
+}
+
+/** Whether `candidate` has the digest of `image`, or any digest of its tag if `image` names no digest. */
+function isPinnedTo(candidate: string, image: string): boolean {
+  if (image.includes('@')) return imageKey(candidate) === imageKey(image)
+  return candidate.includes('@') && isSameTag(candidate, image)
 }

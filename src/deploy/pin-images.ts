@@ -26,54 +26,79 @@ import { whyUnusable } from './unusable-image.js'
  * @throws {ComposeError} if a service needs an image that its nodes will not get.
  */
 export async function pinImages(draft: StackDraft, context: DeployContext): Promise<DraftEdit> {
-  const { options, project } = context
-  const getPullPolicy = ({ Name }: ServiceSpec) =>
-    ownValue(project.model.services, keyOfService(Name, project.model) ?? '')?.pull_policy
-  // Skep treats `daily` and the other periods like `always`.
-  const pulls = (spec: ServiceSpec) =>
-    options.pull || /^(always|refresh|daily|weekly|every_)/.test(getPullPolicy(spec) ?? '')
-  const pulled = draft.services.filter(usesRegistry)
-  const lookUp = async (image: string) => {
-    const wantsNewest = pulled.some((spec) => getImage(spec) === image && pulls(spec))
-    return [image, await lookUpImage(image, wantsNewest, context)] as const
-  }
-  const found = new Map(await Promise.all([...new Set(pulled.map(getImage))].map(lookUp)))
+  const registryServices = draft.services.filter(usesRegistry)
+  const factsByImage = await lookUpImages(registryServices, context)
 
   const choices: ImageChoice[] = []
-  for (const sent of draft.services) {
-    const facts = usesRegistry(sent) ? found.get(getImage(sent)) : undefined
-    choices.push(
-      facts === undefined ? { spec: sent } : await choose(sent, facts, pulls(sent), draft, context),
-    )
+  for (const spec of draft.services) {
+    const facts = usesRegistry(spec) ? factsByImage.get(getImage(spec)) : undefined
+    if (facts === undefined) choices.push({ spec })
+    else choices.push(await choose(spec, facts, draft, context))
   }
-  for (const { warning } of choices) if (warning !== undefined) context.warn(warning)
-  return {
-    services: choices.map(({ spec }) => spec),
-    warnings: choices.flatMap(({ withheld }) => withheld ?? []),
+
+  const warnings: string[] = []
+  for (const { warning, withheld } of choices) {
+    if (warning !== undefined) context.warn(warning)
+    if (withheld !== undefined) warnings.push(withheld)
   }
+  return { services: choices.map(({ spec }) => spec), warnings }
 }
 
-/** @param pulls whether the user has asked for the newest image of the service. */
+/** Looks up all images of the services in parallel, each once. */
+async function lookUpImages(
+  services: readonly ServiceSpec[],
+  context: DeployContext,
+): Promise<ReadonlyMap<string, ImageFacts>> {
+  const images = [...new Set(services.map(getImage))]
+  const lookups = images.map(async (image) => {
+    const wantsNewest = services.some((spec) => getImage(spec) === image && wantsNewestImage(spec, context))
+    const facts = await lookUpImage(image, wantsNewest, context)
+    return [image, facts] as const
+  })
+  return new Map(await Promise.all(lookups))
+}
+
+/** Whether `--pull` or the service's `pull_policy` asks for the newest image of its tag. */
+function wantsNewestImage({ Name }: ServiceSpec, { options, project }: DeployContext): boolean {
+  if (options.pull) return true
+  const key = keyOfService(Name, project.model) ?? ''
+  const policy = ownValue(project.model.services, key)?.pull_policy ?? ''
+  // Skep treats `daily` and the other periods like `always`.
+  return /^(always|refresh|daily|weekly|every_)/.test(policy)
+}
+
+/** Chooses the image of one service. @throws {ComposeError} if its nodes will not get that image. */
 async function choose(
-  sent: ServiceSpec,
-  found: ImageFacts,
-  pulls: boolean,
-  { anonymous }: StackDraft,
+  spec: ServiceSpec,
+  imageFacts: ImageFacts,
+  draft: StackDraft,
   context: DeployContext,
 ): Promise<ImageChoice> {
-  const { known, current: all, project, wording } = context
-  const facts = await withPull(sent, found, context)
-  const before = known.deployed.find(({ spec }) => spec.Name === sent.Name)?.spec
-  const findWriter = async () => {
-    const writer = findDataWriter(sent, known, (anonymous.get(sent.Name) ?? []).length > 0)
-    return writer ?? (before === undefined ? findComposeWriter(sent, facts, context) : undefined)
+  const { known, project, wording } = context
+  const image = getImage(spec)
+  const pulls = wantsNewestImage(spec, context)
+  const facts = await addPulledDigest(spec, imageFacts, context)
+  const previous = known.deployed.find((service) => service.spec.Name === spec.Name)?.spec
+
+  // A newer image may be unable to read the service's data. So the service keeps the image that wrote the data, unless
+  // the user asks for the newest one or names a digest.
+  let writer: ServiceSpec | undefined
+  if (!pulls && !image.includes('@')) {
+    const anonymousVolumes = draft.anonymous.get(spec.Name) ?? []
+    writer = findDataWriter(spec, known, anonymousVolumes.length > 0)
+    if (writer === undefined && previous === undefined) writer = await findComposeWriter(spec, facts, context)
   }
-  const writer = pulls || getImage(sent).includes('@') ? undefined : await findWriter()
-  const keeps = writer !== undefined && !(await wasPulled(sent, writer, facts, context))
-  const choice = keeps ? keepImage(sent, writer, facts, wording) : chooseImage(sent, before, facts, wording)
-  const current = all.find(({ Name }) => Name === sent.Name)
-  const refusal = whyUnusable(getImage(sent), { chosen: choice.spec, current, pulls }, facts, wording)
-  if (refusal !== undefined) throw imageError(refusal, sent, project)
+
+  let choice: ImageChoice
+  if (writer === undefined || (await wasPulled(spec, writer, facts, context))) {
+    choice = chooseImage(spec, previous, facts, wording)
+  } else {
+    choice = keepImage(spec, writer, facts, wording)
+  }
+
+  const current = context.current.find(({ Name }) => Name === spec.Name)
+  const refusal = whyUnusable(image, { chosen: choice.spec, current, pulls }, facts, wording)
+  if (refusal !== undefined) throw imageError(refusal, spec, project)
   return choice
 }
 
@@ -83,16 +108,17 @@ async function choose(
  */
 export const pulledTag = (serviceName: string): string => `skep-pulled:${serviceName}`
 
-/** Podman cannot ask a registry. There, the newest image of a tag is the one that `skep pull` has fetched. */
-async function withPull(
+/** Podman cannot look up a tag in a registry. The image that `skep pull` has fetched then counts as the newest one. */
+async function addPulledDigest(
   spec: ServiceSpec,
   facts: ImageFacts,
   { images }: DeployContext,
 ): Promise<ImageFacts> {
   if (classifyResponse(facts.registry) !== 'unsupported' || facts.local === undefined) return facts
   const pulled = await images.find(pulledTag(spec.Name ?? ''))
-  const registry = pulled?.Id === facts.local.Id && classifyPull(getImage(spec), pulled)
-  return registry ? { ...facts, registry } : facts
+  if (pulled?.Id !== facts.local.Id) return facts
+  const registry = classifyPull(getImage(spec), pulled)
+  return registry === undefined ? facts : { ...facts, registry }
 }
 
 /** Whether `skep pull` has fetched the registry's image for this service, which `writer` does not have yet. */
@@ -105,12 +131,13 @@ async function wasPulled(
   if (isDeployer || !('digest' in registry)) return false
   const isNewest = (image: string) => image.endsWith(`@${registry.digest}`)
   if (isNewest(getImage(writer))) return false
-  return (await unlessEngineFails(images.find(pulledTag(Name))))?.RepoDigests?.some(isNewest) === true
+  const pulled = await unlessEngineFails(images.find(pulledTag(Name)))
+  return pulled?.RepoDigests?.some(isNewest) ?? false
 }
 
 /**
- * Finds the spec that has written a service's data with the tag that the file names: the service's own, also after its
- * removal. A new service may be an old one under another name, so a service with the same data counts too.
+ * Finds the spec that last wrote a service's data, if its image has the same tag as `spec`. That is usually the deployed
+ * or removed service of the same name. Otherwise it is a service with the same volumes, because `spec` may be a rename.
  * @param hasAnonymousData whether the service's tasks have data that no mount of its spec shows.
  */
 export function findDataWriter(
@@ -118,14 +145,20 @@ export function findDataWriter(
   { deployed, others }: KnownServices,
   hasAnonymousData: boolean,
 ): ServiceSpec | undefined {
-  const hasTag = (other: ServiceSpec) => isSameTag(getImage(other), getImage(spec))
-  const own = deployed.find((service) => service.spec.Name === spec.Name)?.spec
-  if (own !== undefined && (hasAnonymousData || protectedMounts(own).length > 0))
-    return hasTag(own) ? own : undefined
+  const hasSameTag = (other: ServiceSpec) => isSameTag(getImage(other), getImage(spec))
+  const previous = deployed.find((service) => service.spec.Name === spec.Name)?.spec
+  if (previous !== undefined) {
+    const hasData = hasAnonymousData || protectedMounts(previous).length > 0
+    if (hasData) return hasSameTag(previous) ? previous : undefined
+  }
+
   const sources = protectedMounts(spec).map((mount) => mountLocation(mount).source)
-  return [...deployed, ...others]
-    .toSorted((a, b) => Number(a.isRemoved) - Number(b.isRemoved))
-    .find((other) => hasTag(other.spec) && other.data.some(({ source }) => sources.includes(source)))?.spec
+  const removedLast = [...deployed, ...others].toSorted((a, b) => Number(a.isRemoved) - Number(b.isRemoved))
+  for (const other of removedLast) {
+    const sharesData = other.data.some(({ source }) => sources.includes(source))
+    if (sharesData && hasSameTag(other.spec)) return other.spec
+  }
+  return undefined
 }
 
 /** If a node has the data of a new service, Compose has probably run the service there, with that node's image. */
@@ -140,14 +173,13 @@ async function findComposeWriter(
   const query = { paths: sources, constraints: Constraints, image: getImage(spec) }
   const { nodes } = await call(api, 'GET /skep/v1/paths', { query })
   // A path such as `/var/log` has files on all nodes, so take the node with most of the data.
-  const [firstNode] = nodes
-    .filter(({ repoDigests }) => repoDigests)
-    .toSorted(
-      (a, b) =>
-        (b.withData?.length ?? 0) - (a.withData?.length ?? 0) ||
-        (b.repoDigests?.length ?? 0) - (a.repoDigests?.length ?? 0),
-    )
-  return withEnginesImage(spec, firstNode?.repoDigests ?? [], registry)
+  const nodesWithImage = nodes.filter(({ repoDigests }) => repoDigests)
+  const [bestNode] = nodesWithImage.toSorted((a, b) => {
+    const byData = (b.withData?.length ?? 0) - (a.withData?.length ?? 0)
+    if (byData !== 0) return byData
+    return (b.repoDigests?.length ?? 0) - (a.repoDigests?.length ?? 0)
+  })
+  return withEnginesImage(spec, bestNode?.repoDigests ?? [], registry)
 }
 
 function usesRegistry(spec: ServiceSpec): boolean {

@@ -18,7 +18,7 @@ export const byName = (a: string, b: string): number => collator.compare(a, b)
 export const nodes = computed(() =>
   [...tables.node.value.values()].sort((a, b) => byName(hostname(a), hostname(b))),
 )
-/** With one host, the pages say nothing of managers, or of the node that has a task or a volume. */
+/** With one host, the pages do not mention managers, or the node on which a task or a volume is. */
 export const isOneHost = computed(() => tables.node.value.size <= 1)
 export const services = computed(() =>
   [...tables.service.value.values()].sort((a, b) => byName(serviceName(a), serviceName(b))),
@@ -28,33 +28,43 @@ export const serviceNamed = computed(
   () => new Map(services.value.map((service) => [serviceName(service), service])),
 )
 /** The names of the services that have an open problem. */
-export const troubled = computed(
-  () =>
-    new Set(
-      swarm.value?.problems.flatMap(({ kind, services }) => (getTraits(kind).needsAction ? services : [])),
-    ),
-)
+export const troubled = computed(() => {
+  const problems = swarm.value?.problems ?? []
+  const open = problems.filter(({ kind }) => getTraits(kind).needsAction)
+  return new Set(open.flatMap((problem) => problem.services))
+})
+
 /** The number of open problems. It leaves out running updates and deployments, because nobody has to act on them. */
 export const problemCount = computed(() => {
-  const { problems = [], services: states = [] } = swarm.value ?? {}
-  const updating = new Set(states.flatMap((state) => (state.state === 'updating' ? state.serviceName : [])))
-  return problems.filter(({ kind, services: [name = ''] }) =>
-    kind === 'service' ? !updating.has(name) : getTraits(kind).needsAction,
-  ).length
+  const updating = new Set<string>()
+  for (const service of swarm.value?.services ?? []) {
+    if (service.state === 'updating') updating.add(service.serviceName)
+  }
+
+  let count = 0
+  for (const problem of swarm.value?.problems ?? []) {
+    const [name = ''] = problem.services
+    const needsAction = problem.kind === 'service' ? !updating.has(name) : getTraits(problem.kind).needsAction
+    if (needsAction) count++
+  }
+  return count
 })
 
-/** The IDs of the nodes that take no new tasks, because a disk is short of room. */
+/** The IDs of the nodes that take no new tasks, because a disk is almost full. */
 export const underDiskPressure = computed(() => {
   const { problems = [], acknowledged = [] } = swarm.value ?? {}
-  return new Set(
-    [...problems, ...acknowledged].flatMap(({ kind, nodeId }) => (kind === 'disk-pressure' ? nodeId : [])),
-  )
+  const nodeIds = new Set<string | undefined>()
+  for (const { kind, nodeId } of [...problems, ...acknowledged]) {
+    if (kind === 'disk-pressure') nodeIds.add(nodeId)
+  }
+  return nodeIds
 })
 
-export const stateOf = computed(
-  () =>
-    new Map((swarm.value?.services ?? []).map((state): [string, ServiceState] => [state.serviceId, state])),
-)
+/** The state of each service, by the service's ID. */
+export const stateOf = computed(() => {
+  const states = swarm.value?.services ?? []
+  return new Map<string, ServiceState>(states.map((state) => [state.serviceId, state]))
+})
 
 /** The states of each stack's services. The status lists the worst first. */
 export const statesByStack = computed(() => group(swarm.value?.services ?? [], ({ stackName }) => stackName))
@@ -64,11 +74,14 @@ export const slotsOfService = (id: string) =>
 
 /** The IDs of the tasks that run at the moment, but whose replica keeps crashing. */
 export const crashLooping = computed(() => {
-  const unsettled = swarm.value?.services.filter(({ state }) => !isSettled(state)) ?? []
-  const slots = unsettled.flatMap(({ serviceId, state }) =>
-    slotsOfService(serviceId).filter((slot) => isInCrashLoop(slot, state)),
-  )
-  return new Set(slots.map(({ current }) => current.ID))
+  const taskIds = new Set<string>()
+  for (const { serviceId, state } of swarm.value?.services ?? []) {
+    if (isSettled(state)) continue
+    for (const slot of slotsOfService(serviceId)) {
+      if (isInCrashLoop(slot, state)) taskIds.add(slot.current.ID)
+    }
+  }
+  return taskIds
 })
 
 export const hostname = ({ ID, Description }: Node): string => Description.Hostname ?? ID
@@ -91,22 +104,25 @@ export function nodeName(id: string | undefined): string {
 export const countNodeTasks = (nodeId: string): number =>
   tasksByNode.value.get(nodeId)?.filter(isActive).length ?? 0
 
-const newest = (objects: Iterable<{ readonly Version: { readonly Index?: number } }>): number => {
+function findNewestVersion(objects: Iterable<{ readonly Version: { readonly Index?: number } }>): number {
   let version = 0
   for (const { Version } of objects) version = Math.max(version, Version.Index ?? 0)
   return version
 }
 
-/** Increases when a user changes the swarm, or a node joins or leaves. It ignores tasks, which change constantly. */
-export const lastChange = computed(
-  () =>
-    `${newest(tables.service.value.values())} ${newest(tables.node.value.values())} ` +
-    [tables.network, tables.secret, tables.config, tables.service].map((table) => table.value.size).join(' '),
-)
+/** Changes when a user changes the swarm, or a node joins or leaves. It ignores tasks, which change constantly. */
+export const lastChange = computed(() => {
+  const serviceVersion = findNewestVersion(tables.service.value.values())
+  const nodeVersion = findNewestVersion(tables.node.value.values())
+  const sizes = [tables.network, tables.secret, tables.config, tables.service].map((table) => table.value.size)
+  return [serviceVersion, nodeVersion, ...sizes].join(' ')
+})
+
 /** Increases whenever a task fails. */
-export const lastFailure = computed(() =>
-  newest([...tables.task.value.values()].filter(({ Status }) => hasFailed(Status.State))),
-)
+export const lastFailure = computed(() => {
+  const tasks = [...tables.task.value.values()]
+  return findNewestVersion(tasks.filter(({ Status }) => hasFailed(Status.State)))
+})
 
 /** The current time, for texts such as "2 min ago". */
 export const now = signal(Date.now())

@@ -33,26 +33,40 @@ export interface DataRow extends BackupState {
   readonly sharedWith: readonly string[]
 }
 
-/** Lists each volume once, with a replica that saves it. If several do, a failure must not hide behind a success. */
+/**
+ * Returns the rows of the table of data. A volume that several replicas mount appears only once, in the row of the
+ * replica that `rankBackup` puts first.
+ */
 export function dataRows(backups: readonly BackupState[]): readonly DataRow[] {
-  const uses = backups.flatMap((backup) =>
-    backup.volumes.map((volume) => {
-      const saves = backup.schedule !== '' && !backup.leftOut?.includes(volume)
-      return { backup, copy: `${backup.hostname} ${volume}`, rank: saves ? (backup.problem ? 0 : 1) : 2 }
-    }),
+  const mounts = backups.flatMap((backup) =>
+    backup.volumes.map((volume) => ({ backup, volume, rank: rankBackup(backup, volume) })),
   )
-  const byCopy = group(
-    uses.sort((a, b) => a.rank - b.rank),
-    ({ copy }) => copy,
-  )
-  return backups.flatMap((backup) => {
-    const listUsers = (volume: string) =>
-      byCopy.get(`${backup.hostname} ${volume}`)?.map((use) => use.backup.name) ?? []
-    const isOwn = (volume: string) => (listUsers(volume)[0] ?? backup.name) === backup.name
-    const volumes = backup.volumes.filter(isOwn)
-    const sharedWith = [...new Set(volumes.flatMap((volume) => listUsers(volume).slice(1)))]
-    return volumes.length === 0
-      ? []
-      : { ...backup, volumes, leftOut: backup.leftOut?.filter(isOwn) ?? [], sharedWith }
-  })
+  mounts.sort((a, b) => a.rank - b.rank)
+  const mountsByVolume = group(mounts, ({ backup, volume }) => `${backup.hostname} ${volume}`)
+
+  const rows: DataRow[] = []
+  for (const backup of backups) {
+    const listReplicas = (volume: string) => {
+      const volumeMounts = mountsByVolume.get(`${backup.hostname} ${volume}`) ?? []
+      return volumeMounts.map((mount) => mount.backup.name)
+    }
+    const belongsInRow = (volume: string) => {
+      const [first = backup.name] = listReplicas(volume)
+      return first === backup.name
+    }
+
+    const volumes = backup.volumes.filter(belongsInRow)
+    if (volumes.length === 0) continue
+    const leftOut = backup.leftOut?.filter(belongsInRow) ?? []
+    const otherReplicas = volumes.flatMap((volume) => listReplicas(volume).slice(1))
+    rows.push({ ...backup, volumes, leftOut, sharedWith: [...new Set(otherReplicas)] })
+  }
+  return rows
+}
+
+/** Ranks a backup with a problem first, so that a working one cannot hide it, and one that skips the volume last. */
+function rankBackup(backup: BackupState, volume: string): number {
+  const savesVolume = backup.schedule !== '' && !backup.leftOut?.includes(volume)
+  if (!savesVolume) return 2
+  return backup.problem ? 0 : 1
 }

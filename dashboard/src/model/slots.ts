@@ -1,4 +1,5 @@
 import type { Service, StateName, Task } from '../api/types.js'
+import { group } from './group.js'
 
 /** One replica of a service, with its current task and its earlier tasks. */
 export interface Slot {
@@ -18,31 +19,32 @@ export function isActive({ DesiredState, Status }: Task): boolean {
   return !ended.has(Status.State) && DesiredState !== 'shutdown' && DesiredState !== 'remove'
 }
 
-/** The API leaves out slot 0, which is the first slot of a replicated job. */
 function slotKey({ Slot: slot, NodeID, ID }: Task, mode: Service['Spec']['Mode']): string {
-  return slot === undefined && mode?.ReplicatedJob === undefined ? (NodeID ?? ID) : String(slot ?? 0)
+  if (slot !== undefined) return String(slot)
+  // The API leaves out slot 0, which is the first slot of a replicated job.
+  if (mode?.ReplicatedJob !== undefined) return '0'
+  return NodeID ?? ID
 }
 
 /** Groups tasks by replica. Omits tasks that were stopped because they were no longer needed. */
 export function groupBySlot(tasks: readonly Task[], mode: Service['Spec']['Mode']): readonly Slot[] {
-  const byKey = new Map<string, Task[]>()
-  for (const task of tasks) {
-    const key = slotKey(task, mode)
-    const known = byKey.get(key)
-    if (known === undefined) byKey.set(key, [task])
-    else known.push(task)
+  const slots: Slot[] = []
+  for (const [key, slotTasks] of group(tasks, (task) => slotKey(task, mode))) {
+    const newestFirst = slotTasks.toSorted((a, b) => (a.CreatedAt < b.CreatedAt ? 1 : -1))
+    const current = findCurrentTask(newestFirst)
+    if (current === undefined) continue
+    const wasStopped = ['shutdown', 'remove'].includes(current.Status.State)
+    if (wasStopped) continue
+    slots.push({ key, current, earlier: newestFirst.filter((task) => task !== current) })
   }
-  const slots = [...byKey].flatMap(([key, all]) => {
-    all.sort((a, b) => (a.CreatedAt < b.CreatedAt ? 1 : -1))
-    const current =
-      all.find((task) => isActive(task) && task.Status.State === 'running') ?? all.find(isActive) ?? all[0]
-    const isGone =
-      current !== undefined && !isActive(current) && ['shutdown', 'remove'].includes(current.Status.State)
-    return current === undefined || isGone
-      ? []
-      : [{ key, current, earlier: all.filter((task) => task !== current) }]
-  })
   return slots.sort((a, b) => a.key.localeCompare(b.key, 'en', { numeric: true }))
+}
+
+/** Prefers a running task, then one that is starting, then the newest. */
+function findCurrentTask(newestFirst: readonly Task[]): Task | undefined {
+  const active = newestFirst.filter(isActive)
+  const running = active.find((task) => task.Status.State === 'running')
+  return running ?? active[0] ?? newestFirst[0]
 }
 
 /** Returns the previous task if it failed and the current task is not running yet. */
@@ -52,18 +54,18 @@ export function findLastFailure({ current, earlier }: Slot): Task | undefined {
   return isStarting && last !== undefined && hasFailed(last.Status.State) ? last : undefined
 }
 
-/** Whether a running task is only the next attempt of a service whose tasks keep ending. */
-export function isInCrashLoop({ current, earlier: [last] }: Slot, state: StateName | undefined): boolean {
-  // An update that starts its new task first leaves the old one running when it fails.
-  const before = last !== undefined && last.CreatedAt < current.CreatedAt ? last.Status.State : ''
-  return (
-    (state === 'failing' || state === 'paused') &&
-    current.Status.State === 'running' &&
-    (hasFailed(before) || before === 'complete')
-  )
+/** Whether a replica runs at the moment, but only because it was restarted, and its service keeps failing. */
+export function isInCrashLoop({ current, earlier }: Slot, state: StateName | undefined): boolean {
+  if (state !== 'failing' && state !== 'paused') return false
+  if (current.Status.State !== 'running') return false
+
+  const [last] = earlier
+  // If the other task is the newer one, a `start-first` update has failed and left the healthy old task running.
+  if (last === undefined || last.CreatedAt >= current.CreatedAt) return false
+  return hasFailed(last.Status.State) || last.Status.State === 'complete'
 }
 
-/** Returns the task that has most recently ended although it should not have. */
+/** Returns the task that failed most recently. For a service that is not a job, an exit with code 0 counts too. */
 export function lastDeath(tasks: readonly Task[], mode: Service['Spec']['Mode']): Task | undefined {
   const isServer = (mode?.ReplicatedJob ?? mode?.GlobalJob) === undefined
   return tasks

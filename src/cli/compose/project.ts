@@ -30,8 +30,11 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   const name = source.name ?? resolveProjectName(source)
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
   // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
-  const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((profile) => profile.trim())
+  const profilesFromEnv = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((profile) => profile.trim())
+  const chosenProfiles = source.profiles.length > 0 ? source.profiles : profilesFromEnv
+
   const warn = (text: string) => void warnings.add(text)
+  // Collects every word of the files, to tell later which variables of an env file the project may use.
   const words = new Set<string>()
   const readAndScan = (path: string) => {
     const content = readFile(path)
@@ -40,44 +43,49 @@ export function loadProject(source: ProjectSource): Project & { readonly inputs:
   }
   const context = { readFile: readAndScan, environment, directory, including: [], warn }
   const { tree, positions } = loadFiles(files, context)
-
   const complete = completeModel(tree, name)
-  const chosenProfiles = source.profiles.length > 0 ? source.profiles : listed
-  const profiles = [
-    ...chosenProfiles,
-    ...(source.named ?? []).flatMap((key) => ownValue(complete.services, key)?.profiles ?? []),
-  ]
-  const chosen = Object.entries(complete.services).filter(([, service]) => hasProfile(service, profiles))
-  const read = (file: string) => readFile(file)?.toString('utf8')
-  const services = chosen.map(([key, service]) => {
-    const path = ['services', key, 'env_file']
-    return [key, located(path, positions, () => readServiceFiles(service, environment, read))] as const
-  })
-  const model = { ...complete, services: Object.fromEntries(services) }
+
+  // Naming a service on the command line activates its profiles.
+  const profiles = [...chosenProfiles]
+  for (const key of source.named ?? []) {
+    profiles.push(...(ownValue(complete.services, key)?.profiles ?? []))
+  }
+
+  const readText = (file: string) => readFile(file)?.toString('utf8')
+  const active = new Map<string, ServiceModel>()
+  const inactive = new Map<string, ServiceModel>()
+  for (const [key, service] of Object.entries(complete.services)) {
+    if (hasProfile(service, profiles)) {
+      const path = ['services', key, 'env_file']
+      const loaded = located(path, positions, () => readServiceFiles(service, environment, readText))
+      active.set(key, loaded)
+    } else {
+      inactive.set(key, service)
+    }
+  }
+  const model = { ...complete, services: Object.fromEntries(active) }
   checkReferences(model, complete.services, positions)
-  const inactive = Object.fromEntries(
-    Object.entries(complete.services).filter(([, service]) => !hasProfile(service, profiles)),
-  )
-  const isNamedAfterDirectory = !(source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name'])
+
+  const hasExplicitName = source.name || variables['COMPOSE_PROJECT_NAME'] || tree['name']
   const envFiles = chooseEnvFiles(directory, source).map((path) => {
-    const names = Object.keys(parseEnvFile(read(path) ?? '', createLookup(variables)))
-    return { path, variables: names.filter((name) => words.has(name)) }
+    const fileVariables = parseEnvFile(readText(path) ?? '', createLookup(variables))
+    return { path, variables: Object.keys(fileVariables).filter((name) => words.has(name)) }
   })
   const namesFiles = source.namesFiles ?? true
   return {
     model: withoutUnused(model),
     inputs: { files, namesFiles, envFiles, profiles: chosenProfiles.filter(Boolean), words },
     directory,
-    isNamedAfterDirectory,
+    isNamedAfterDirectory: !hasExplicitName,
     positions,
     environment,
     warnings: [...warnings],
-    inactive,
+    inactive: Object.fromEntries(inactive),
   }
 }
 
 /**
- * Loads the project that this command means, and prints its warnings.
+ * Loads the project that the command's flags and working directory select, and prints its warnings.
  * @param named the keys of the services that the command names. Their profiles become active.
  * @throws {ComposeError} with the file, line and key of the mistake, or `NoComposeFile`.
  */
@@ -96,7 +104,7 @@ export function withDefaultVariables(project: Project, variables: Environment): 
 
 /**
  * Returns a project's service or volume with this key, in any profile. If the project does not load, for example because
- * only CI has its variables, returns the entry as the project's own files spell it.
+ * only CI has its variables, returns the raw entry from the last file that has one.
  * @throws {ComposeError} if a file that mentions the key is not YAML.
  */
 export function findDeclaration(
@@ -113,9 +121,10 @@ export function findDeclaration(
     return valueAt(tree, [section, key])
   } catch (error) {
     if (!(error instanceof ComposeError)) throw error
-    return parseLayers({ ...source, files: files.filter((file) => readFile(file)?.includes(key)) })
-      .map(({ tree }) => valueAt(tree, [section, key]))
-      .findLast((value) => value !== undefined)
+    const mentioningKey = files.filter((file) => readFile(file)?.includes(key))
+    const layers = parseLayers({ ...source, files: mentioningKey })
+    const declarations = layers.map(({ tree }) => valueAt(tree, [section, key]))
+    return declarations.findLast((value) => value !== undefined)
   }
 }
 
@@ -135,22 +144,31 @@ function readServiceFiles(
   read: (path: string) => string | undefined,
 ): ServiceModel {
   const { env_file: envFiles = [], label_file: labelFiles = [], ...others } = service
-  const { environment: own = {}, labels: ownLabels = {} } = service
-  const existing = (path: string): string => {
+  const { environment: ownVariables = {}, labels: ownLabels = {} } = service
+  const readRequired = (path: string): string => {
     const text = read(path)
     if (text === undefined) throw new Error(`cannot find ${path}`)
     return text
   }
-  const [ofProject, ofService] = [createLookup(environment), createLookup(own)]
-  const lookup = (name: string) => ofProject(name) ?? ofService(name)
-  const variables = envFiles.reduce<Environment>((earlier, { path, format, required }) => {
-    if (!required && read(path) === undefined) return earlier
+  const lookUpInProject = createLookup(environment)
+  const lookUpInService = createLookup(ownVariables)
+  const lookup = (name: string) => lookUpInProject(name) ?? lookUpInService(name)
+
+  let variables: Environment = {}
+  for (const { path, format, required } of envFiles) {
+    if (!required && read(path) === undefined) continue
     const parse = format === 'raw' ? parseRawEnvFile : parseEnvFile
-    return parse(existing(path), lookup, earlier)
-  }, {})
-  const labels = labelFiles.reduce<Environment>(
-    (earlier, path) => parseEnvFile(existing(path), () => undefined, earlier),
-    {},
-  )
-  return { ...others, environment: { ...variables, ...own }, labels: { ...labels, ...ownLabels } }
+    variables = parse(readRequired(path), lookup, variables)
+  }
+
+  let labels: Environment = {}
+  for (const path of labelFiles) {
+    labels = parseEnvFile(readRequired(path), () => undefined, labels)
+  }
+
+  return {
+    ...others,
+    environment: { ...variables, ...ownVariables },
+    labels: { ...labels, ...ownLabels },
+  }
 }

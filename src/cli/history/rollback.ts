@@ -37,54 +37,77 @@ A single service needs --to. The command waits for the services, and has the exi
   .option('--timeout <DURATION>', 'How long to wait', defaultTimeout)
   .addOption(hostOption())
   .addOption(formatOption('Text for people, or the plan of --dry-run as the API returns it'))
-  .action(async (given, values) => {
-    const { from, to, format } = values
+  .action(async (given, options) => {
     const wanted = given ?? stackHere()
     const api = new RetryingClient(getTarget().endpoint)
-    await awaitDaemon(api, parseDurationMs(values.timeout))
-    const remedy = `choose a number from ${inline(argv('skep history', wanted))}, and add --to N`
+    await awaitDaemon(api, parseDurationMs(options.timeout))
 
     const history = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/specs', { id: wanted }))
-    if (history !== undefined) {
-      mustMeanStack(wanted)
-      const working = history.deployments.find(({ deploymentId }) => deploymentId === history.rollbackTo)
-      const number = to ?? working?.number
-      if (number === undefined) throw new Error(`no earlier deployment of ${wanted} has worked: ${remedy}`)
-      const ends = { from: findDeployment(history, from), to: findDeployment(history, number) }
-      if (ends.to.current)
-        console.error(`${wanted} is at deployment ${number} already. To go further back, ${remedy}`)
-      else if (format === 'text') console.log(`${wanted} goes back to deployment ${number}`)
-      const leaveData = await fullMounts(api, wanted, values.leaveData)
-      process.exitCode = await applyStack(api, wanted, rollbackCalls(api, wanted, ends, leaveData), values)
-      return
-    }
-    const name = await findService(api, wanted)
-    if (to === undefined) throw new Error(`${name} is a single service: ${remedy}`)
-    const leaveData = await fullMounts(api, name, values.leaveData)
-    const query = { revision: to, from, leaveData }
-    if (values.dryRun) {
-      const plan = await call(api, 'POST /skep/v1/services/{id}/rollback/plan', { id: name, query })
-      printAs(format, plan, [...changeTexts(plan.changes), ...effectLines(plan.effects)].join('\n'))
-      if (plan.changes.length + plan.effects.length > 0) process.exitCode = exitCodes.changes
-      return
-    }
-    const response = await call(api, 'POST /skep/v1/services/{id}/rollback', { id: name, query })
-    printAs(format, response, `service ${name} goes back to revision ${to}`)
-    if (!values.detach) process.exitCode = await followService(api, name, values)
+    if (history === undefined) await rollBackService(api, wanted, options)
+    else await rollBackStack(api, wanted, history, options)
   })
+
+type RollbackOptions = Parameters<typeof applyStack>[3] & {
+  readonly from?: number
+  readonly to?: number
+  readonly leaveData?: readonly string[]
+}
+
+async function rollBackStack(api: RetryingClient, stack: string, history: SpecsHistory, options: RollbackOptions) {
+  mustMeanStack(stack)
+  const lastWorking = history.deployments.find(({ deploymentId }) => deploymentId === history.rollbackTo)
+  const number = options.to ?? lastWorking?.number
+  if (number === undefined) throw new Error(`no earlier deployment of ${stack} has worked: ${suggestHistory(stack)}`)
+
+  const from = findDeployment(history, options.from)
+  const to = findDeployment(history, number)
+  if (to.current) {
+    console.error(`${stack} is at deployment ${number} already. To go further back, ${suggestHistory(stack)}`)
+  } else if (options.format === 'text') {
+    console.log(`${stack} goes back to deployment ${number}`)
+  }
+
+  const leaveData = await expandMounts(api, stack, options.leaveData)
+  const calls = rollbackCalls(api, stack, { from, to }, leaveData)
+  process.exitCode = await applyStack(api, stack, calls, options)
+}
+
+async function rollBackService(api: RetryingClient, wanted: string, options: RollbackOptions) {
+  const { from, to, format } = options
+  const name = await findService(api, wanted)
+  if (to === undefined) throw new Error(`${name} is a single service: ${suggestHistory(wanted)}`)
+  const leaveData = await expandMounts(api, name, options.leaveData)
+  const query = { revision: to, from, leaveData }
+
+  if (options.dryRun) {
+    const plan = await call(api, 'POST /skep/v1/services/{id}/rollback/plan', { id: name, query })
+    const lines = [...changeTexts(plan.changes), ...effectLines(plan.effects)]
+    printAs(format, plan, lines.join('\n'))
+    if (plan.changes.length + plan.effects.length > 0) process.exitCode = exitCodes.changes
+    return
+  }
+
+  const response = await call(api, 'POST /skep/v1/services/{id}/rollback', { id: name, query })
+  printAs(format, response, `service ${name} goes back to revision ${to}`)
+  if (!options.detach) process.exitCode = await followService(api, name, options)
+}
+
+function suggestHistory(name: string): string {
+  return `choose a number from ${inline(argv('skep history', name))}, and add --to N`
+}
 
 /** Finds a deployment by its number, by default the newest. @throws {Error} if the history lacks it. */
 function findDeployment({ stackName, deployments }: SpecsHistory, wanted: number | undefined) {
-  const found = deployments.find(({ number }) => wanted === undefined || number === wanted)
-  if (found !== undefined) return found
+  const deployment = deployments.find(({ number }) => wanted === undefined || number === wanted)
+  if (deployment !== undefined) return deployment
   const known = deployments.map(({ number }) => number).join(', ')
   throw new Error(`stack ${stackName} has no deployment ${wanted}: it has ${known}`)
 }
 
-/** Gives the values of `--leave-data` their full names. `scope` is the stack or service that goes back. */
-async function fullMounts(api: DaemonClient, scope: string, mounts: readonly string[] | undefined) {
+/** Gives the values of `--leave-data` their full names. `scope` is the stack or service to roll back. */
+async function expandMounts(api: DaemonClient, scope: string, mounts: readonly string[] | undefined) {
   if (mounts === undefined) return undefined
-  const all = listNamedObjects(await listServices(api))
-  const { stack = scope } = all.find(({ name }) => name === scope) ?? {}
-  return mounts.map((mount) => fullMount(all, stack, mount))
+  const services = listNamedObjects(await listServices(api))
+  const stack = services.find(({ name }) => name === scope)?.stack ?? scope
+  return mounts.map((mount) => fullMount(services, stack, mount))
 }

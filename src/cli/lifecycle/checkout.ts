@@ -1,4 +1,5 @@
-// What `run` and `restart` share. Both use this checkout's files without a deployment, and it may be older than CI's.
+// Helpers for `skep run` and `skep restart`. Both apply files from the user's checkout without a full deployment, so they
+// must notice if the checkout is older than what is deployed, for example by CI.
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { tolerating } from '../../client/daemon-client.js'
@@ -11,35 +12,49 @@ import type { PlannedChange } from '../../routes/schema/types.js'
 import { missingCommit } from '../deploy/git-message.js'
 import type { Deployments } from '../deploy/history.js'
 
-/** Says why the checkout is behind, if Git knows that it lacks the commit of the latest deployment. */
+/** Returns a warning if the checkout lacks the Git commit of the latest deployment. */
 export async function lagInGit(directory: string, deployments: Deployments): Promise<string | undefined> {
-  const commit = await missingCommit(directory, deployments.find(({ author }) => author)?.message)
-  return commit && `this checkout lacks the deployed commit ${commit}`
+  const latest = deployments.find(({ author }) => author)
+  const commit = await missingCommit(directory, latest?.message)
+  if (commit === undefined) return undefined
+  return `this checkout lacks the deployed commit ${commit}`
 }
 
 /**
- * Whether no file has changed since a service became what it is now. If the files differ from the service
- * nevertheless, its release has come from elsewhere.
- * @param isCurrent whether a spec of the history is the service as it is now.
+ * Whether none of the local files has changed since a service got its current spec. If the files still differ from the
+ * service, somebody has deployed it from another checkout.
+ * @param deployments newest first.
+ * @param isCurrent whether a spec from the history equals the service's current spec.
  */
 export function isUntouched(
   paths: readonly string[],
   deployments: Deployments,
   isCurrent: (spec: ServiceSpec) => boolean,
 ): boolean {
-  const end = deployments.findIndex(({ stack }) => !stack.services.some(isCurrent))
-  const first = (end < 0 ? deployments : deployments.slice(0, end)).at(-1)
-  // Unlike the time of modification, `ctime` also advances when somebody moves an older file into place.
-  const changedMs = (path: string) => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0
-  const below = (path: string) =>
-    statSync(path, { throwIfNoEntry: false })?.isDirectory()
-      ? readdirSync(path, { recursive: true, encoding: 'utf8' }).map((name) => join(path, name))
-      : []
-  const all = paths.flatMap((path) => [path, ...below(path)])
-  return first !== undefined && all.every((path) => changedMs(path) < (parseTime(first.setAt) ?? 0))
+  const olderIndex = deployments.findIndex(({ stack }) => !stack.services.some(isCurrent))
+  const withCurrentSpec = olderIndex < 0 ? deployments : deployments.slice(0, olderIndex)
+  const earliest = withCurrentSpec.at(-1)
+  const files = paths.flatMap(listTree)
+  if (earliest === undefined) return false
+
+  const deployedAtMs = parseTime(earliest.setAt) ?? 0
+  return files.every((file) => readChangeTimeMs(file) < deployedAtMs)
 }
 
-/** Returns the name that a plan gives to a config or secret of the file. */
+/** Returns a path and, for a directory, everything below it. */
+function listTree(path: string): string[] {
+  const stats = statSync(path, { throwIfNoEntry: false })
+  if (!stats?.isDirectory()) return [path]
+  const names = readdirSync(path, { recursive: true, encoding: 'utf8' })
+  return [path, ...names.map((name) => join(path, name))]
+}
+
+/** Uses `ctime` because, unlike `mtime`, it also advances when somebody moves an older file into place. */
+function readChangeTimeMs(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0
+}
+
+/** Returns the versioned name that a plan gives to a config or secret. `base` is the name without the version. */
 export function plannedName(changes: readonly PlannedChange[], kind: 'config' | 'secret', base?: string) {
   return changes.find(
     (change) => change.kind === kind && change.action !== 'remove' && isVersionOf(change.name, base),
@@ -47,7 +62,7 @@ export function plannedName(changes: readonly PlannedChange[], kind: 'config' | 
 }
 
 /**
- * Stores those of the planned configs and secrets that a spec refers to. The next deployment reuses or removes them.
+ * Creates the planned configs and secrets that a spec refers to. The next deployment reuses or removes them.
  * @returns the spec with their IDs and full names.
  */
 export async function withStoredFiles(
@@ -58,9 +73,14 @@ export async function withStoredFiles(
 ): Promise<ServiceSpec> {
   async function store(kind: 'config' | 'secret', wanted = '') {
     const file = files[`${kind}s`].find(({ Name }) => isVersionOf(wanted, Name))
-    const name = (file && plannedName(changes, kind, file.Name)) ?? wanted
-    if (file) await tolerating([409], call(api, `POST /${kind}s/create`, { json: { ...file, Name: name } }))
-    return { name, id: (await call(api, `GET /${kind}s/{id}`, { id: name })).ID }
+    let name = wanted
+    if (file !== undefined) {
+      name = plannedName(changes, kind, file.Name) ?? wanted
+      // A conflict means that this version exists already.
+      await tolerating([409], call(api, `POST /${kind}s/create`, { json: { ...file, Name: name } }))
+    }
+    const { ID } = await call(api, `GET /${kind}s/{id}`, { id: name })
+    return { name, id: ID }
   }
   const { Configs = [], Secrets = [], ...container } = spec.TaskTemplate?.ContainerSpec ?? {}
   const configs = Configs.map(async (config) => {

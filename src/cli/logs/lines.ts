@@ -4,7 +4,7 @@ import { newestFirst } from '../../deploy/tasks.js'
 import type { TaskResponse } from '../../routes/schema/types.js'
 
 export interface LogLine {
-  /** RFC 3339 with nine digits after the second, so that it sorts as a text. */
+  /** RFC 3339 with nine digits after the second, so that times can be compared as strings. */
   readonly time: string
   readonly taskId: string
   readonly stream: 'stdout' | 'stderr'
@@ -28,31 +28,40 @@ export function parseLine({ stream, data }: StreamFrame): LogLine {
 export const byTime = (a: Pick<LogLine, 'time'>, b: Pick<LogLine, 'time'>): number =>
   Number(a.time > b.time) - Number(a.time < b.time)
 
-/** Merges sorted logs, and holds only one batch of each. A line waits until no log can have an earlier one. */
+/** Merges sorted logs by time, and buffers only one batch of each. Yields a line once no log can have an earlier one. */
 export async function* mergeLogs<Line extends Pick<LogLine, 'time'>>(
   logs: readonly AsyncIterator<readonly Line[]>[],
 ): AsyncGenerator<Line[]> {
-  const held = new Map(logs.map((log): [typeof log, Line[]] => [log, []]))
+  const buffers = new Map(logs.map((log): [typeof log, Line[]] => [log, []]))
   const refill = async (log: AsyncIterator<readonly Line[]>) => {
-    while (held.get(log)?.length === 0) {
+    while (buffers.get(log)?.length === 0) {
       const next = await log.next()
-      if (next.done) held.delete(log)
-      else held.set(log, [...next.value])
+      if (next.done) buffers.delete(log)
+      else buffers.set(log, [...next.value])
     }
   }
   for (;;) {
     await Promise.all(logs.map(refill))
-    const batches = [...held.values()]
-    const [last] = batches.flatMap((lines) => lines.slice(-1)).sort(byTime)
-    if (last === undefined) return
-    const isDue = ({ time }: Line) => time <= last.time
-    yield batches.flatMap((lines) => lines.splice(0, lines.findLastIndex(isDue) + 1)).sort(byTime)
+    const batches = [...buffers.values()]
+
+    // All logs have been read up to the end of the batch that ends first.
+    const lastLines = batches.flatMap((lines) => lines.slice(-1))
+    const [limit] = lastLines.sort(byTime)
+    if (limit === undefined) return
+
+    const due = batches.flatMap((lines) => {
+      const count = lines.findLastIndex(({ time }) => time <= limit.time) + 1
+      return lines.splice(0, count)
+    })
+    yield due.sort(byTime)
   }
 }
 
-/** Returns the ended tasks of a service that precede its current release: that of the newest task with a container. */
+/** Returns the ended tasks of a service's earlier releases. The newest task with a container defines the current one. */
 export function outdatedTasks(tasks: readonly TaskResponse[]): readonly TaskResponse[] {
   const created = newestFirst(tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID))
-  const end = created.findIndex(({ Spec }) => !isDeepStrictEqual(Spec, created[0]?.Spec))
-  return end < 0 ? [] : created.slice(end).filter(({ Status }) => Status.State !== 'running')
+  const currentSpec = created[0]?.Spec
+  const firstOutdated = created.findIndex(({ Spec }) => !isDeepStrictEqual(Spec, currentSpec))
+  if (firstOutdated < 0) return []
+  return created.slice(firstOutdated).filter(({ Status }) => Status.State !== 'running')
 }

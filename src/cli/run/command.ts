@@ -16,7 +16,7 @@ import {
 } from '../flags.js'
 import { cronLabel } from '../../model/services/cron.js'
 import { dataTargets } from '../../model/volumes/service-data.js'
-import type { ServiceSpec } from '../../model/spec/index.js'
+import type { ContainerSpec, ServiceSpec } from '../../model/spec/index.js'
 import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 import { hasProcess, listTasks } from '../../deploy/tasks.js'
 import { call, type Api } from '../../routes/call.js'
@@ -61,65 +61,92 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
   .action(async (wanted, rest, { env, user, workdir, entrypoint, tty, volume, ...options }) => {
     // Users of kubectl write `--` before the command.
     const words = rest[0] === '--' ? rest.slice(1) : rest
-    const changes = {
-      ...(env && { Env: env.map(withValue) }),
-      ...(user !== undefined && { User: user }),
-      ...(workdir !== undefined && { Dir: workdir }),
-      ...(entrypoint !== undefined && {
-        Command: entrypoint === '' ? [''] : [...shellWords(entrypoint).words],
-      }),
-    }
-    const api = connect()
-    const isOwn = declarationHere('services', wanted) !== undefined
-    const name = isOwn ? toServiceName(stackHere(), wanted) : await findService(api, wanted)
-    const deployed = await tolerating(isOwn ? [404] : [], call(api, 'GET /services/{id}', { id: name }))
+    const overrides = toContainerOverrides({ env, user, workdir, entrypoint })
     const hasCommand = words.length > 0 || Boolean(entrypoint)
+
+    const api = connect()
+    const isInFile = declarationHere('services', wanted) !== undefined
+    const name = isInFile ? toServiceName(stackHere(), wanted) : await findService(api, wanted)
+    // A service of the Compose file can run before its first deployment.
+    const deployed = await tolerating(isInFile ? [404] : [], call(api, 'GET /services/{id}', { id: name }))
+
     if (!hasCommand && deployed?.Spec.Labels?.[cronLabel] !== undefined) {
-      if (Object.keys(changes).length > 0 || volume)
+      if (Object.keys(overrides).length > 0 || volume)
         throw new Error('--env, --user, --volume, --workdir and --entrypoint need a COMMAND')
       console.error(`Running the cron job ${name} as it is deployed, ${describeImage(deployed.Spec)}`)
       return runCronJob(api, name, options)
     }
     if (options.replace) throw new Error('--replace is for the run of a cron job, and takes no COMMAND')
     if (!hasCommand && deployed) await mustNotServeTwice(api, deployed)
-    const isWatched = tty && !options.detach && options.format === 'text'
-    const hasTerminal = isWatched && process.stdin.isTTY && process.stdout.isTTY
-    const all = { ...changes, ...(hasTerminal && { TTY: true }), ...(hasCommand && { Args: words }) }
-    const run = (service: KnownService) => runOneOff(api, service, all, options)
-    const project = isOwn ? activeProject([wanted], volume && withMounts(wanted, volume)) : undefined
+
+    const isInteractive = tty && !options.detach && options.format === 'text'
+    if (isInteractive && process.stdin.isTTY && process.stdout.isTTY) overrides.TTY = true
+    if (hasCommand) overrides.Args = words
+    const run = (service: KnownService) => runOneOff(api, service, overrides, options)
+
+    const project = isInFile ? activeProject([wanted], volume && buildMountOverride(wanted, volume)) : undefined
     if (project !== undefined) {
       const { withFileVersion } = await import('./file-version.js')
       const replaced = (volume ?? []).map((text) => `${name}:${asText(parseVolume(text)['target'])}`)
       process.exitCode = await withFileVersion(api, project, wanted, { ...options, replaced }, run)
-    } else if (deployed === undefined || volume || options.build || options.pull)
+      return
+    }
+
+    if (deployed === undefined || volume || options.build || options.pull)
       throw new Error(
         "--volume, --build and --pull need the service's name from the Compose file, in its directory",
       )
-    else {
-      const spec = await findRunningSpec(api, deployed)
-      console.error(`Running ${name} as it is deployed, ${describeImage(spec)}`)
-      process.exitCode = await run({ id: deployed.ID, spec })
-    }
+    const spec = await findRunningSpec(api, deployed)
+    console.error(`Running ${name} as it is deployed, ${describeImage(spec)}`)
+    process.exitCode = await run({ id: deployed.ID, spec })
   })
 
+type ContainerOverrides = { -readonly [Field in keyof ContainerSpec]: ContainerSpec[Field] }
+
+interface ContainerFlags {
+  readonly env: readonly string[] | undefined
+  readonly user: string | undefined
+  readonly workdir: string | undefined
+  readonly entrypoint: string | undefined
+}
+
+function toContainerOverrides({ env, user, workdir, entrypoint }: ContainerFlags): ContainerOverrides {
+  const overrides: ContainerOverrides = {}
+  if (env !== undefined) overrides.Env = env.map(resolveVariable)
+  if (user !== undefined) overrides.User = user
+  if (workdir !== undefined) overrides.Dir = workdir
+
+  // As in Docker, `--entrypoint ''` clears the image's entrypoint.
+  if (entrypoint === '') overrides.Command = ['']
+  else if (entrypoint !== undefined) overrides.Command = [...shellWords(entrypoint).words]
+  return overrides
+}
+
 /**
- * Returns a Compose file that gives a service the mounts of `--volume`. As in Compose, a path starts in the working
- * directory, and a name that the project lacks is that of the engine's volume.
+ * Returns a Compose override file that gives a service the mounts of `--volume`. As in Compose, a relative path starts
+ * in the working directory, and a volume that the project does not declare is external.
  */
-function withMounts(key: string, texts: readonly string[]): object {
+function buildMountOverride(key: string, mounts: readonly string[]): object {
   const directory = projectHere()?.directory ?? '.'
-  const externals = texts
-    .map((text) => parseVolume(text))
-    .flatMap(({ type, source }) => (type === 'volume' && asText(source)) || [])
-    .filter((name) => declarationHere('volumes', name) === undefined)
-  const volumes = texts.map((text) => text.replace(/^\.[^:]*/, (path) => `./${relative(directory, path)}`))
+  const externalVolumes = new Map<string, object>()
+  for (const mount of mounts) {
+    const { type, source } = parseVolume(mount)
+    const name = type === 'volume' ? asText(source) : undefined
+    if (name && declarationHere('volumes', name) === undefined) externalVolumes.set(name, { external: true })
+  }
+
+  // In a Compose file, relative paths start in the project's directory.
+  const volumes = mounts.map((mount) => mount.replace(/^\.[^:]*/, (path) => `./${relative(directory, path)}`))
   return {
     services: { [key]: { volumes } },
-    volumes: Object.fromEntries(externals.map((name) => [name, { external: true }])),
+    volumes: Object.fromEntries(externalVolumes),
   }
 }
 
-/** Returns the previous spec while all tasks run that. The newest may wait for a migration that has failed. */
+/**
+ * Returns the service's spec, or its previous spec if only that has running tasks. This happens while an update waits
+ * for a job, such as a migration that has failed.
+ */
 async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: RouteResponse<'GET /services/{id}'>) {
   if (PreviousSpec === undefined) return Spec
   const tasks = (await listTasks(api, { service: [ID], 'desired-state': ['running'] })).filter(hasProcess)
@@ -128,16 +155,19 @@ async function findRunningSpec(api: Api, { ID, Spec, PreviousSpec }: RouteRespon
   return !isRunning(Spec) && isRunning(PreviousSpec) ? PreviousSpec : Spec
 }
 
-/** A service's own command could start a second database on the same files. */
+/** Refuses to run the default command of a running service with data: it could start a second database on its files. */
 async function mustNotServeTwice(api: Api, { ID, Spec }: RouteResponse<'GET /services/{id}'>): Promise<void> {
   const [path] = dataTargets(Spec)
-  const tasks = path === undefined ? [] : await listTasks(api, { service: [ID] })
+  if (path === undefined) return
+  const tasks = await listTasks(api, { service: [ID] })
   if (tasks.some(hasProcess))
     throw new Error(`${Spec.Name} already runs on its files in ${path}: add a COMMAND, or stop it first`)
 }
 
-/** A variable without a value gets that of this shell, as in Docker. */
-function withValue(variable: string): string {
+/** Turns a value of `--env` into an entry of the spec. As in Docker, a bare name gets its value from this shell. */
+function resolveVariable(variable: string): string {
   const value = ownValue(process.env, variable)
-  return value === undefined ? escapedVariable(variable) : `${variable}=${value.replaceAll('{{', '{{"{{"}}')}`
+  if (value === undefined) return escapedVariable(variable)
+  // The swarm would expand `{{` as a template.
+  return `${variable}=${value.replaceAll('{{', '{{"{{"}}')}`
 }

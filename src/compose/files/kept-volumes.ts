@@ -16,51 +16,68 @@ import { getMounts } from './binds.js'
  * @returns `spec` unchanged if it has no anonymous volumes.
  */
 export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string[]): ServiceSpec {
-  const { Name = '', Labels, TaskTemplate: task } = spec
   const mounts = getMounts(spec)
-  const taken = [...mounts.map(({ Target = '' }) => Target), ...shippedTargets(task?.ContainerSpec?.Labels)]
-  const added = [...new Set((isJob(spec) ? [] : imageVolumes).map((path) => posix.resolve('/', path)))]
-    .filter((path) => !taken.some((target) => isWithin(path, target) && isWithin(target, path)))
-    .sort()
-    .map((Target): Mount => ({ Type: 'volume', Target }))
-  const all = [...mounts, ...added]
+  const imageMounts = isJob(spec) ? [] : listImageMounts(spec, imageVolumes)
   const isKept = (mount: Mount) => isAnonymous(mount) && !isScratch(spec, getMountTarget(mount))
-  if (!all.some(isKept)) return spec
-  const named = (mount: Mount): Mount => ({
-    ...mount,
-    Source: findVolumeSource(Name, mount.Target ?? ''),
-    VolumeOptions: { ...mount.VolumeOptions, Labels: { [stackLabel]: Labels?.[stackLabel] ?? '' } },
-  })
-  const Mounts = [...mounts, ...added.filter(isKept)].map((mount) => (isKept(mount) ? named(mount) : mount))
-  const kept = { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
+  const allMounts = [...mounts, ...imageMounts.filter(isKept)]
+  const keptMounts = allMounts.filter(isKept)
+  if (keptMounts.length === 0) return spec
+
+  const Mounts = allMounts.map((mount) => (isKept(mount) ? toNamedVolume(mount, spec) : mount))
+  const task = spec.TaskTemplate
+  const newSpec = { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
+
   // With several replicas, anonymous volumes are unlikely to hold a database, so they default to scratch.
-  const scratch = (spec.Mode?.Replicated?.Replicas ?? 1) > 1 ? all.filter(isKept).map(getMountTarget) : []
-  return withDeclared(
-    kept,
-    'scratch',
-    scratch.filter((target) => declaredKind(spec, target) === undefined),
-  )
+  const replicas = spec.Mode?.Replicated?.Replicas ?? 1
+  const undeclared = keptMounts.map(getMountTarget).filter((target) => declaredKind(spec, target) === undefined)
+  return withDeclared(newSpec, 'scratch', replicas > 1 ? undeclared : [])
 }
 
-/** Whether the labels say that a mount is scratch. The mode of a global service does not count here. */
+/** Returns an anonymous volume for each `VOLUME` of the image at whose path the spec mounts nothing. */
+function listImageMounts(spec: ServiceSpec, imageVolumes: readonly string[]): readonly Mount[] {
+  const mountTargets = getMounts(spec).map(({ Target = '' }) => Target)
+  const usedTargets = [...mountTargets, ...shippedTargets(spec.TaskTemplate?.ContainerSpec?.Labels)]
+  const paths = new Set(imageVolumes.map((path) => posix.resolve('/', path)))
+
+  const mounts: Mount[] = []
+  for (const path of [...paths].sort()) {
+    const isMounted = usedTargets.some((target) => isWithin(path, target) && isWithin(target, path))
+    if (!isMounted) mounts.push({ Type: 'volume', Target: path })
+  }
+  return mounts
+}
+
+function toNamedVolume(mount: Mount, { Name = '', Labels }: ServiceSpec): Mount {
+  const stack = Labels?.[stackLabel] ?? ''
+  return {
+    ...mount,
+    Source: buildVolumeName(Name, mount.Target ?? ''),
+    VolumeOptions: { ...mount.VolumeOptions, Labels: { [stackLabel]: stack } },
+  }
+}
+
+/** Whether the labels declare a mount as scratch. Passes on only the labels, so that a global mode has no effect. */
 const isScratch = ({ Labels = {} }: ServiceSpec, target: string) => isDeclaredScratch({ Labels }, target)
 
-/** Whether a `VOLUME` of the service's image may need a name. If not, nobody has to read the image. */
+/** Whether a `VOLUME` of the service's image may need a name. If not, the caller can skip inspecting the image. */
 export function keepsVolumes(spec: ServiceSpec): boolean {
   return !isScratch(spec, '/') || spec.Labels?.['skep.data'] !== undefined
 }
 
 /** Returns the container paths of the anonymous volumes that `withKeptVolumes` has turned into named ones. */
 export function keptTargets(spec: ServiceSpec): readonly string[] {
-  return getMounts(spec).flatMap(({ Source, Target = '' }) =>
-    Source === findVolumeSource(spec.Name ?? '', Target) ? Target : [],
-  )
+  const targets: string[] = []
+  for (const { Source, Target = '' } of getMounts(spec)) {
+    if (Source === buildVolumeName(spec.Name ?? '', Target)) targets.push(Target)
+  }
+  return targets
 }
 
 function isAnonymous({ Type, Source = '' }: Mount): boolean {
   return Type === 'volume' && Source === ''
 }
 
-function findVolumeSource(service: string, target: string): string {
+/** Returns a name template, which gives each replica a volume of its own. */
+function buildVolumeName(service: string, target: string): string {
   return `${buildHashedName(service, posix.basename(target), target)}.{{.Task.Slot}}`
 }

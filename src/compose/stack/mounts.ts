@@ -12,6 +12,7 @@ export function toMounts(service: ServiceModel, model: ComposeModel): readonly M
 function toMount(mount: MountModel, model: ComposeModel): Mount {
   const { type, source, target, read_only: readOnly, consistency, bind, tmpfs, image } = mount
   const volume = source === undefined ? undefined : model.volumes[source]
+  const isNamedVolume = type === 'volume' && source !== undefined
   return present<Mount>({
     Type: type,
     Source: volume?.name ?? source,
@@ -19,8 +20,7 @@ function toMount(mount: MountModel, model: ComposeModel): Mount {
     ReadOnly: readOnly,
     Consistency: consistency,
     BindOptions: type === 'bind' ? filled(bindOptions(bind ?? {})) : undefined,
-    VolumeOptions:
-      type === 'volume' && source !== undefined ? volumeOptions(mount, model) : clusterOptions(mount),
+    VolumeOptions: isNamedVolume ? volumeOptions(mount, model) : clusterOptions(mount),
     TmpfsOptions: tmpfsOptions(tmpfs?.size, tmpfs?.mode),
     ImageOptions: image?.subpath === undefined ? undefined : { Subpath: image.subpath },
   })
@@ -46,35 +46,38 @@ function bindOptions({ propagation, recursive }: NonNullable<MountModel['bind']>
 /** Returns the options with which a node creates the volume if it does not exist there. */
 function volumeOptions({ source = '', volume = {} }: MountModel, model: ComposeModel) {
   const { external, labels, driver, driver_opts: options } = model.volumes[source] ?? {}
-  const own = external === true ? undefined : { ...labels, ...volume.labels, [stackLabel]: model.name }
-  const custom = driver !== undefined || options !== undefined
+  const hasDriverConfig = driver !== undefined || options !== undefined
+  const driverConfig = present<{ Name?: string; Options?: Environment }>({ Name: driver, Options: options })
+  const stackLabels = { ...labels, ...volume.labels, [stackLabel]: model.name }
   return present<NonNullable<Mount['VolumeOptions']>>({
     NoCopy: volume.nocopy,
     Subpath: volume.subpath,
-    Labels: own,
-    DriverConfig: custom
-      ? present<{ Name?: string; Options?: Environment }>({ Name: driver, Options: options })
-      : undefined,
+    Labels: external === true ? undefined : stackLabels,
+    DriverConfig: hasDriverConfig ? driverConfig : undefined,
   })
 }
 
 /** Parses a `tmpfs` entry such as `/run:size=64m,mode=1777`. */
 function toTmpfs(text: string): Mount {
   const [target = '', options = ''] = text.split(':', 2)
-  const pairs = options
-    .split(',')
-    .filter((option) => option !== '')
-    .map((option) => option.split('=', 2))
-  // A percentage such as `size=50%` stays a mount option, because only the node can convert it to bytes.
-  const fields = pairs.filter(
-    ([name, value = '']) => name === 'mode' || (name === 'size' && !value.endsWith('%')),
-  )
-  const { size, mode } = Object.fromEntries(fields) as Environment
-  const others = pairs.filter((pair) => !fields.includes(pair))
+  let size: string | undefined
+  let mode: string | undefined
+  const otherOptions: string[][] = []
+  for (const option of options.split(',')) {
+    if (option === '') continue
+    const pair = option.split('=', 2)
+    const [name, value] = pair
+    if (name === 'mode') mode = value
+    // A percentage such as `size=50%` stays a mount option, because only the node can convert it to bytes.
+    else if (name === 'size' && !value?.endsWith('%')) size = value
+    else otherOptions.push(pair)
+  }
+
+  const permissions = mode === undefined ? undefined : Number.parseInt(mode, 8)
   return present<Mount>({
     Type: 'tmpfs',
     Target: target,
-    TmpfsOptions: tmpfsOptions(size, mode === undefined ? undefined : Number.parseInt(mode, 8), others),
+    TmpfsOptions: tmpfsOptions(size, permissions, otherOptions),
   })
 }
 

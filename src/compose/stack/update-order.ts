@@ -15,21 +15,24 @@ import { isAwaited } from './dependencies.js'
 export function withStartFirst(spec: ServiceSpec, dependencies: readonly Dependency[]): ServiceSpec {
   const { UpdateConfig: update, RollbackConfig: rollback } = spec
   const stopsFirst = update?.Order === 'stop-first' || rollback?.Order === 'stop-first'
-  if (
-    stopsFirst ||
-    !hasClients(spec, dependencies) ||
-    isJob(spec) ||
-    isAwaited(spec, dependencies) ||
-    writableMounts(spec).length > 0 ||
-    usesHost(spec)
-  )
-    return spec
+  if (stopsFirst || !hasClients(spec, dependencies) || !canOverlap(spec, dependencies)) return spec
+
   // Without a config, the swarm replaces one task at a time. With a config that lacks `Parallelism`, it replaces all.
   const startFirst = (config?: UpdateConfig) => ({ Parallelism: 1, Order: 'start-first', ...config })
   return { ...spec, UpdateConfig: startFirst(update), RollbackConfig: startFirst(rollback) }
 }
 
-/** Tells the swarm what the file leaves to it. It checks the orders of `withStartFirst` again for each task. */
+/** Whether an old and a new task of the service can safely run at the same time. */
+function canOverlap(spec: ServiceSpec, dependencies: readonly Dependency[]): boolean {
+  const runsToCompletion = isJob(spec) || isAwaited(spec, dependencies)
+  const writesData = writableMounts(spec).length > 0
+  return !runsToCompletion && !writesData && !usesHost(spec)
+}
+
+/**
+ * Records which update settings the Compose file has left to Skep's defaults. The managers check again for each task
+ * whether the order that `withStartFirst` chose is safe.
+ */
 export function toComposeService({ Name = '', UpdateConfig, RollbackConfig }: ServiceSpec): ComposeService {
   return {
     serviceName: Name,
@@ -46,22 +49,26 @@ const ownProxyRoute = /^(traefik\.(enable=true|http\.|tcp\.|udp\.)|caddy(_\d+)?=
 function hasClients(spec: ServiceSpec, dependencies: readonly Dependency[]): boolean {
   const { Labels = {}, Env = [] } = spec.TaskTemplate?.ContainerSpec ?? {}
   const labels = Object.entries({ ...spec.Labels, ...Labels }).map(([name, value]) => `${name}=${value}`)
-  return (
-    (spec.EndpointSpec?.Ports ?? []).length > 0 ||
-    isSite(spec.Labels) ||
-    dependencies.some(({ dependsOn }) => dependsOn === spec.Name) ||
-    [...labels, ...Env].some((setting) => ownProxyRoute.test(setting))
-  )
+  const settings = [...labels, ...Env]
+
+  const publishesPorts = (spec.EndpointSpec?.Ports ?? []).length > 0
+  const hasDependents = dependencies.some(({ dependsOn }) => dependsOn === spec.Name)
+  const hasProxyRoute = isSite(spec.Labels) || settings.some((setting) => ownProxyRoute.test(setting))
+  return publishesPorts || hasDependents || hasProxyRoute
 }
 
 /** Whether a task may hold something of its host that a second task cannot share, such as a port or a device. */
 function usesHost({ Labels = {}, TaskTemplate: task, EndpointSpec: endpoint }: ServiceSpec): boolean {
-  return (
-    (endpoint?.Ports ?? []).some(({ PublishMode }) => PublishMode === 'host') ||
-    (task?.Networks ?? []).some(({ Target }) => Target === 'host') ||
-    (task?.ContainerSpec?.Mounts ?? []).some(({ Source = '' }) => /^\/dev(\/|$)/.test(Source)) ||
-    ['skep.devices', 'skep.gpus'].some((label) => label in Labels) ||
-    ['skep.pid', 'skep.ipc'].some((label) => Labels[label] === 'host') ||
-    Labels['skep.privileged'] === 'true'
-  )
+  const ports = endpoint?.Ports ?? []
+  if (ports.some(({ PublishMode }) => PublishMode === 'host')) return true
+
+  const networks = task?.Networks ?? []
+  if (networks.some(({ Target }) => Target === 'host')) return true
+
+  const mounts = task?.ContainerSpec?.Mounts ?? []
+  const mountsDevice = mounts.some(({ Source = '' }) => /^\/dev(\/|$)/.test(Source))
+  if (mountsDevice || 'skep.devices' in Labels || 'skep.gpus' in Labels) return true
+
+  const sharesNamespace = Labels['skep.pid'] === 'host' || Labels['skep.ipc'] === 'host'
+  return sharesNamespace || Labels['skep.privileged'] === 'true'
 }
