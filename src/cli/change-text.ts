@@ -12,11 +12,11 @@ import { nameField } from '../model/stacks/compose-keys.js'
 
 const longestValue = 60
 
-/** The project's paths, such as `./nginx.conf`, by the name of the secret that carries them, without its hash. */
+/** Maps the name of each secret that carries project files, without its hash, to their path, such as `./nginx.conf`. */
 export type ShippedPaths = ReadonlyMap<string, string>
 
-/** Bookkeeping labels. Their changes are hidden, because they only mirror other changes. */
-const records = [stackImageLabel, pinnedLabel, projectPathsLabel, shippedFilesLabel]
+/** The changes of these labels are hidden, because they only mirror other changes. */
+const bookkeepingLabels = [stackImageLabel, pinnedLabel, projectPathsLabel, shippedFilesLabel]
 
 /** Formats a service's history as a table, with a line for each change. */
 export function historyText({ revisions }: Pick<History, 'revisions'>, nowMs?: number): string {
@@ -34,7 +34,8 @@ export function historyText({ revisions }: Pick<History, 'revisions'>, nowMs?: n
 export function changeTexts(changes: readonly SpecChange[], shipped?: ShippedPaths): readonly string[] {
   const texts: string[] = []
   for (const change of changes) {
-    if (isEmptyChange(change) || records.some((label) => change.path.endsWith(`Labels[${label}]`))) continue
+    const isBookkeeping = bookkeepingLabels.some((label) => change.path.endsWith(`Labels[${label}]`))
+    if (isBookkeeping || isEmptyChange(change)) continue
     const files = /\.(Secrets|Configs)$/.test(change.path) ? fileChangeTexts(change, shipped) : []
     if (files.length > 0) texts.push(...files)
     else texts.push(changeText(change))
@@ -42,7 +43,7 @@ export function changeTexts(changes: readonly SpecChange[], shipped?: ShippedPat
   return texts
 }
 
-/** Removes the hash of the data from the name of a stack's config or secret. */
+/** Removes the content hash from the name of a stack's config or secret. */
 export const withoutHash = (name: string): string => name.replace(/\.[0-9a-f]{8}$/, '')
 
 interface FileReference {
@@ -58,9 +59,13 @@ function fileChangeTexts(
 ): readonly string[] {
   const nameFile = ({ ConfigName, SecretName = '', File }: FileReference) => {
     if (ConfigName !== undefined) return `config ${withoutHash(ConfigName)}`
-    // A history does not know the project's paths, so it names the path in the container.
-    const target = /-[0-9a-f]{6}\.[0-9a-f]{8}$/.test(SecretName) ? File?.Name : undefined
-    return shipped?.get(withoutHash(SecretName)) ?? target ?? `secret ${withoutHash(SecretName)}`
+    const secret = withoutHash(SecretName)
+    const projectPath = shipped?.get(secret)
+    if (projectPath !== undefined) return projectPath
+    // The history has no project paths, so show the path in the container for a secret that carries project files.
+    const carriesFiles = /-[0-9a-f]{6}\.[0-9a-f]{8}$/.test(SecretName)
+    if (carriesFiles && File?.Name !== undefined) return File.Name
+    return `secret ${secret}`
   }
   const byName = (list: unknown) => groupBy((list ?? []) as readonly FileReference[], nameFile)
   const oldFiles = byName(before)

@@ -20,7 +20,7 @@ export function countColumns(text: string): number {
   return columns
 }
 
-/** The start of a shell command that Skep advises. */
+/** Matches the start of a shell command that Skep suggests to the user. */
 const commandStart =
   /^(?:(?:skep|skepd|docker|sudo|ssh|export|systemctl|journalctl|ufw|firewall-cmd|ip6?tables|nft|sysctl|apt|apt-get|dnf|curl|restic) |for \w+ in |[A-Z_]+=)/
 
@@ -55,9 +55,9 @@ function measureWord(text: string): number {
 /** Text that would get fewer columns than this continues further left. */
 const narrowestText = 24
 
-/** Returns what each further row of a line begins with. @param plain the prefix for a line without indent or mark. */
+/** Returns the indent of a line's continuation rows. @param plain the indent if the line has no indent or bullet. */
 function choosePrefix(line: string, width: number, plain: string): string {
-  // The bar shows that another program or a user has written the text.
+  // Repeat the bar, which marks text from a container or another user.
   const [bar] = /^ *\| /.exec(line) ?? []
   if (bar !== undefined) return bar
   const start = line.slice(0, Math.max(0, width - narrowestText))
@@ -88,7 +88,7 @@ export function breakLine(line: string, width: number, plainPrefix = '  '): read
 
 /** Like `breakLine`, but returns the text of each row. */
 export function wrapLine(line: string, width: number, plainPrefix?: string): readonly string[] {
-  // `formatRemedy` indents a command like this, whatever its program.
+  // Never wrap a command. `formatRemedy` indents each by six spaces, also those that `commandStart` does not match.
   if (/^ {6}\S/.test(line) && !isSentence(line)) return [line]
   return breakLine(line, width, plainPrefix).map(({ prefix, start, end }) => prefix + line.slice(start, end))
 }

@@ -50,12 +50,15 @@ export function createContext(name: string, url: string, environment: ProcessVar
 /** Returns the sorted names of the contexts that `createContext` has made. */
 export function createdContexts(environment: ProcessVariables): readonly string[] {
   const directory = join(configDirectory(environment), 'contexts/meta')
-  return (existsSync(directory) ? readdirSync(directory) : [])
-    .map((hash) => join(directory, hash, 'meta.json'))
-    .filter((path) => existsSync(path))
-    .map(parseContextFile)
-    .flatMap(({ Name, Metadata }) => (Metadata?.skepCreated === true ? Name : []))
-    .sort()
+  if (!existsSync(directory)) return []
+  const names: string[] = []
+  for (const hash of readdirSync(directory)) {
+    const path = join(directory, hash, 'meta.json')
+    if (!existsSync(path)) continue
+    const { Name, Metadata } = parseContextFile(path)
+    if (Metadata?.skepCreated === true) names.push(Name)
+  }
+  return names.sort()
 }
 
 /** Source: docker/cli cli/context/store. The docker CLI accepts any member in `Metadata`. */
@@ -95,10 +98,9 @@ export function readContextHosts(name: string, environment: ProcessVariables): C
   const url = Endpoints?.docker?.Host ?? ''
   const { skepSwarmId: id, skepManagers: managers = [] } = Metadata ?? {}
   if (url === '') throw new Error(`context "${name}" has no host of a Docker engine`)
-  // `docker context update` may have pointed the context at another swarm.
-  return id !== undefined && managers.some((manager) => isSameHost(manager.url, url))
-    ? { url, swarm: { id, managers } }
-    : { url }
+  // Ignore the recorded managers if `docker context update` has since pointed the context at another swarm.
+  const isKnownManager = id !== undefined && managers.some((manager) => isSameHost(manager.url, url))
+  return isKnownManager ? { url, swarm: { id, managers } } : { url }
 }
 
 export function writeContextHosts(

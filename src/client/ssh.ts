@@ -7,14 +7,14 @@ import { connectTimeoutMs } from './connection.js'
 import { userDirectory } from './user-directory.js'
 
 /**
- * How `skep` runs the user's `ssh`. All commands share one login to a destination, because a login is slow, may ask for
- * a password, and counts against `ufw limit ssh`. A login has room for ten sessions, but for any number of connections
- * to a forwarded socket.
+ * Runs the user's `ssh`. All commands share one login to a destination (a `ControlMaster`), because a login is slow, may
+ * ask for a password, and counts against `ufw limit ssh`. By default, sshd allows ten sessions per login, but any number
+ * of connections to a forwarded socket.
  */
 
-/** An idle login stays for the next command. ufw counts the logins of this many seconds. */
+/** How long an idle login stays open for the next command. It equals the window in which `ufw limit` counts logins. */
 const keepLoginSeconds = 30
-/** A host may be hostile, and may print anything before the answer of a command. */
+/** Only the end of a command's output is kept, because a hostile host could print any amount before it. */
 const maxOutputLength = 64 * 1024
 /** The exit code of `ssh` if it cannot log in, or loses its connection. */
 export const sshFailure = 255
@@ -29,7 +29,7 @@ export function startSession(
 }
 
 /**
- * Logs in, unless a login is open, and runs a command. `ssh` asks and complains on the terminal.
+ * Logs in, unless a login is open, and runs a command. `ssh` shows its prompts and errors on the terminal.
  * @returns the command's output, or undefined if the login has failed.
  */
 export async function logIn(url: string, command: string): Promise<string | undefined> {
@@ -37,9 +37,9 @@ export async function logIn(url: string, command: string): Promise<string | unde
   return code === sshFailure ? undefined : output
 }
 
-/** Makes the next session log in again. Open sessions go on. */
+/** Makes the next session log in again. Open sessions continue. */
 export async function logOut(url: string): Promise<void> {
-  // This fails only if the login has ended.
+  // The exit code does not matter: this fails only if the login has already ended.
   await runSsh(['-O', 'stop', ...sshArguments(url)])
 }
 
@@ -52,12 +52,12 @@ export async function forwardedPath(url: string): Promise<string | undefined> {
   return join(login, `${shortHash(settings + url)}.sock`)
 }
 
-/** Asks the open login to forward a socket for as long as it lasts. Only a connection shows whether sshd allows that. */
+/** Asks the open login to forward a socket until it ends. If sshd forbids that, only the first connection fails. */
 export async function forwardSocket(url: string, path: string, remotePath: string): Promise<void> {
   await runSsh(['-O', 'forward', '-L', `${path}:${remotePath}`, ...sshArguments(url)])
 }
 
-/** Whether two URLs name the same host. The user and the socket's path do not count, but tunnels differ by port. */
+/** Whether two URLs name the same host. Ignores the user and the path, but not the port, which may be another tunnel. */
 export function isSameHost(a: string, b: string): boolean {
   const address = (url: string) => new URL(url).host.toLowerCase().replace(/:22$/, '')
   return URL.canParse(a) && URL.canParse(b) && address(a) === address(b)
@@ -66,8 +66,8 @@ export function isSameHost(a: string, b: string): boolean {
 export const withoutBrackets = (hostname: string): string => hostname.replace(/^\[|\]$/g, '')
 
 /**
- * Returns a PATH with which the docker CLI shares the login too. That CLI has no setting for the options of `ssh`. Other
- * calls, such as those of Git in a build, stay as they are.
+ * Returns a PATH with a wrapper for `ssh`, through which the docker CLI shares the login too. That CLI has no setting
+ * for the options of `ssh`. The wrapper passes on other calls unchanged, such as those of Git during a build.
  */
 export function pathWithSharedLogin(url: string, path = '/usr/bin:/bin'): string {
   const login = loginDirectory(url)
@@ -77,7 +77,7 @@ PATH=\${PATH#*:}
 case "$*" in *dial-stdio*) set -- ${sshOptions(login).join(' ')} "$@" ;; esac
 exec ssh "$@"
 `
-  // A new directory, because a program that somebody has left in an old one would come first in the PATH.
+  // Use a new directory, because any executable that somebody has left in an old one would come first in the PATH.
   const directory = mkdtempSync(join(login, 'bin-'))
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
   writeFileSync(join(directory, 'ssh'), script, { mode: 0o700 })
@@ -87,15 +87,19 @@ exec ssh "$@"
 async function runSsh(args: readonly string[], { showsErrors = false } = {}) {
   const child = spawn('ssh', args, { stdio: ['ignore', 'pipe', showsErrors ? 'inherit' : 'ignore'] })
   let output = ''
-  child.stdout.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-maxOutputLength)))
+  child.stdout.on('data', (chunk: Buffer) => {
+    output = (output + chunk.toString()).slice(-maxOutputLength)
+  })
   await once(child, 'close')
   return { code: child.exitCode, output }
 }
 
 function sshArguments(url: string): readonly string[] {
   const { hostname, port, username } = new URL(url)
-  const account = [...(username === '' ? [] : ['-l', username]), ...(port === '' ? [] : ['-p', port])]
-  return [...sshOptions(loginDirectory(url)), '-T', ...account, '--', withoutBrackets(hostname)]
+  const args = [...sshOptions(loginDirectory(url)), '-T']
+  if (username !== '') args.push('-l', username)
+  if (port !== '') args.push('-p', port)
+  return [...args, '--', withoutBrackets(hostname)]
 }
 
 function sshOptions(login: string | undefined): readonly string[] {
@@ -109,7 +113,10 @@ function sshOptions(login: string | undefined): readonly string[] {
   return options.flatMap((option) => ['-o', option])
 }
 
-/** Depends on the destination as typed, because `%C` is the same for two aliases of one address behind two tunnels. */
+/**
+ * Creates and returns the directory for the sockets of a login. Each destination, as the user typed it, has its own:
+ * ssh's `%C` alone would be the same for two aliases that reach the same address through different tunnels.
+ */
 function loginDirectory(url: string): string | undefined {
   // Windows has no shared logins.
   if (process.platform === 'win32') return undefined

@@ -37,16 +37,17 @@ export class PathRules<T> {
   }
 
   at(path: Path): T | undefined {
-    return this.#rules.find(
-      ([pattern]) =>
-        pattern.length === path.length && pattern.every((key, index) => key === '*' || key === path[index]),
-    )?.[1]
+    for (const [pattern, rule] of this.#rules) {
+      if (pattern.length !== path.length) continue
+      if (pattern.every((key, index) => key === '*' || key === path[index])) return rule
+    }
+    return undefined
   }
 }
 
 export type Rewrite = (value: Value, path: Path) => Value
 
-/** Returns a rule that leaves all values but mappings as they are. */
+/** Returns a rule that applies `change` to mappings, and leaves other values unchanged. */
 export function ofMappings(change: (mapping: Mapping) => Value): Rewrite {
   return (value) => (isMapping(value) ? change(value) : value)
 }
@@ -66,7 +67,8 @@ export function asText(value: Value | undefined): string | undefined {
 
 /** Returns the scalars of a list as strings. A single scalar counts as a list of one. */
 export function asTexts(value: Value | undefined): readonly string[] {
-  return (isList(value) ? value : [value]).flatMap((item) => asText(item) ?? [])
+  const items = isList(value) ? value : [value]
+  return items.map(asText).filter((text) => text !== undefined)
 }
 
 export function asMapping(value: Value): Mapping {

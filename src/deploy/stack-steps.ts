@@ -19,8 +19,9 @@ import { proxyWarnings } from './proxies.js'
 export const checkExternalObjects: DeployStep = async (_, { api, project, isDeployer }) => {
   if (!isDeployer) return checkExternals(api, project)
   const stack = project.model.name
-  const { grants = [] } =
-    (await call(api, 'GET /skep/v1/grants')).stacks.find((access) => access.stackName === stack) ?? {}
+  const { stacks } = await call(api, 'GET /skep/v1/grants')
+  const grants = stacks.find((access) => access.stackName === stack)?.grants ?? []
+  // A deployer may use only the objects that are named after the stack, or granted to it.
   return checkExternals(
     api,
     project,
@@ -30,13 +31,14 @@ export const checkExternalObjects: DeployStep = async (_, { api, project, isDepl
 
 export const checkVolumes: DeployStep = async ({ services }, { api, project, current, managerId, warn }) => {
   const specs = { declared: services, deployed: current }
-  for (const text of await checkExistingVolumes(api, project, specs, managerId)) warn(text)
+  const warnings = await checkExistingVolumes(api, project, specs, managerId)
+  for (const warning of warnings) warn(warning)
 }
 
 export const keepOnOneHost: DeployStep = async ({ services }, context) => {
   const { known, managerId, isOneHost } = context
-  const found = await servicesWithFoundData(services, managerId, planFiles(context))
-  const placed = onOneHost(services, [...known.deployed, ...found], managerId)
+  const withExistingData = await servicesWithFoundData(services, managerId, planFiles(context))
+  const placed = onOneHost(services, [...known.deployed, ...withExistingData], managerId)
   return isOneHost ? { ...placed, notes: [] } : placed
 }
 
@@ -58,27 +60,44 @@ export const placeFiles: DeployStep = async (draft, context) => {
 /** Drops the services that the user has not chosen, with the files and data nodes that only they have. */
 export const selectServices: DeployStep = (draft, { project: { model }, options, current }) => {
   const { selected = Object.keys(model.services), recreated = [] } = options
-  const includesService = (keys: readonly string[], name = '') =>
-    keys.some((key) => toServiceName(model.name, key) === name)
-  const services = draft.services.filter(({ Name }) => includesService(selected, Name))
-  const [used, all] = [services.flatMap(filesUsedBy), draft.services.flatMap(filesUsedBy)]
-  const isNeeded = ({ Name }: { readonly Name?: string }) => used.includes(Name) || !all.includes(Name)
-  const forced = (spec: ServiceSpec) => {
-    const { ForceUpdate = 0 } = current.find(({ Name }) => Name === spec.Name)?.TaskTemplate ?? {}
-    return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: ForceUpdate + 1 } }
+  const toNames = (keys: readonly string[]) => new Set(keys.map((key) => toServiceName(model.name, key)))
+  const selectedNames = toNames(selected)
+  const recreatedNames = toNames(recreated)
+  const isSelected = (name = '') => selectedNames.has(name)
+
+  const services: ServiceSpec[] = []
+  for (const spec of draft.services) {
+    if (!isSelected(spec.Name)) continue
+    services.push(recreatedNames.has(spec.Name ?? '') ? forceUpdate(spec, current) : spec)
   }
+
+  // A config or secret that no service uses stays too.
+  const usedBySelected = services.flatMap(listUsedFiles)
+  const usedByAny = draft.services.flatMap(listUsedFiles)
+  const isNeeded = ({ Name }: { readonly Name?: string }) => usedBySelected.includes(Name) || !usedByAny.includes(Name)
+
+  const leaveData = draft.leaveData.filter((mount) => {
+    const [serviceName] = mount.split(':')
+    return isSelected(serviceName) || options.leaveData?.includes(mount)
+  })
   return {
-    services: services.map((spec) => (includesService(recreated, spec.Name) ? forced(spec) : spec)),
+    services,
     secrets: draft.secrets.filter(isNeeded),
     configs: draft.configs.filter(isNeeded),
-    dataNodes: draft.dataNodes.filter(({ serviceName }) => includesService(selected, serviceName)),
-    leaveData: draft.leaveData.filter(
-      (mount) => options.leaveData?.includes(mount) || includesService(selected, mount.split(':')[0]),
-    ),
+    dataNodes: draft.dataNodes.filter(({ serviceName }) => isSelected(serviceName)),
+    leaveData,
   }
 }
 
-function filesUsedBy({ Labels, TaskTemplate: task }: ServiceSpec): readonly (string | undefined)[] {
+/** Makes the swarm replace a service's tasks, as `docker service update --force` does. */
+function forceUpdate(spec: ServiceSpec, current: readonly ServiceSpec[]): ServiceSpec {
+  const deployed = current.find(({ Name }) => Name === spec.Name)
+  const count = deployed?.TaskTemplate?.ForceUpdate ?? 0
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: count + 1 } }
+}
+
+/** Returns the names of the configs and secrets that a service refers to. */
+function listUsedFiles({ Labels, TaskTemplate: task }: ServiceSpec): readonly (string | undefined)[] {
   const { Configs = [], Secrets = [] } = task?.ContainerSpec ?? {}
   return [
     ...Configs.map(({ ConfigName }) => ConfigName),
@@ -89,27 +108,19 @@ function filesUsedBy({ Labels, TaskTemplate: task }: ServiceSpec): readonly (str
 
 export const warnOfOtherProxies: DeployStep = async ({ services }, { api, isOneHost }) => {
   if (isOneHost || !services.some((spec) => readsSocket(spec) || isDiscoverable(spec))) return {}
-  const [all, networks] = await Promise.all([call(api, 'GET /services'), call(api, 'GET /networks')])
+  const [deployed, networks] = await Promise.all([call(api, 'GET /services'), call(api, 'GET /networks')])
+  const deployedSpecs = deployed.map(({ Spec }) => Spec)
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]))
-  return {
-    warnings: proxyWarnings(
-      services,
-      all.map(({ Spec }) => Spec),
-      networkNames,
-    ),
-  }
+  return { warnings: proxyWarnings(services, deployedSpecs, networkNames) }
 }
 
+/** Removes the constraint to a host from services that their data keeps there anyway, so that the data can move. */
 export const tieByData: DeployStep = async (draft, context) => {
-  const paths = draft.services
-    .filter(isPinnedToHost)
-    .flatMap(deployedDataMounts)
-    .flatMap(({ type, source }) => (type === 'bind' ? source : []))
-  const nodes = paths.length === 0 ? [] : await planFiles(context).findPaths(paths)
-  const { services, dataNodes } = withoutDataPins(
-    draft.services,
-    nodes.flatMap(({ shared = [] }) => shared),
-  )
+  const dataMounts = draft.services.filter(isPinnedToHost).flatMap(deployedDataMounts)
+  const bindPaths = dataMounts.filter(({ type }) => type === 'bind').map(({ source }) => source)
+  const nodes = bindPaths.length === 0 ? [] : await planFiles(context).findPaths(bindPaths)
+  const sharedPaths = nodes.flatMap(({ shared = [] }) => shared)
+  const { services, dataNodes } = withoutDataPins(draft.services, sharedPaths)
   return { services, dataNodes: [...draft.dataNodes, ...dataNodes] }
 }
 

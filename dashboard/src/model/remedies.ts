@@ -11,42 +11,47 @@ export type PlacementRemedy =
 /**
  * Returns the changes that would each be enough to let the tasks run. There are none if every node has several
  * obstacles.
- * @param waiting the service's tasks that have no node.
+ * @param waiting the number of the service's tasks that have no node.
  */
 export function remedies(
   { nodes }: Pick<Explanation, 'nodes'>,
   service: Pick<Service, 'Spec'>,
-  nodeOf: (id: string) => Node | undefined,
+  findNode: (id: string) => Node | undefined,
   waiting: number,
 ): readonly PlacementRemedy[] {
   if (nodes.some(({ fits }) => fits)) return []
-  const only = (filter: string) =>
+  const listRejectedOnlyBy = (filter: string) =>
     nodes.filter(({ reasons }) => reasons.every((reason) => reason.filter === filter))
-  return [
-    ...only('ready').flatMap(({ nodeId }): readonly PlacementRemedy[] => {
-      const node = nodeOf(nodeId)
-      const isOff = node?.Status.State === 'ready' && node.Spec.Availability !== 'active'
-      return isOff ? [{ kind: 'activate', nodeId }] : []
-    }),
-    ...only('constraints').flatMap((verdict) => missingLabel(verdict, service, nodeOf)),
-    ...smallerReservation(only('resources'), service, waiting),
-  ]
+
+  const suggestions: PlacementRemedy[] = []
+  for (const { nodeId } of listRejectedOnlyBy('ready')) {
+    const node = findNode(nodeId)
+    const isPausedOrDrained = node?.Status.State === 'ready' && node.Spec.Availability !== 'active'
+    if (isPausedOrDrained) suggestions.push({ kind: 'activate', nodeId })
+  }
+
+  for (const { nodeId } of listRejectedOnlyBy('constraints')) {
+    const [missing, ...others] = findMissingLabels(findNode(nodeId), service)
+    if (missing !== undefined && others.length === 0) suggestions.push({ kind: 'label', nodeId, ...missing })
+  }
+
+  const reservation = findSmallerReservation(listRejectedOnlyBy('resources'), service, waiting)
+  if (reservation !== undefined) suggestions.push({ kind: 'reserve', ...reservation })
+  return suggestions
 }
 
-function missingLabel(
-  { nodeId }: NodeVerdict,
-  { Spec }: Pick<Service, 'Spec'>,
-  nodeOf: (id: string) => Node | undefined,
-): readonly PlacementRemedy[] {
-  const labels = nodeOf(nodeId)?.Spec.Labels ?? {}
+/** Returns the labels that a node lacks for constraints such as `node.labels.disk==ssd`. */
+function findMissingLabels(node: Node | undefined, { Spec }: Pick<Service, 'Spec'>) {
+  const labels = node?.Spec.Labels ?? {}
   const constraints = Spec.TaskTemplate?.Placement?.Constraints ?? []
-  const unmet = constraints.map(parseConstraint).flatMap((constraint) => {
-    const label = constraint.operator === '==' ? labelInKey(constraint.key, 'node') : undefined
-    if (label === undefined || valueSatisfies(constraint, ownValue(labels, label) ?? '')) return []
-    return { label, value: constraint.value }
-  })
-  const [first, ...others] = unmet
-  return first === undefined || others.length > 0 ? [] : [{ kind: 'label', nodeId, ...first }]
+  const missing: { label: string; value: string }[] = []
+  for (const constraint of constraints.map(parseConstraint)) {
+    if (constraint.operator !== '==') continue
+    const label = labelInKey(constraint.key, 'node')
+    if (label === undefined) continue
+    if (!valueSatisfies(constraint, ownValue(labels, label) ?? '')) missing.push({ label, value: constraint.value })
+  }
+  return missing
 }
 
 interface Reservation {
@@ -54,38 +59,49 @@ interface Reservation {
   readonly memoryBytes: number
 }
 
-const step = 0.97
-const smallest = 0.01
+/** The search multiplies the reservation by this factor, until the tasks fit or `smallestShare` of it is left. */
+const shrinkFactor = 0.97
+const smallestShare = 0.01
 
-/** Finds the largest reservation with which all waiting tasks fit on a node. */
-function smallerReservation(
+/** Finds the largest reservation with which all waiting tasks fit on the nodes. It leaves generic resources alone. */
+function findSmallerReservation(
   nodes: readonly NodeVerdict[],
   { Spec }: Pick<Service, 'Spec'>,
   waiting: number,
-): readonly PlacementRemedy[] {
+): Reservation | undefined {
   const { NanoCPUs = 0, MemoryBytes = 0 } = Spec.TaskTemplate?.Resources?.Reservations ?? {}
-  const now = { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes }
-  const fit = (reservation: Reservation) =>
-    nodes.reduce((sum, node) => sum + tasksThatFit(node, reservation), 0) >= waiting
-  // Reduce only the resource that is scarce. Generic resources are never changed.
-  const isCpuScarce = !fit({ ...now, memoryBytes: 0 })
-  const isMemoryScarce = !fit({ ...now, nanoCpus: 0 })
-  if (nodes.length === 0 || fit(now)) return []
-  const isEither = isCpuScarce === isMemoryScarce
-  for (let share = step; share > smallest; share *= step) {
-    const offer = {
-      nanoCpus: isCpuScarce || isEither ? round(NanoCPUs * share, 1e7) : NanoCPUs,
-      memoryBytes: isMemoryScarce || isEither ? round(MemoryBytes * share, 2 ** 20) : MemoryBytes,
-    }
-    if (fit(offer)) return [{ kind: 'reserve', ...offer }]
+  const current = { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes }
+  const allTasksFit = (reservation: Reservation) => {
+    let count = 0
+    for (const node of nodes) count += countTasksThatFit(node, reservation)
+    return count >= waiting
   }
-  return []
+  if (nodes.length === 0 || allTasksFit(current)) return undefined
+
+  // If only one resource is scarce, reduce that. Otherwise reduce both.
+  const isCpuScarce = !allTasksFit({ ...current, memoryBytes: 0 })
+  const isMemoryScarce = !allTasksFit({ ...current, nanoCpus: 0 })
+  const reducesCpu = isCpuScarce || !isMemoryScarce
+  const reducesMemory = isMemoryScarce || !isCpuScarce
+  for (let share = shrinkFactor; share > smallestShare; share *= shrinkFactor) {
+    const smaller = {
+      nanoCpus: reducesCpu ? roundDown(NanoCPUs * share, 1e7) : NanoCPUs,
+      memoryBytes: reducesMemory ? roundDown(MemoryBytes * share, 2 ** 20) : MemoryBytes,
+    }
+    if (allTasksFit(smaller)) return smaller
+  }
+  return undefined
 }
 
-function tasksThatFit({ nanoCpus, memoryBytes }: NodeVerdict, wanted: Reservation): number {
-  const fitting = (free: number, each: number) =>
-    each === 0 ? Infinity : Math.max(0, Math.floor(free / each))
-  return Math.min(fitting(nanoCpus.free, wanted.nanoCpus), fitting(memoryBytes.free, wanted.memoryBytes))
+function countTasksThatFit({ nanoCpus, memoryBytes }: NodeVerdict, wanted: Reservation): number {
+  const byCpu = countPortions(nanoCpus.free, wanted.nanoCpus)
+  const byMemory = countPortions(memoryBytes.free, wanted.memoryBytes)
+  return Math.min(byCpu, byMemory)
 }
 
-const round = (amount: number, unit: number) => Math.floor(amount / unit) * unit
+function countPortions(free: number, portion: number): number {
+  if (portion === 0) return Infinity
+  return Math.max(0, Math.floor(free / portion))
+}
+
+const roundDown = (amount: number, unit: number) => Math.floor(amount / unit) * unit

@@ -28,25 +28,33 @@ export type ProjectFiles = Omit<ProjectSource, 'name' | 'profiles'>
  */
 export function locateProject(invocation: ComposeInvocation): ProjectFiles {
   const { workingDirectory, environment: outer, readFile } = invocation
-  const absolute = (path: string) => posix.resolve(workingDirectory, path)
-  const flagged = invocation.files.map(absolute)
-  const envFiles = (
-    invocation.envFiles.length > 0 ? invocation.envFiles : splitList(outer['COMPOSE_ENV_FILES'], ',')
-  ).map(absolute)
-  const directory = invocation.directory === undefined ? undefined : absolute(invocation.directory)
-  const start = directory ?? (flagged[0] === undefined ? workingDirectory : posix.dirname(flagged[0]))
+  const toAbsolute = (path: string) => posix.resolve(workingDirectory, path)
+  const filesFromFlags = invocation.files.map(toAbsolute)
+  const directory = invocation.directory === undefined ? undefined : toAbsolute(invocation.directory)
+
+  let { envFiles } = invocation
+  if (envFiles.length === 0) envFiles = splitList(outer['COMPOSE_ENV_FILES'], ',')
+  envFiles = envFiles.map(toAbsolute)
+
+  let start = workingDirectory
+  if (directory !== undefined) start = directory
+  else if (filesFromFlags[0] !== undefined) start = posix.dirname(filesFromFlags[0])
+
   // `COMPOSE_FILE` in this directory's `.env` may point to another directory. `loadProject` then reads the `.env` there
   // too.
   const environment = projectEnvironment(start, { ...invocation, envFiles })
-  const listed = splitList(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
-  const named = flagged.length > 0 ? flagged : listed.map(absolute)
-  for (const file of named) if (readFile(file) === undefined) throw new ComposeError(`cannot find ${file}`)
-  const files = named.length > 0 ? named : standardFiles(start, readFile)
+  const filesFromEnv = splitList(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
+  const named = filesFromFlags.length > 0 ? filesFromFlags : filesFromEnv.map(toAbsolute)
+  for (const file of named) {
+    if (readFile(file) === undefined) throw new ComposeError(`cannot find ${file}`)
+  }
+
+  const files = named.length > 0 ? named : findStandardFiles(start, readFile)
   return { files, namesFiles: named.length > 0, envFiles, environment, readFile, directory }
 }
 
 /**
- * Finds the project that this command means, from its flags, its variables and its directory.
+ * Finds the project that the command's flags, variables and working directory select.
  * @throws as `locateProject`.
  */
 export function locateHere(variables: Environment = {}): ProjectSource {
@@ -66,7 +74,7 @@ export function locateHere(variables: Environment = {}): ProjectSource {
   return { ...source, profiles, ...(name !== undefined && { name }) }
 }
 
-/** Loads the variables from `envFiles`, or from `.env` in `directory` by default. Those in `outer` take precedence. */
+/** Loads the variables from the env files, by default `.env` in `directory`. Those of the shell take precedence. */
 export function projectEnvironment(directory: string, source: ProjectFiles) {
   return loadEnvironment(chooseEnvFiles(directory, source), source.environment, source.readFile)
 }
@@ -92,11 +100,13 @@ export function isTrue(value: string | undefined): boolean {
 /**
  * Searches `start` and its parent directories for a Compose file. Returns it, and its override file if there is one.
  */
-function standardFiles(start: string, readFile: ReadFile): readonly string[] {
+function findStandardFiles(start: string, readFile: ReadFile): readonly string[] {
+  const findFirst = (directory: string, names: readonly string[]) =>
+    names.map((name) => posix.join(directory, name)).find((file) => readFile(file) !== undefined)
+
   for (let directory = start; ; directory = posix.dirname(directory)) {
-    const [main, override] = [standardNames, overrideNames].map((names) =>
-      names.map((name) => posix.join(directory, name)).find((file) => readFile(file) !== undefined),
-    )
+    const main = findFirst(directory, standardNames)
+    const override = findFirst(directory, overrideNames)
     if (main !== undefined) return override === undefined ? [main] : [main, override]
     if (directory === '/') {
       throw new NoComposeFile(`no ${standardNames.join(', ')} here or above; name a file with -f`)

@@ -3,7 +3,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path'
 import { standardNames, type ProjectInputs } from '../../compose/project.js'
 import type { StackSource } from '../../model/objects.js'
 
-/** The project of this command, and its machine. */
+/** The project that this command has loaded, with some facts about the user's machine. */
 export interface Checkout extends ProjectInputs {
   readonly directory: string
   /** The top directory of the Git repository that contains `directory`. */
@@ -15,10 +15,10 @@ export interface Checkout extends ProjectInputs {
 }
 
 export interface Comparison {
-  /** Each completes "The stack was deployed …". Empty if the command leaves nothing out. */
+  /** Phrases that complete the sentence "The stack was deployed …". Empty if the command leaves nothing out. */
   readonly fileDifferences: readonly string[]
   readonly envDifferences: readonly string[]
-  /** The source's directory and files, as paths of this machine. */
+  /** The directory and files of the earlier deployment, as paths on this machine. */
   readonly directory: string
   readonly files: readonly string[]
   readonly envFiles: readonly string[]
@@ -29,7 +29,8 @@ export interface Comparison {
 export const standardInput = '-'
 
 /**
- * A command may add files, but must keep the earlier ones, in their order.
+ * Finds what a command lacks compared with an earlier deployment. It may add files, but must keep the earlier ones, in
+ * their order.
  * @param show formats a path for the user.
  */
 export function compareSources(
@@ -39,37 +40,52 @@ export function compareSources(
   show: (path: string) => string,
 ): Comparison {
   const directory = findDirectory(source, here)
-  const locate = (paths: readonly string[], given: readonly string[]) =>
-    locateFiles(paths, given, [directory, source.directory], here)
+  const directories = { local: directory, deployed: source.directory }
 
-  const files = locate(source.files, here.files)
+  const files = locateFiles(source.files, here.files, directories, here)
   const fileDifferences = compareLists(files, here.files, show)
   if (fileDifferences.length === 0 && directory !== here.directory)
     fileDifferences.push(`with the project directory ${show(directory)}`)
-  // Without `-f`, Compose adds an override file, which usually has development settings. Only a new one is surely meant.
+
+  // Without `-f`, Compose adds the override file, which usually has development settings. Accept it only if it is newer
+  // than a deployment without `-f`: the user has then added it on purpose.
   const override = here.namesFiles ? undefined : here.files[1]
   if (override !== undefined && !files.includes(override)) {
-    if (source.namesFiles || (here.createdAtMs(override) ?? 0) < deployedAtMs)
-      fileDifferences.push(`without ${show(override)}, which this command would add`)
+    const wasLeftOut = source.namesFiles || (here.createdAtMs(override) ?? 0) < deployedAtMs
+    if (wasLeftOut) fileDifferences.push(`without ${show(override)}, which this command would add`)
   }
 
+  return { directory, files, fileDifferences, ...compareEnvFiles(source, here, directories, show) }
+}
+
+interface ProjectDirectories {
+  /** The project's directory on this machine. */
+  readonly local: string
+  /** The directory from which the project was deployed, perhaps on another machine. */
+  readonly deployed: string
+}
+
+/** A command needs an earlier env file only if the project uses one of its variables, and the shell lacks that. */
+function compareEnvFiles(
+  source: StackSource,
+  here: Checkout,
+  directories: ProjectDirectories,
+  show: (path: string) => string,
+): Pick<Comparison, 'envFiles' | 'envDifferences' | 'replacedByShell'> {
   const given = here.envFiles.map(({ path }) => path)
-  const located = locate(
-    source.envFiles.map(({ path }) => path),
-    given,
-  )
+  const recorded = source.envFiles.map(({ path }) => path)
+  const localPaths = locateFiles(recorded, given, directories, here)
+
   const envFiles: string[] = []
   const replacedByShell = []
-  for (const [at, file] of source.envFiles.entries()) {
-    const path = located[at] ?? file.path
-    const needed = file.variables.filter((name) => here.words.has(name))
-    if (given.includes(path) || needed.some((name) => !here.shellVariables.includes(name)))
-      envFiles.push(path)
-    else if (needed.length > 0) replacedByShell.push(file)
+  for (const [index, file] of source.envFiles.entries()) {
+    const path = localPaths[index] ?? file.path
+    const usedVariables = file.variables.filter((name) => here.words.has(name))
+    const isNeeded = usedVariables.some((name) => !here.shellVariables.includes(name))
+    if (isNeeded || given.includes(path)) envFiles.push(path)
+    else if (usedVariables.length > 0) replacedByShell.push(file)
   }
-  const envDifferences = compareLists(envFiles, given, show)
-
-  return { fileDifferences, envDifferences, directory, files, envFiles, replacedByShell }
+  return { envFiles, envDifferences: compareLists(envFiles, given, show), replacedByShell }
 }
 
 function compareLists(
@@ -79,9 +95,13 @@ function compareLists(
 ): string[] {
   const missing = wanted.filter((path) => !given.includes(path))
   if (missing.length > 0) return [`with ${missing.map(show).join(' and ')}, which this command leaves out`]
-  let next = 0
-  for (const path of given) if (path === wanted[next]) next++
-  return next === wanted.length ? [] : [`with its files in the order ${wanted.map(show).join(', ')}`]
+
+  let inOrder = 0
+  for (const path of given) {
+    if (path === wanted[inOrder]) inOrder++
+  }
+  if (inOrder === wanted.length) return []
+  return [`with its files in the order ${wanted.map(show).join(', ')}`]
 }
 
 /** Whether this checkout has any of a source's Compose files. */
@@ -90,7 +110,10 @@ export function hasAnyFile(source: StackSource, here: Checkout): boolean {
   return source.files.some((path) => here.createdAtMs(resolve(directory, path)) !== undefined)
 }
 
-/** Finds the source's project directory in this checkout. `prod/compose.yaml` is another file than `compose.yaml`. */
+/**
+ * Finds the directory in this checkout that corresponds to the source's project directory. It may differ from the
+ * command's: a stack deployed from `prod/compose.yaml` must not be mistaken for the `compose.yaml` above it.
+ */
 function findDirectory(source: StackSource, here: Checkout): string {
   let candidate = here.directory
   if (source.repositoryPath !== undefined && here.repository !== undefined)
@@ -104,35 +127,43 @@ function findDirectory(source: StackSource, here: Checkout): string {
 /**
  * Returns the path on this machine of each of a source's files.
  * @param given the files of this command.
- * @param directories the project's directory here, and where it was deployed.
  */
 function locateFiles(
   paths: readonly string[],
   given: readonly string[],
-  [directory, deployedIn]: readonly [string, string],
+  { local: directory, deployed: deployedDirectory }: ProjectDirectories,
   { createdAtMs }: Checkout,
 ): readonly string[] {
+  const exists = (path: string) => createdAtMs(path) !== undefined
+  const hasStandardName = (path: string) => dirname(path) === directory && standardNames.includes(basename(path))
   const expected = paths.map((path) => (path === standardInput ? path : resolve(directory, path)))
-  const others = new Set(given.filter((path) => !expected.includes(path)))
+  const unmatched = new Set(given.filter((path) => !expected.includes(path)))
 
-  function isSameOrParent(path: string, other: string): boolean {
-    const isGone = createdAtMs(path) === undefined
-    const isStandard = (path: string) => dirname(path) === directory && standardNames.includes(basename(path))
-    if (isInside(directory, path)) return isGone && isStandard(path) && isStandard(other)
+  /** Whether one of the command's files can stand in for a recorded file that no longer exists. */
+  function canReplace(path: string, candidate: string): boolean {
+    if (exists(path)) return false
+    // For example, the user has renamed `docker-compose.yml` to `compose.yaml`.
+    if (isInside(directory, path)) return hasStandardName(path) && hasStandardName(candidate)
     // Each machine has its own place for a file outside the project, and CI often gives it a random name.
-    return other !== standardInput && !isInside(directory, other) && isGone
+    return candidate !== standardInput && !isInside(directory, candidate)
   }
 
-  return expected.map((path) => {
+  function locate(path: string): string {
     if (path === standardInput || given.includes(path)) return path
-    const original = resolve(deployedIn, relative(directory, path))
-    const staysPut = !isInside(directory, path) && createdAtMs(original) !== undefined
-    const own = staysPut && createdAtMs(path) === undefined ? original : path
-    if (given.includes(own)) return own
-    const other = [...others].find((other) => isSameOrParent(path, other))
-    if (other !== undefined) others.delete(other)
-    return other ?? own
-  })
+
+    // A file outside the project stays at its old absolute path when the project moves.
+    const original = resolve(deployedDirectory, relative(directory, path))
+    const isAtOriginal = !isInside(directory, path) && exists(original) && !exists(path)
+    const localPath = isAtOriginal ? original : path
+    if (given.includes(localPath)) return localPath
+
+    const replacement = [...unmatched].find((candidate) => canReplace(path, candidate))
+    if (replacement === undefined) return localPath
+    unmatched.delete(replacement)
+    return replacement
+  }
+
+  return expected.map(locate)
 }
 
 const isInside = (directory: string, path: string) => !/^\.\.(\/|$)/.test(relative(directory, path))

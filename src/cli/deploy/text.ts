@@ -13,24 +13,29 @@ export function hasChanges({ changes }: DeployPlan): boolean {
 }
 
 /**
- * Shortens a plan that is carried out at once. The display then names each service, and the last line names the
- * release and measures the downtime.
+ * Shortens a plan that is about to be applied. It omits what the following output shows anyway: the progress display
+ * names each service, and the last line gives the release and the measured downtime.
  */
 export function briefPlan(plan: DeployPlan, specs: readonly ServiceSpec[]): DeployPlan {
-  const changes = plan.changes.flatMap((change) => {
-    const isBuilt = usesLocalImage(specs.find(({ Name }) => Name === change.name)?.Labels)
+  const changes: DeployPlan['changes'][number][] = []
+  for (const change of plan.changes) {
+    const spec = specs.find(({ Name }) => Name === change.name)
+    const isBuilt = usesLocalImage(spec?.Labels)
     const fields = change.changes
-      .filter((field) => !(isBuilt && keepsImageTag(field)))
+      .filter((field) => !(isBuilt && changesOnlyDigest(field)))
       .map(({ beforeRelease: _before, afterRelease: _after, ...field }) => field)
-    const isNews = signs[change.action] === '-' || change.note !== undefined || changeTexts(fields).length > 0
-    return isNews ? { ...change, changes: fields } : []
-  })
+
+    const isRemoval = change.action === 'remove' || change.action === 'leave'
+    const isWorthShowing = isRemoval || change.note !== undefined || changeTexts(fields).length > 0
+    if (isWorthShowing) changes.push({ ...change, changes: fields })
+  }
   return { ...plan, changes, effects: plan.effects.filter(isLasting) }
 }
 
-function keepsImageTag({ path, before, after }: SpecChange): boolean {
-  const [tag, newTag] = [before, after].map((image) => String(image).split('@')[0])
-  return path.endsWith('.Image') && tag === newTag
+function changesOnlyDigest({ path, before, after }: SpecChange): boolean {
+  const [oldTag] = String(before).split('@')
+  const [newTag] = String(after).split('@')
+  return path.endsWith('.Image') && oldTag === newTag
 }
 
 /** Formats a plan: the changes of each object, then effects, notes and warnings. */
@@ -66,12 +71,18 @@ export function changeRows(
   changes: readonly PlannedChange[],
   shipped?: ShippedPaths,
 ): readonly (readonly string[])[] {
-  return changes.flatMap(({ kind, name, action, changes: details, note }) => {
-    // The user knows nothing of the secrets that carry files. The rows of their services name the files instead.
-    if (kind === 'secret' && shipped?.has(withoutHash(name)) === true) return []
-    const texts = changeTexts(details, shipped)
-    const remark = note ?? (action === 'leave' ? 'not removed: use --prune' : [])
-    const [first = '', ...more] = texts.concat(remark)
-    return [[signs[action], kind, name, first], ...more.map((text) => ['', '', '', text])]
-  })
+  const rows: string[][] = []
+  for (const { kind, name, action, changes: details, note } of changes) {
+    // Hide the secrets that carry project files. The rows of their services name the files instead.
+    if (kind === 'secret' && shipped?.has(withoutHash(name)) === true) continue
+
+    const texts = [...changeTexts(details, shipped)]
+    if (note !== undefined) texts.push(note)
+    else if (action === 'leave') texts.push('not removed: use --prune')
+
+    const [first = '', ...more] = texts
+    rows.push([signs[action], kind, name, first])
+    for (const text of more) rows.push(['', '', '', text])
+  }
+  return rows
 }

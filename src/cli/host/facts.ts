@@ -6,14 +6,14 @@ import { shell } from '../../model/text/shell.js'
 import { sshHost, type SshHost } from './ssh-host.js'
 import type { NodeInventory } from './swarm.js'
 
-/** A change holds this lock on its host, where it continues after an interruption. */
+/** Each step holds this lock on its host. A step keeps running there if `skep` is interrupted, so the next run waits. */
 export const changeLock = '/run/skep-host.lock'
 
 const matching = (pattern: string) => Type.String({ pattern: `^(${pattern})$`, maxLength: 253 })
 const address = matching('[0-9a-f.:]*')
 const swarmStates = ['inactive', 'pending', 'active', 'error', 'locked'] as const
 
-/** Plans print these values, also in commands for the user. So none may have a character that steers a shell or a terminal. */
+/** Plans print these values, also inside commands to copy. So the patterns exclude shell syntax and control characters. */
 const factsShape = new Shape(
   Type.Object({
     /** The user who logs in. */
@@ -35,14 +35,14 @@ const factsShape = new Shape(
     state: Type.Enum([...swarmStates, '']),
     nodeId: matching('\\w*'),
     isManager: Type.Enum(['true', 'false', '']),
-    /** The host's own address at which `ssh` has arrived. */
+    /** The host's own address on the SSH connection. */
     sshAddress: address,
     /** The address from which the host reaches the manager. Empty if it has no route. */
     routeAddress: address,
     /** Whether one of the host's interfaces has the manager's address. */
     hasManagerIp: Type.Enum(['true', '']),
     firewall: Type.Enum(['ufw', 'firewalld', '']),
-    /** Whether the host has `wg`, and WireGuard in its kernel or as a program. */
+    /** Whether the host has `wg`, and either the WireGuard kernel module or `wireguard-go`. */
     hasWireGuard: Type.Enum(['true', '']),
   }),
 )
@@ -57,7 +57,8 @@ isInGroup=$({ [ "$(id -u)" = 0 ] || id -Gn | tr ' ' '\\n' | grep -qx skep; } && 
 sshAddress=$(echo "$SSH_CONNECTION" | cut -d ' ' -f 3 | cut -d % -f 1)
 sudo=$(if [ "$(id -u)" = 0 ]; then echo needless; elif ! command -v sudo >/dev/null; then echo missing; elif sudo -k -n sh -c :; then echo free; else echo password; fi)"`
 
-const script = (managerIp: string) => shell`
+/** Returns the script that prints all other facts, as lines of `NAME=VALUE`. It runs as root. */
+const buildFactsScript = (managerIp: string) => shell`
 exec 2>/dev/null
 export LC_ALL=C
 has() { command -v "$1" >/dev/null; }
@@ -99,17 +100,20 @@ export function examineHost(host: SshHost, managerIp = ''): Promise<HostInventor
     if (sudo === 'missing')
       throw new Error('this user is not root, and the host has no sudo. Log in as root@HOST')
     if (sudo !== 'needless') await host.useSudo(sudo === 'password')
-    if (
-      /^busy$/m.test(await host.run(`[ ! -e ${changeLock} ] || flock -n ${changeLock} true || echo busy`))
-    ) {
-      console.error(`${host.destination}: waiting for a step of an earlier run`)
-      await host.run(`flock ${changeLock} true`)
-    }
-    return parseFacts(host.destination, login + (await host.run(script(managerIp))))
+    await waitForEarlierRun(host)
+    const facts = await host.run(buildFactsScript(managerIp))
+    return parseFacts(host.destination, login + facts)
   })
 }
 
-/** Like `examineHost`, but returns the text of an error. */
+async function waitForEarlierRun(host: SshHost): Promise<void> {
+  const output = await host.run(`[ ! -e ${changeLock} ] || flock -n ${changeLock} true || echo busy`)
+  if (!/^busy$/m.test(output)) return
+  console.error(`${host.destination}: waiting for a step of an earlier run`)
+  await host.run(`flock ${changeLock} true`)
+}
+
+/** Like `examineHost`, but returns an error's message instead of throwing. */
 export async function examineNodeHost({ destination }: NodeInventory): Promise<HostInventory | string> {
   try {
     return await examineHost(sshHost(destination))

@@ -11,58 +11,72 @@ export interface PackageFile extends Pick<HostInventory, 'format' | 'architectur
   readonly source?: string
 }
 
-/** Each host keeps its package here, so that a manager has one for the next host. */
+/** Each host keeps the package that it was installed from here, so that a manager can install the next host from it. */
 export const packageCache = '/var/cache/skep'
 
 export const packageRemedy =
   'Download the package from a release of Skep, or build it with "npm run package" on such a host. Then name it with --package'
 
 /**
- * Lists packages. By default, these are the ones that this copy of the source has built, or that this host was
- * installed from, and then those that a host can build. The current directory does not count, because it may be
- * somebody else's project.
+ * Lists the packages that hosts can be installed from. Without `given`, these are the ones in `build/packages` of Skep's
+ * source, those in `packageCache`, and those that a host can build from the source. It never searches the working
+ * directory, which may be somebody else's project.
  * @param given files or directories.
  * @throws {Error} if one of them does not exist, or has no package.
  */
 export function findPackages(given: readonly string[] = []): readonly PackageFile[] {
-  const packagesAt = (path: string) =>
-    packagesAmong(statSync(path).isDirectory() ? readdirSync(path).map((name) => join(path, name)) : [path])
-  if (given.length === 0) {
-    const source = packageDirectory()
-    const directories = source === undefined ? [packageCache] : [join(source, 'build/packages'), packageCache]
-    return [...directories.filter(existsSync).flatMap(packagesAt), ...buildablePackages(source)]
-  }
-  return given.flatMap((path) => {
+  if (given.length === 0) return findDefaultPackages()
+
+  const packages: PackageFile[] = []
+  for (const path of given) {
     if (statSync(path, { throwIfNoEntry: false }) === undefined)
       throw new Error(`${path} does not exist. ${packageRemedy}`)
-    const found = packagesAt(path)
-    if (found.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
-    return found
-  })
+    const atPath = listPackages(path)
+    if (atPath.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
+    packages.push(...atPath)
+  }
+  return packages
 }
 
-function buildablePackages(source: string | undefined): readonly PackageFile[] {
+function findDefaultPackages(): readonly PackageFile[] {
+  const source = packageDirectory()
+  const directories = source === undefined ? [packageCache] : [join(source, 'build/packages'), packageCache]
+  const built = directories.filter(existsSync).flatMap(listPackages)
+  return [...built, ...listBuildablePackages(source)]
+}
+
+/** @param path a package, or a directory of packages. */
+function listPackages(path: string): readonly PackageFile[] {
+  if (!statSync(path).isDirectory()) return packagesAmong([path])
+  return packagesAmong(readdirSync(path).map((name) => join(path, name)))
+}
+
+function listBuildablePackages(source: string | undefined): readonly PackageFile[] {
   if (source === undefined || !existsSync(join(source, '.git'))) return []
-  const names = ['amd64', 'arm64'].map(
-    (architecture) => `skep_${packageVersion().replace('-', '~')}_${architecture}.deb`,
-  )
+  const version = packageVersion().replace('-', '~')
+  const names = ['amd64', 'arm64'].map((architecture) => `skep_${version}_${architecture}.deb`)
   return packagesAmong(names).map((file) => ({ ...file, source }))
 }
 
-/** Recognizes packages by their names. */
+/** Parses file names such as `skep_0.1.0_amd64.deb`, and skips those that are not Skep's packages. */
 export function packagesAmong(paths: readonly string[]): readonly PackageFile[] {
   const patterns = { deb: /^skep_(\d[\w.~+-]*)_(\w+)\.deb$/, rpm: /^skep-(\d[\w.~+]*)-\d+\.(\w+)\.rpm$/ }
-  return paths.flatMap((path) => {
+  const packages: PackageFile[] = []
+  for (const path of paths) {
     const format = path.endsWith('.deb') ? 'deb' : 'rpm'
     const [, version, architecture = ''] = patterns[format].exec(basename(path)) ?? []
-    return version === undefined ? [] : { path, format, architecture, release: version.replace('~', '-') }
-  })
+    if (version === undefined) continue
+    packages.push({ path, format, architecture, release: version.replace('~', '-') })
+  }
+  return packages
 }
 
-/** Negative if `a` is older. `1.0.0-rc.1` is older than `1.0.0`. */
+/** Returns a negative number if `a` is older. `1.0.0-rc.1` is older than `1.0.0`. */
 export function compareReleases(a: string, b: string): number {
-  const [[left = '', leftTag], [right = '', rightTag]] = [a.split(/-(.*)/), b.split(/-(.*)/)]
+  const [left = '', leftTag] = a.split(/-(.*)/)
+  const [right = '', rightTag] = b.split(/-(.*)/)
   if (left !== right) return compareVersions(left, right)
+  // A release without a tag comes after all its pre-releases.
   if (leftTag === undefined || rightTag === undefined) return Number(!leftTag) - Number(!rightTag)
   return leftTag.localeCompare(rightTag, 'en', { numeric: true })
 }
@@ -73,7 +87,7 @@ export const findNewest = (files: readonly PackageFile[]): PackageFile | undefin
 /**
  * Chooses the package for a host.
  * @param release by default, the newest one that fits.
- * @returns the package, or the obstacle.
+ * @returns the package, or a sentence that says why there is none.
  */
 export function choosePackage(
   host: HostInventory,
@@ -83,9 +97,12 @@ export function choosePackage(
   const { format, architecture } = host
   if (format === '')
     return 'it has neither apt nor dnf. Install Skep there by hand: see docs/reference/install.md'
-  const fitting = files.filter((file) => file.format === format && file.architecture === architecture)
-  return (
-    findNewest(fitting.filter((file) => file.release === (release ?? file.release))) ??
-    `there is no .${format} of Skep${release === undefined ? '' : ` ${release}`} for ${architecture}. ${packageRemedy}`
-  )
+
+  let candidates = files.filter((file) => file.format === format && file.architecture === architecture)
+  if (release !== undefined) candidates = candidates.filter((file) => file.release === release)
+  const newest = findNewest(candidates)
+  if (newest !== undefined) return newest
+
+  const wanted = release === undefined ? 'Skep' : `Skep ${release}`
+  return `there is no .${format} of ${wanted} for ${architecture}. ${packageRemedy}`
 }

@@ -11,8 +11,8 @@ export const orphansOption = () =>
   new Option('--remove-orphans', 'Also take the services that the Compose file does not list').default(false)
 
 /**
- * Returns what a command stops, starts or removes, each once. As in Compose, a service of the project that is not
- * deployed is no error, and no name means the project's active services.
+ * Resolves the arguments of a command that stops, starts or removes services, and drops duplicates. As in Compose, it
+ * skips a service of the project that is not deployed, and no arguments mean all active services of the project.
  */
 export async function select(
   api: Api,
@@ -20,27 +20,30 @@ export async function select(
   { removeOrphans = false, find = findSubject } = {},
 ): Promise<readonly StackOrService[]> {
   if (names.length === 0) return selectProject(api, removeOrphans)
-  const found = await Promise.all(names.map((name) => find(api, name).catch(skipUndeployed)))
+  const named = await Promise.all(names.map((name) => find(api, name).catch(skipUndeployed)))
+  const subjects = named.flat()
+
   const project = removeOrphans ? activeProject() : undefined
-  const orphans =
-    project === undefined
-      ? []
-      : (await listDeployedServices(api, project)).filter(({ role }) => role === 'orphan')
-  return [
-    ...new Map(
-      [...found.flat(), ...orphans].map((subject) => [`${subject.kind} ${subject.name}`, subject]),
-    ).values(),
-  ]
+  if (project !== undefined) {
+    const deployed = await listDeployedServices(api, project)
+    subjects.push(...deployed.filter(({ role }) => role === 'orphan'))
+  }
+
+  const unique = new Map(subjects.map((subject) => [`${subject.kind} ${subject.name}`, subject]))
+  return [...unique.values()]
 }
 
-/** Lists the services of a project's stack, with what its Compose file says of each. */
-async function listDeployedServices(api: Api, { model, inactive }: Project) {
-  const has = (services: object, name: string) =>
-    Object.keys(services).some((key) => toServiceName(model.name, key) === name)
-  const getRole = (name: string) =>
-    has(model.services, name) ? 'active' : has(inactive, name) ? 'inactive' : 'orphan'
-  const deployed = await expandToServices(api, [{ kind: 'stack', name: model.name }])
-  return deployed.map(({ name }) => ({ kind: 'service', name, role: getRole(name) }) as const)
+async function listDeployedServices(api: Api, project: Project) {
+  const deployed = await expandToServices(api, [{ kind: 'stack', name: project.model.name }])
+  return deployed.map(({ name }) => ({ kind: 'service', name, role: classifyService(name, project) }) as const)
+}
+
+/** Says whether the Compose file has a service in an active profile, in an inactive one, or not at all. */
+function classifyService(name: string, { model, inactive }: Project): 'active' | 'inactive' | 'orphan' {
+  const isThisService = (key: string) => toServiceName(model.name, key) === name
+  if (Object.keys(model.services).some(isThisService)) return 'active'
+  if (Object.keys(inactive).some(isThisService)) return 'inactive'
+  return 'orphan'
 }
 
 function skipUndeployed(error: unknown): readonly StackOrService[] {
@@ -49,9 +52,10 @@ function skipUndeployed(error: unknown): readonly StackOrService[] {
   return []
 }
 
-/** Returns the stack, unless it has services of another file or of an inactive profile. */
+/** Selects the whole stack. If it has orphans or services of an inactive profile, selects only the other services. */
 async function selectProject(api: Api, removeOrphans: boolean): Promise<readonly StackOrService[]> {
-  const [stack, project] = [stackHere(), activeProject()]
+  const stack = stackHere()
+  const project = activeProject()
   if (project === undefined) return [{ kind: 'stack', name: stack }]
   const takesOrphans = removeOrphans || removesOrphans(project)
   const deployed = await listDeployedServices(api, project)
@@ -68,14 +72,17 @@ async function selectProject(api: Api, removeOrphans: boolean): Promise<readonly
 /**
  * Loads the project of this command, or returns undefined if there is no Compose file.
  * @param named the keys of services whose profiles become active.
- * @param override the content of a further Compose file, without variables.
- * @throws {Error} if the file does not load, because nobody can tell what belongs to it.
+ * @param override the content of an additional Compose file. Variables in it are not interpolated.
+ * @throws {Error} if the Compose file is invalid, because the project's services are then unknown.
  */
 export function activeProject(named: readonly string[] = [], override?: object): Project | undefined {
   try {
     const source = { ...locateHere(), named }
     if (override === undefined) return loadProject(source)
-    const [file, text] = ['/the command line', JSON.stringify(override).replaceAll('$', '$$$$')]
+
+    const file = '/the command line'
+    // Doubles each `$`, which is Compose's escape. In a replacement string, `$$` stands for one `$`.
+    const text = JSON.stringify(override).replaceAll('$', '$$$$')
     const readFile = (path: string) => (path === file ? Buffer.from(text) : source.readFile(path))
     const { inputs, ...project } = loadProject({ ...source, files: [...source.files, file], readFile })
     return { ...project, inputs: { ...inputs, files: source.files } }

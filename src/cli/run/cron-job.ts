@@ -21,18 +21,21 @@ export async function runCronJob(
   const started = await call(api, 'POST /skep/v1/services/{id}/run', { id: name, query: { replace } })
   const title = `run ${started.iteration} of ${name}`
   if (detach) return printAs(format, started, `${title} has started`)
+
   const logs = new Map<string, LogPrinter>()
   const stdout = format === 'json' ? process.stderr : process.stdout
-  const watching = watch(api, started, (id) => {
+  const watching = waitForRun(api, started, (id) => {
     if (!logs.has(id)) logs.set(id, new LogPrinter(env, api, id, stdout, process.stderr))
   })
+  // Print the rest of the logs first, even if the wait has failed.
   await Promise.allSettled([watching])
   await Promise.all([...logs.values()].map((log) => log.finish()))
   const { ended, problems } = await watching
+
   if (format === 'json') console.log(JSON.stringify(ended, undefined, 2))
   else if (ended.error !== undefined) console.error(`${title} did not succeed: ${ended.error}`)
   process.exitCode = ended.exitCode ?? (ended.result === 'timed-out' ? exitCodes.timedOut : exitCodes.failed)
-  // For example, a backup that ran on another node than its data has succeeded, but saved nothing.
+  // A run can succeed and still leave a problem. For example, a backup on a node without the data saves nothing.
   if (ended.result !== 'succeeded' || problems.length === 0) return
   console.error([...problemLines(problems), '', `${title} has succeeded, but needs attention`].join('\n'))
   process.exitCode = exitCodes.failed
@@ -42,31 +45,38 @@ export async function runCronJob(
  * Waits until the job run has ended, and prints what it is waiting for.
  * @param onContainer called after every change with the ID of each of the run's tasks that has a container.
  */
-async function watch(
+async function waitForRun(
   api: DaemonClient,
   { serviceId, iteration }: StartedRun,
   onContainer: (taskId: string) => void,
 ) {
-  let stopping: DeployTimeout | undefined
-  let shown = ''
+  let stopTimeout: DeployTimeout | undefined
+  let shownReason = ''
   for await (const _ of watchChanges(api, serviceId)) {
     const retries = newRetries()
     const { services, problems } = await retries.ask(() =>
       call(api, 'GET /skep/v1/status', { query: { name: serviceId } }),
     )
     const [service] = services
-    const all = await retries.ask(() => listTasks(api, { service: [serviceId] }))
-    const tasks = all.filter(({ JobIteration }) => JobIteration?.Index === iteration)
-    for (const { ID, Status } of tasks) if (Status.ContainerStatus?.ContainerID) onContainer(ID)
-    const lastRun = service?.cron?.lastRun
-    if (lastRun?.iteration === iteration) {
-      stopping ??= newRetries(stopTimeoutMs)
-      const isStopping = lastRun.result === 'timed-out' && tasks.some(isOnNode)
-      if (!isStopping || stopping.isOver) return { ended: lastRun, problems }
+    const serviceTasks = await retries.ask(() => listTasks(api, { service: [serviceId] }))
+    const tasks = serviceTasks.filter(({ JobIteration }) => JobIteration?.Index === iteration)
+    for (const { ID, Status } of tasks) {
+      if (Status.ContainerStatus?.ContainerID) onContainer(ID)
     }
-    if (service?.cron === undefined || (lastRun?.iteration ?? 0) > iteration) break
-    if (service.state === 'pending' && service.reason !== shown)
-      console.error(`! ${(shown = service.reason)}`)
+
+    if (service?.cron === undefined) break
+    const { lastRun } = service.cron
+    if (lastRun !== undefined && lastRun.iteration > iteration) break
+    if (lastRun?.iteration === iteration) {
+      stopTimeout ??= newRetries(stopTimeoutMs)
+      const isStopping = lastRun.result === 'timed-out' && tasks.some(isOnNode)
+      if (!isStopping || stopTimeout.isOver) return { ended: lastRun, problems }
+    }
+
+    if (service.state === 'pending' && service.reason !== shownReason) {
+      shownReason = service.reason
+      console.error(`! ${shownReason}`)
+    }
   }
   throw new Error(`the result of run ${iteration} is unknown, because the job has changed or run again`)
 }

@@ -36,10 +36,12 @@ export type NodePresence = 'up' | 'crashed' | 'disconnected'
 export function parseChaos(text: string, names: readonly string[]): readonly ChaosStep[] {
   const json = parseJsonInput(text)
   if (!Array.isArray(json)) throw new Error('it must be a JSON list of steps')
-  const steps = json.map((step: unknown, at) => {
-    if (Value.Check(ChaosStepSchema, step)) return withKnownNodes(step, names)
-    throw new Error(`step ${at + 1} is not {"atMs": N, ${fieldsText}}`)
-  })
+  const steps: ChaosStep[] = []
+  for (const [index, step] of (json as unknown[]).entries()) {
+    if (!Value.Check(ChaosStepSchema, step)) throw new Error(`step ${index + 1} is not {"atMs": N, ${fieldsText}}`)
+    checkNodesExist(step, names)
+    steps.push(step)
+  }
   return steps.toSorted((a, b) => a.atMs - b.atMs)
 }
 
@@ -49,16 +51,18 @@ export function parseChaos(text: string, names: readonly string[]): readonly Cha
  */
 export function parseChaosLine(text: string, names: readonly string[]): Chaos {
   const json = parseJsonInput(text)
-  if (Value.Check(ChaosSchema, json)) return withKnownNodes(json, names)
-  throw new Error(`not {${fieldsText}}`)
+  if (!Value.Check(ChaosSchema, json)) throw new Error(`not {${fieldsText}}`)
+  checkNodesExist(json, names)
+  return json
 }
 
-function withKnownNodes<T extends Chaos>(chaos: T, names: readonly string[]): T {
-  const { nodes } = chaos
-  if (typeof nodes === 'number' && nodes > names.length) throw new Error(`there are no ${nodes} nodes`)
-  const unknown = typeof nodes === 'number' ? undefined : nodes.find((name) => !names.includes(name))
+function checkNodesExist({ nodes }: Chaos, names: readonly string[]): void {
+  if (typeof nodes === 'number') {
+    if (nodes > names.length) throw new Error(`there are no ${nodes} nodes`)
+    return
+  }
+  const unknown = nodes.find((name) => !names.includes(name))
   if (unknown !== undefined) throw new Error(`there is no node ${unknown}`)
-  return chaos
 }
 
 /**
@@ -70,10 +74,17 @@ export function chooseNodes(
   presence: ReadonlyMap<string, NodePresence>,
   randomInt: (bound: number) => number,
 ): readonly string[] {
-  const fits = (name: string) => (presence.get(name) === 'up') === (action !== 'return')
-  if (typeof nodes !== 'number') return nodes.filter(fits)
-  const pool = [...presence.keys()].filter(fits)
+  const qualifies = (name: string) => {
+    const isUp = presence.get(name) === 'up'
+    return action === 'return' ? !isUp : isUp
+  }
+  if (typeof nodes !== 'number') return nodes.filter(qualifies)
+
+  const pool = [...presence.keys()].filter(qualifies)
   const chosen: string[] = []
-  while (chosen.length < nodes && pool.length > 0) chosen.push(...pool.splice(randomInt(pool.length), 1))
+  while (chosen.length < nodes && pool.length > 0) {
+    const index = randomInt(pool.length)
+    chosen.push(...pool.splice(index, 1))
+  }
   return chosen
 }

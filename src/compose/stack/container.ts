@@ -8,23 +8,18 @@ import { filled, present } from './present.js'
 
 /** Returns the container spec of a service, with the same fields as Docker's CLI would send. */
 export function toContainerSpec(service: ServiceModel, model: ComposeModel): ContainerSpec {
-  const { environment = {}, dns, dns_search: search, dns_opt: options } = service
   const { config: Config, file, registry: Registry } = service.credential_spec ?? {}
-  const added = capabilities(service.cap_add)
-  const dropped = capabilities(service.cap_drop).filter((name) => !added.includes(name))
-  const dnsConfig = { Nameservers: filled(dns), Search: filled(search), Options: filled(options) }
+  const added = normalizeCapabilities(service.cap_add)
+  const dropped = normalizeCapabilities(service.cap_drop).filter((name) => !added.includes(name))
+  const secrets = toFileReferences(service, model, 'secrets')
+  const configs = toFileReferences(service, model, 'configs')
   return present<ContainerSpec>({
-    Image: withTag(service.image ?? ''),
+    Image: addDefaultTag(service.image ?? ''),
     Labels: { ...service.labels, [stackLabel]: model.name },
-    // An empty entrypoint is sent as `['']`, because an empty list would select the image's entrypoint.
-    Command: service.entrypoint?.length === 0 ? [''] : (service.entrypoint ?? undefined),
+    Command: toCommand(service),
     Args: filled(service.command ?? undefined),
     Hostname: service.hostname,
-    Env: filled(
-      Object.entries(environment)
-        .map(([name, value]) => (value === null ? name : `${name}=${value}`))
-        .sort(),
-    ),
+    Env: filled(toEnv(service)),
     Dir: service.working_dir,
     User: service.user,
     Groups: service.group_add,
@@ -40,10 +35,11 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
     Mounts: filled(toMounts(service, model)),
     StopGracePeriod: nanos(service.stop_grace_period),
     Healthcheck: service.healthcheck === undefined ? undefined : filled(toHealthConfig(service.healthcheck)),
+    // `host=address` becomes `address host`, as in `/etc/hosts`.
     Hosts: service.extra_hosts?.map((host) => host.replace(/^([^=]+)=(.+)$/, '$2 $1')),
-    DNSConfig: filled(present<NonNullable<ContainerSpec['DNSConfig']>>(dnsConfig)),
-    Secrets: filled(files(service, model, 'secrets').map(({ name, File }) => ({ File, SecretName: name }))),
-    Configs: filled(files(service, model, 'configs').map(({ name, File }) => ({ File, ConfigName: name }))),
+    DNSConfig: filled(toDnsConfig(service)),
+    Secrets: filled(secrets.map(({ name, File }) => ({ File, SecretName: name }))),
+    Configs: filled(configs.map(({ name, File }) => ({ File, ConfigName: name }))),
     Isolation: service.isolation,
     Sysctls: service.sysctls,
     CapabilityAdd: filled(added),
@@ -57,13 +53,33 @@ export function nanos(duration: string | undefined): number | undefined {
   return duration === undefined ? undefined : parseDuration(duration)
 }
 
-function withTag(image: string): string {
+function toCommand({ entrypoint }: ServiceModel): readonly string[] | undefined {
+  // An empty entrypoint is sent as `['']`, because an empty list would select the image's entrypoint.
+  if (entrypoint?.length === 0) return ['']
+  return entrypoint ?? undefined
+}
+
+function toEnv({ environment = {} }: ServiceModel): readonly string[] {
+  const entries = Object.entries(environment).map(([name, value]) => (value === null ? name : `${name}=${value}`))
+  return entries.sort()
+}
+
+function toDnsConfig(service: ServiceModel) {
+  return present<NonNullable<ContainerSpec['DNSConfig']>>({
+    Nameservers: filled(service.dns),
+    Search: filled(service.dns_search),
+    Options: filled(service.dns_opt),
+  })
+}
+
+function addDefaultTag(image: string): string {
   const reference = parseImageReference(image)
   if (reference === undefined) throw new Error(`invalid image ${JSON.stringify(image)}`)
   return reference.tag === undefined && reference.digest === undefined ? `${image}:latest` : image
 }
 
-function capabilities(names: readonly string[] = []): readonly string[] {
+/** Turns `net_admin` into `CAP_NET_ADMIN`, sorts the names, and drops duplicates. */
+function normalizeCapabilities(names: readonly string[] = []): readonly string[] {
   const full = names
     .map((name) => name.toUpperCase())
     .map((name) => (name === 'ALL' ? name : `CAP_${name.replace(/^CAP_/, '')}`))
@@ -83,19 +99,21 @@ function toHealthConfig(check: HealthCheckModel): HealthConfig {
 }
 
 /** Converts config or secret references, sorted so that reordering the file does not change the spec. */
-function files(service: ServiceModel, model: ComposeModel, kind: 'configs' | 'secrets') {
+function toFileReferences(service: ServiceModel, model: ComposeModel, kind: 'configs' | 'secrets') {
   const { user = '', [kind]: references = [] } = service
-  // A `mode` must not lock the service out of its own file. Only the image could resolve a name.
-  const [ownUid = '0', ownGid = '0'] = user.split(':').map((part) => /^\d+$/.exec(part)?.[0])
-  return references
-    .map((reference) =>
-      reference.mode === undefined ? reference : { uid: ownUid, gid: ownGid, ...reference },
-    )
-    .map(({ source, target, uid = '0', gid = '0', mode = '0444' }) => ({
+  // Only numeric IDs count, because a user's name can only be resolved inside the image.
+  const [serviceUid = '0', serviceGid = '0'] = user.split(':').map((part) => /^\d+$/.exec(part)?.[0])
+
+  const files = references.map((reference) => {
+    // A file with a `mode` belongs to the service's user by default, so that `0400` does not lock the service out.
+    const owner = reference.mode === undefined ? { uid: '0', gid: '0' } : { uid: serviceUid, gid: serviceGid }
+    const { source, target, uid = owner.uid, gid = owner.gid, mode = '0444' } = reference
+    return {
       name: model[kind][source]?.name ?? source,
       File: { Name: target ?? source, UID: uid, GID: gid, Mode: Number.parseInt(mode, 8) },
-    }))
-    .sort((a, b) => (`${a.name} ${a.File.Name}` < `${b.name} ${b.File.Name}` ? -1 : 1))
+    }
+  })
+  return files.sort((a, b) => (`${a.name} ${a.File.Name}` < `${b.name} ${b.File.Name}` ? -1 : 1))
 }
 
 function toUlimits(limits: NonNullable<ServiceModel['ulimits']>): NonNullable<ContainerSpec['Ulimits']> {

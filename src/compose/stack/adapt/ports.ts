@@ -8,14 +8,28 @@ import { mapServices, withLabel, type Adaptation, type KeyReport } from '../repo
 
 type Refuse = (text: string) => never
 
+/** The published ports that are in use, by their `portName`. */
+interface UsedPorts {
+  readonly inProject: Set<string>
+  /** With the name of the deployed service that has each. */
+  readonly inSwarm: ReadonlyMap<string, string>
+  /** The numbers of `inSwarm`, in ascending order. */
+  readonly swarmNumbers: readonly number[]
+}
+
 /**
  * Makes a stack's ports behave as they do in Compose: honours host addresses, picks one port from a published range,
  * and drops ports that Compose would not publish.
  */
 export const adaptPorts: Adaptation = (model, report, deployed) => {
   const owners = new Map<string, string>()
-  const inSwarm = [...deployed.keys()].map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b)
-  const taken = new Set(Object.values(model.services).flatMap(({ ports = [] }) => ports.map(portName)))
+  const projectPorts = Object.values(model.services).flatMap(({ ports = [] }) => ports)
+  const used: UsedPorts = {
+    inProject: new Set(projectPorts.map(portName)),
+    inSwarm: deployed,
+    swarmNumbers: [...deployed.keys()].map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b),
+  }
+
   return mapServices(model, (service, key) => {
     if (service.ports === undefined || service.ports.length === 0) return service
     const path = ['services', key, 'ports']
@@ -25,29 +39,29 @@ export const adaptPorts: Adaptation = (model, report, deployed) => {
       report.note(path, `are not published, as in Compose, because ${reason}`)
       return { ...service, ports: [] }
     }
-    const address = defaultAddress(service, model)
-    const name = toServiceName(model.name, key)
-    // The service keeps its port. If others have all ports, the manager's refusal names one of them.
-    const choose = (choices: readonly PortModel[], range: string) =>
-      choices.find((port) => deployed.get(portName(port)) === name) ??
-      choices.find((port) => !deployed.has(portName(port))) ??
-      choices[0] ??
-      refuse(`the project uses all ports of ${range} already; widen the range`)
-    const ports = service.ports.map((port) => ({
-      ...(address !== undefined && { host_ip: address }),
-      ...withOneNumber(port, taken, inSwarm, choose),
-    }))
-    for (const port of ports.filter((port) => port.mode !== 'host' && isNumbered(port))) {
-      const owner = owners.get(portName(port)) ?? key
-      if (owner !== key)
-        refuse(
-          `service ${owner} publishes ${portName(port)} too, and a swarm gives a port to one service; choose another port`,
-        )
-      owners.set(portName(port), key)
-    }
-    noteAddresses(ports, path, report)
-    return withAddresses(service, ports, refuse)
+
+    const address = findDefaultAddress(service, model)
+    const serviceName = toServiceName(model.name, key)
+    const ports = service.ports.map((port) => {
+      const single = narrowRange(port, serviceName, used, refuse)
+      return address === undefined ? single : { host_ip: address, ...single }
+    })
+    claimPorts(ports, key, owners, refuse)
+    checkAddresses(ports, path, report)
+    return mergeAddresses(service, ports, refuse)
   })
+}
+
+/** Records a service's ingress ports in `owners`. Refuses a port that another service of the project publishes. */
+function claimPorts(ports: readonly PortModel[], key: string, owners: Map<string, string>, refuse: Refuse): void {
+  for (const port of ports) {
+    if (port.mode === 'host' || !isNumbered(port)) continue
+    const name = portName(port)
+    const owner = owners.get(name)
+    if (owner !== undefined && owner !== key)
+      refuse(`service ${owner} publishes ${name} too, and a swarm gives a port to one service; choose another port`)
+    owners.set(name, key)
+  }
 }
 
 function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
@@ -60,7 +74,7 @@ function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, mod
   return isClosed ? 'all networks of the service are internal' : undefined
 }
 
-function defaultAddress({ networks = {} }: ServiceModel, model: ComposeModel): string | undefined {
+function findDefaultAddress({ networks = {} }: ServiceModel, model: ComposeModel): string | undefined {
   return Object.keys(networks)
     .map((key) => model.networks[key]?.driver_opts?.[`${bridgeOptionPrefix}host_binding_ipv4`])
     .find((address) => address !== undefined)
@@ -73,31 +87,33 @@ function portName(port: PortModel): string {
   return `${isNumbered(port) ? port.published : `:${port.target}`}/${port.protocol}`
 }
 
-/** Narrows a published range such as `8000-8010` to a port that is not in `taken`, and adds it to `taken`. */
-function withOneNumber(
-  port: PortModel,
-  taken: Set<string>,
-  inSwarm: readonly number[],
-  choose: (choices: readonly PortModel[], range: string) => PortModel,
-): PortModel {
+/** Narrows a published range such as `8000-8010` to one port, and marks that port as used by the project. */
+function narrowRange(port: PortModel, serviceName: string, used: UsedPorts, refuse: Refuse): PortModel {
   const { published = '' } = port
   const [first = 0, last] = published.split('-').map(Number)
   if (last === undefined) return port
+
   // A range may be huge, so look only at the ports in use, and at enough others to find a free one.
-  const lowest = Array.from({ length: taken.size + inSwarm.length + 1 }, (_, at) => first + at)
-  const all = [...lowest, ...inSwarm]
+  const usedCount = used.inProject.size + used.swarmNumbers.length
+  const lowest = Array.from({ length: usedCount + 1 }, (_, offset) => first + offset)
+  const candidates = [...lowest, ...used.swarmNumbers]
     .filter((number) => number >= first && number <= Math.min(last, 65_535))
     .map((number) => ({ ...port, published: `${number}` }))
-  const chosen = choose(
-    all.filter((port) => !taken.has(portName(port))),
-    published,
-  )
-  taken.add(portName(chosen))
+    .filter((candidate) => !used.inProject.has(portName(candidate)))
+
+  const current = candidates.find((candidate) => used.inSwarm.get(portName(candidate)) === serviceName)
+  const free = candidates.find((candidate) => !used.inSwarm.has(portName(candidate)))
+  // If other services have all ports, take the first anyway. The manager then refuses it, and names its owner.
+  const chosen = current ?? free ?? candidates[0]
+  if (chosen === undefined) refuse(`the project uses all ports of ${published} already; widen the range`)
+  used.inProject.add(portName(chosen))
   return chosen
 }
 
-function noteAddresses(ports: readonly PortModel[], path: readonly string[], report: KeyReport): void {
-  for (const address of new Set(ports.flatMap(({ host_ip: ip }) => ip ?? []))) {
+/** Refuses a host address that is invalid, and adds a note for one that only some nodes may have. */
+function checkAddresses(ports: readonly PortModel[], path: readonly string[], report: KeyReport): void {
+  const addresses = ports.map((port) => port.host_ip).filter((address) => address !== undefined)
+  for (const address of new Set(addresses)) {
     if (isIP(address) === 0)
       report.refuse(path, `${address} is not an IP address; write one such as 127.0.0.1`)
     if (!/^(127\.|0\.0\.0\.0$|::1?$)/.test(address))
@@ -109,37 +125,57 @@ function noteAddresses(ports: readonly PortModel[], path: readonly string[], rep
  * Merges ports that differ only in host address. The addresses go into a label, because service specs have no such
  * field.
  */
-function withAddresses(service: ServiceModel, ports: readonly PortModel[], refuse: Refuse): ServiceModel {
+function mergeAddresses(service: ServiceModel, ports: readonly PortModel[], refuse: Refuse): ServiceModel {
   const hostMode = ports.filter(({ mode }) => mode === 'host')
   if (hostMode.some(({ host_ip: address = '0.0.0.0' }) => address !== '0.0.0.0'))
     refuse(
       'a port with `mode: host` is open at all addresses; remove the mode, and set `skep.ingress: local` under deploy.labels',
     )
-  const groups = [
-    ...groupBy(
-      ports.filter(({ mode }) => mode !== 'host'),
-      portName,
-    ),
-  ]
-  const bindings = groups.map(([name, same]) => {
-    if (new Set(same.map(({ target }) => target)).size > 1)
-      refuse(`${name} leads to several ports of the container; publish each under its own number`)
-    const addresses = same.flatMap(({ host_ip: address }) => address ?? [])
-    return { name, same, addresses: addresses.length < same.length ? [] : [...new Set(addresses)] }
-  })
-  const merged = { ...service, ports: [...groups.flatMap(([, same]) => same.slice(0, 1)), ...hostMode] }
-  if (bindings.every(({ addresses }) => addresses.length === 0)) return merged
 
-  const own = service.deploy?.labels?.[publishAddrLabel]
-  const lists = new Set(bindings.map(({ addresses }) => addresses.join()))
-  if (own === undefined && lists.size === 1) return withLabel(merged, publishAddrLabel, [...lists].join())
-  // The label can limit a port to certain host addresses. An entry like `:80/tcp=127.0.0.1` covers every published port
-  // that maps to container port 80 and has no entry of its own. So to stay open, such a port needs its own entry.
-  const limited = new Set(bindings.flatMap(({ name, addresses }) => (addresses.length > 0 ? [name] : [])))
-  const entries = bindings.flatMap(({ name, same, addresses }) => {
-    const isCovered = same.some(({ target, protocol }) => limited.has(`:${target}/${protocol}`))
-    const open = isCovered ? (own?.split(',') ?? ['0.0.0.0', '::']) : []
-    return (addresses.length > 0 ? addresses : open).map((address) => `${name}=${address.trim()}`)
-  })
-  return withLabel(merged, publishAddrLabel, [...(own === undefined ? [] : [own]), ...entries].join())
+  const ingressPorts = ports.filter(({ mode }) => mode !== 'host')
+  const bindings: PortBinding[] = []
+  for (const [name, entries] of groupBy(ingressPorts, portName)) {
+    const targets = new Set(entries.map(({ target }) => target))
+    if (targets.size > 1) refuse(`${name} leads to several ports of the container; publish each under its own number`)
+    const addresses = entries.map((entry) => entry.host_ip).filter((address) => address !== undefined)
+    const isOpenEverywhere = addresses.length < entries.length
+    bindings.push({ name, entries, addresses: isOpenEverywhere ? [] : [...new Set(addresses)] })
+  }
+
+  const firstEntries = bindings.flatMap(({ entries }) => entries.slice(0, 1))
+  const merged = { ...service, ports: [...firstEntries, ...hostMode] }
+  if (bindings.every(({ addresses }) => addresses.length === 0)) return merged
+  const userLabel = service.deploy?.labels?.[publishAddrLabel]
+  return withLabel(merged, publishAddrLabel, formatAddressLabel(bindings, userLabel))
+}
+
+/** One published port, with all its entries in `ports`. */
+interface PortBinding {
+  /** See `portName`. */
+  readonly name: string
+  readonly entries: readonly PortModel[]
+  /** Empty if the port is open at all addresses. */
+  readonly addresses: readonly string[]
+}
+
+/**
+ * Returns the value of the label that limits ports to host addresses: `127.0.0.1` if all ports have the same addresses,
+ * or else an item for each port, such as `8080/tcp=127.0.0.1`.
+ * @param userLabel the value that the Compose file itself gives the label.
+ */
+function formatAddressLabel(bindings: readonly PortBinding[], userLabel: string | undefined): string {
+  const addressLists = new Set(bindings.map(({ addresses }) => addresses.join()))
+  if (userLabel === undefined && addressLists.size === 1) return [...addressLists].join()
+
+  const limited = new Set(bindings.filter(({ addresses }) => addresses.length > 0).map(({ name }) => name))
+  const items = userLabel === undefined ? [] : [userLabel]
+  for (const binding of bindings) {
+    let { addresses } = binding
+    // An item like `:80/tcp=127.0.0.1` covers every published port that maps to container port 80 and has no item of
+    // its own. So to stay open, such a port needs its own item.
+    const isCovered = binding.entries.some(({ target, protocol }) => limited.has(`:${target}/${protocol}`))
+    if (addresses.length === 0 && isCovered) addresses = userLabel?.split(',') ?? ['0.0.0.0', '::']
+    for (const address of addresses) items.push(`${binding.name}=${address.trim()}`)
+  }
+  return items.join()
 }
