@@ -18,8 +18,8 @@ import { pathWithSharedLogin, withoutBrackets } from './ssh.js'
 type TlsFiles = DaemonEndpoint['tls']
 
 /**
- * Finds the daemon. It uses DOCKER_HOST, or else `chosenContext`. The default is this machine's
- * skepd, which may be serving dockerd's socket. It asks no daemon, so a swarm that is down never leads to another.
+ * Finds the daemon from DOCKER_HOST, or else `chosenContext`. The default is this machine's skepd, which may be serving
+ * dockerd's socket. It contacts no daemon, so a command never falls back to another swarm because its own is down.
  * @throws {Error} for an unsupported URL, an unknown context, unreadable TLS files, or as `chosenContext`.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
@@ -37,18 +37,18 @@ export function withoutFailover(endpoint: DaemonEndpoint): DaemonEndpoint {
 }
 
 /**
- * Returns the name of the context that `findEndpoint` uses, if any: DOCKER_CONTEXT, or Docker's current one. If that is
- * only the engine of a machine without skepd, it is the context that `skep host add` has made.
- * @throws {Error} if that has made several.
+ * Returns the name of the context that `findEndpoint` uses, if any: DOCKER_CONTEXT, or Docker's current one. If the
+ * current one is the local engine and this machine has no skepd, returns the context that `skep host add` has created.
+ * @throws {Error} if `skep host add` has created several.
  */
 export function chosenContext(
   environment: ProcessVariables,
   exists: (path: string) => boolean = existsSync,
 ): string | undefined {
   if ((environment['DOCKER_HOST'] ?? '') !== '') return undefined
-  const isOpen =
+  const hasNoSwarm =
     !environment['DOCKER_CONTEXT'] && usesLocalEngine(environment) && !hasSkepd(environment, exists)
-  const created = isOpen ? createdContexts(environment) : []
+  const created = hasNoSwarm ? createdContexts(environment) : []
   if (created.length > 1) {
     const choices = created.map((name) => `--context ${name} (${readContextHosts(name, environment).url})`)
     throw new Error(
@@ -62,11 +62,13 @@ export function chosenContext(
 /** Whether Docker's context is this machine's engine. An unknown socket is not, because it may be a tunnel to a swarm. */
 export function usesLocalEngine(environment: ProcessVariables): boolean {
   const name = contextName(environment)
-  if (name === 'default' || !hasContext(name, environment)) return name === 'default'
+  if (name === 'default') return true
+  if (!hasContext(name, environment)) return false
+
   const { url } = readContextHosts(name, environment)
-  return /^(desktop-|rancher-desktop$|colima|lima|orbstack$|podman|rootless$)/.test(name)
-    ? /^(unix|npipe):/.test(url)
-    : /^unix:\/\/(\/var)?\/run\/(user\/\d+\/)?(docker|podman\/podman)\.sock$/.test(url)
+  const isLocalEngineName = /^(desktop-|rancher-desktop$|colima|lima|orbstack$|podman|rootless$)/.test(name)
+  if (isLocalEngineName) return /^(unix|npipe):/.test(url)
+  return /^unix:\/\/(\/var)?\/run\/(user\/\d+\/)?(docker|podman\/podman)\.sock$/.test(url)
 }
 
 /** Whether a skepd runs on this machine, or its package is installed. */
@@ -77,7 +79,7 @@ export function hasSkepd(
   return [userSocket(environment), systemSkepdSocket, '/etc/skep/skepd.json'].some((path) => exists(path))
 }
 
-/** Whether the next `docker` or `skep` in the user's shell could miss the daemon that `findEndpoint` finds without a flag. */
+/** Whether a suggested `docker` or `skep` command needs `--host` or `--context` to reach the same daemon as this one. */
 export function needsFlags(environment: ProcessVariables): Readonly<Record<'docker' | 'skep', boolean>> {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named } = environment
   // A variable may be set for this command alone. That matters if the machine knows other swarms.
@@ -90,21 +92,19 @@ export function needsFlags(environment: ProcessVariables): Readonly<Record<'dock
     return { docker: mayMiss, skep: mayMiss }
   }
   const context = chosenContext(environment)
-  const docker =
-    context === undefined
-      ? hasSkepd(environment) && !existsSync(movedDockerSocket)
-      : context !== contextName(environment)
-  return { docker, skep: false }
+  if (context !== undefined) return { docker: context !== contextName(environment), skep: false }
+  // `docker` reaches the local skepd only after `skep socket on`.
+  return { docker: hasSkepd(environment) && !existsSync(movedDockerSocket), skep: false }
 }
 
 /** Returns environment variables that point the docker CLI at the same daemon as `findEndpoint`. */
 export function dockerEnvironment(environment: ProcessVariables): ProcessVariables {
   const endpoint = findEndpoint(environment)
   const direct = { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: endpoint.url }
-  if (endpoint instanceof SshEndpoint)
-    return endpoint.socket === undefined
-      ? { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
-      : { ...direct, DOCKER_HOST: `unix://${endpoint.socket}` }
+  if (endpoint instanceof SshEndpoint) {
+    if (endpoint.socket !== undefined) return { ...direct, DOCKER_HOST: `unix://${endpoint.socket}` }
+    return { ...direct, PATH: pathWithSharedLogin(endpoint.url, environment['PATH']) }
+  }
   const DOCKER_CONTEXT = chosenContext(environment)
   return DOCKER_CONTEXT === undefined ? direct : { ...environment, DOCKER_CONTEXT }
 }
@@ -157,13 +157,14 @@ function contextName(environment: ProcessVariables): string {
 export function proxyVariables(environment: ProcessVariables): Record<string, string> {
   const { proxies } = readConfig(environment)
   const settings = ownValue(proxies, findEndpoint(environment).url) ?? proxies?.['default'] ?? {}
-  return Object.fromEntries(
-    Object.entries(settings).flatMap(([key, value]) => {
-      const [, scheme] = /^(https?|ftp|no|all)proxy$/.exec(key.toLowerCase()) ?? []
-      if (scheme === undefined || typeof value !== 'string' || value === '') return []
-      return [`${scheme}_proxy`, `${scheme.toUpperCase()}_PROXY`].map((name) => [name, value])
-    }),
-  )
+  const variables: Record<string, string> = {}
+  for (const [key, value] of Object.entries(settings)) {
+    const [, scheme] = /^(https?|ftp|no|all)proxy$/.exec(key.toLowerCase()) ?? []
+    if (scheme === undefined || typeof value !== 'string' || value === '') continue
+    variables[`${scheme}_proxy`] = value
+    variables[`${scheme.toUpperCase()}_PROXY`] = value
+  }
+  return variables
 }
 
 /** @throws {Error} as `findEndpoint`. */
@@ -204,7 +205,7 @@ export function usualSocket(
 const userSocket = (environment: ProcessVariables) =>
   join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep/skepd.sock')
 
-/** Whether this user has a right to a file. @param mode such as `constants.W_OK`. */
+/** Whether this user has a permission on a file. @param mode such as `constants.W_OK`. */
 export function mayAccess(path: string, mode: number): boolean {
   try {
     accessSync(path, mode)

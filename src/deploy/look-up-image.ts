@@ -49,7 +49,9 @@ export async function lookUpImage(
 function isNewToAnyService(image: string, { written, current }: DeployContext): boolean {
   for (const spec of written.services) {
     if (getImage(spec) !== image) continue
-    const hasTag = current.some((deployed) => deployed.Name === spec.Name && isSameTag(getImage(deployed), image))
+    const hasTag = current.some(
+      (deployed) => deployed.Name === spec.Name && isSameTag(getImage(deployed), image),
+    )
     if (!hasTag) return true
   }
   return false

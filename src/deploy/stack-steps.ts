@@ -74,7 +74,8 @@ export const selectServices: DeployStep = (draft, { project: { model }, options,
   // A config or secret that no service uses stays too.
   const usedBySelected = services.flatMap(listUsedFiles)
   const usedByAny = draft.services.flatMap(listUsedFiles)
-  const isNeeded = ({ Name }: { readonly Name?: string }) => usedBySelected.includes(Name) || !usedByAny.includes(Name)
+  const isNeeded = ({ Name }: { readonly Name?: string }) =>
+    usedBySelected.includes(Name) || !usedByAny.includes(Name)
 
   const leaveData = draft.leaveData.filter((mount) => {
     const [serviceName] = mount.split(':')

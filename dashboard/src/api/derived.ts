@@ -114,7 +114,9 @@ function findNewestVersion(objects: Iterable<{ readonly Version: { readonly Inde
 export const lastChange = computed(() => {
   const serviceVersion = findNewestVersion(tables.service.value.values())
   const nodeVersion = findNewestVersion(tables.node.value.values())
-  const sizes = [tables.network, tables.secret, tables.config, tables.service].map((table) => table.value.size)
+  const sizes = [tables.network, tables.secret, tables.config, tables.service].map(
+    (table) => table.value.size,
+  )
   return [serviceVersion, nodeVersion, ...sizes].join(' ')
 })
 

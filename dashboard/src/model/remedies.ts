@@ -49,7 +49,8 @@ function findMissingLabels(node: Node | undefined, { Spec }: Pick<Service, 'Spec
     if (constraint.operator !== '==') continue
     const label = labelInKey(constraint.key, 'node')
     if (label === undefined) continue
-    if (!valueSatisfies(constraint, ownValue(labels, label) ?? '')) missing.push({ label, value: constraint.value })
+    if (!valueSatisfies(constraint, ownValue(labels, label) ?? ''))
+      missing.push({ label, value: constraint.value })
   }
   return missing
 }

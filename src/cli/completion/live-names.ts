@@ -16,27 +16,37 @@ export interface Candidate {
 /** How to find the names for each placeholder in a command's usage. */
 const sources = {
   KEY: () => Promise.resolve(listLabelNames('swarm').map((value) => ({ value }))),
-  NETWORK: async (api) =>
-    (await call(api, 'GET /networks')).flatMap(({ Scope, Name }) =>
-      Scope === 'swarm' ? { value: Name } : [],
-    ),
-  NODE: async (api) =>
-    (await call(api, 'GET /nodes')).map(({ ID, Description }) => ({ value: Description?.Hostname ?? ID })),
-  USER: async (api) =>
-    (await call(api, 'GET /skep/v1/users')).users.map(({ name, role }) => ({ value: name, summary: role })),
-  SERVICE: (api) => objectNames(api, 'service'),
-  STACK: (api) => objectNames(api, 'stack'),
-  VOLUME: (api) => objectNames(api, 'data', 'volume'),
+  async NETWORK(api) {
+    const networks = await call(api, 'GET /networks')
+    return networks.filter(({ Scope }) => Scope === 'swarm').map(({ Name }) => ({ value: Name }))
+  },
+  async NODE(api) {
+    const nodes = await call(api, 'GET /nodes')
+    return nodes.map(({ ID, Description }) => ({ value: Description?.Hostname ?? ID }))
+  },
+  async USER(api) {
+    const { users } = await call(api, 'GET /skep/v1/users')
+    return users.map(({ name, role }) => ({ value: name, summary: role }))
+  },
+  SERVICE: (api) => listObjectNames(api, 'service'),
+  STACK: (api) => listObjectNames(api, 'stack'),
+  VOLUME: (api) => listObjectNames(api, 'data', 'volume'),
   async REPLICA(api) {
-    const [{ backups }, prefix] = [await call(api, 'GET /skep/v1/backups'), `${projectHere()?.stack}_`]
-    return backups
-      .filter(({ saved }) => saved.length > 0)
-      .flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length), name] : name))
-      .map((value) => ({ value }))
+    const { backups } = await call(api, 'GET /skep/v1/backups')
+    const prefix = `${projectHere()?.stack}_`
+    const candidates: Candidate[] = []
+    for (const { name, saved } of backups) {
+      if (saved.length === 0) continue
+      if (name.startsWith(prefix)) candidates.push({ value: name.slice(prefix.length) })
+      candidates.push({ value: name })
+    }
+    return candidates
   },
   async TASK(api) {
-    const names = new Map((await listServices(api)).map(({ id, name }) => [id, name]))
-    return (await call(api, 'GET /tasks')).map(({ ID, ServiceID = '', Slot = '', Status }) => ({
+    const services = await listServices(api)
+    const names = new Map(services.map(({ id, name }) => [id, name]))
+    const tasks = await call(api, 'GET /tasks')
+    return tasks.map(({ ID, ServiceID = '', Slot = '', Status }) => ({
       value: ID,
       summary: `${names.get(ServiceID) ?? ''}.${Slot} ${Status.State}`,
     }))
@@ -58,10 +68,14 @@ export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
   return (await inTime(env, waitTimeoutMs, names)) ?? []
 }
 
-async function objectNames(api: DaemonClient, kind: string, summary = kind) {
+/** Lists the full names of all objects of a kind, and the short names of those in this directory's project. */
+async function listObjectNames(api: DaemonClient, kind: string, summary = kind) {
   const here = projectHere()
-  return listNamedObjects(await listServices(api))
-    .filter((object) => object.kind === kind)
-    .flatMap(({ name, stack, short }) => (short && stack === here?.stack ? [short, name] : name))
-    .map((value) => ({ value, summary }))
+  const candidates: Candidate[] = []
+  for (const object of listNamedObjects(await listServices(api))) {
+    if (object.kind !== kind) continue
+    if (object.short && object.stack === here?.stack) candidates.push({ value: object.short, summary })
+    candidates.push({ value: object.name, summary })
+  }
+  return candidates
 }

@@ -44,25 +44,32 @@ const empty: Layer = { tree: {}, positions: new Positions(), resets: [] }
 
 /** Reads and merges Compose files. Later files override earlier ones. Resolves all `include` and `extends` keys. */
 export function loadFiles(files: readonly string[], context: LoadContext): Layer {
-  const layers = files.flatMap((file) => documents(file, context).map((layer) => ({ file, layer })))
-  const merged = layers.reduce((below, { file, layer }) => {
-    const complete = extendServices(includeFiles(layer, file, context), file, context)
-    const result = mergeLayers(below, complete, context)
-    checkProject(result)
-    return result
-  }, empty)
-  return [defaultPaths(context.directory), fromVariables(context.environment)].reduce(changedByRules, merged)
+  const layers = files.flatMap((file) => loadDocuments(file, context).map((layer) => ({ file, layer })))
+  let merged = empty
+  for (const { file, layer } of layers) {
+    const withIncludes = includeFiles(layer, file, context)
+    const complete = extendServices(withIncludes, file, context)
+    merged = mergeLayers(merged, complete, context)
+    checkProject(merged)
+  }
+  const withPaths = changedByRules(merged, defaultPaths(context.directory))
+  return changedByRules(withPaths, fromVariables(context.environment))
 }
 
-function documents(file: string, { readFile, environment, directory, warn }: LoadContext): readonly Layer[] {
+/** Returns a layer for each YAML document of a file: interpolated, validated, in long syntax and with absolute paths. */
+function loadDocuments(
+  file: string,
+  { readFile, environment, directory, warn }: LoadContext,
+): readonly Layer[] {
   const content = readFile(file)
   if (content === undefined) throw new ComposeError(`cannot find ${file}`)
+  const lookup = createLookup(environment)
+  const warnOfUnset = (name: string) =>
+    warn(`variable ${name} is not set: ${file} gets an empty text in its place`)
+
   return parseDocuments(file, content.toString('utf8'), warn).map((written) => {
-    const lookup = createLookup(environment)
-    const missing = (name: string) =>
-      warn(`variable ${name} is not set: ${file} gets an empty text in its place`)
     const layer = changed(written, (value) =>
-      typeof value === 'string' ? interpolate(value, lookup, missing) : value,
+      typeof value === 'string' ? interpolate(value, lookup, warnOfUnset) : value,
     )
     checkFile(layer)
     const long = changedByRules(layer, longForms)
@@ -88,19 +95,27 @@ function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']
   }
 }
 
-/** The keys that stay lists in Compose. It turns `networks` and `depends_on` into mappings once it has read their file. */
-const lastingLists = ['environment', 'labels', 'args', 'sysctls']
+/** Compose keeps these keys as lists. It turns others, such as `networks`, into mappings once it has read their file. */
+const keysKeptAsLists = ['environment', 'labels', 'args', 'sysctls']
 
 /** Warns about a `!reset` that Compose ignores, because the earlier value is a list, or a merge has made it one. */
 function warnOfResetsInLists(below: Layer, above: Layer, warn: LoadContext['warn']): void {
   for (const path of above.resets) {
-    const list = below.positions.exactlyAt([...path.slice(0, -1), '0'])
-    const position = above.positions.at(path)
     const isRemoved = valueAt(below.tree, path) !== undefined && valueAt(above.tree, path) === undefined
-    const isInList = lastingLists.includes(path.at(-2) ?? '')
-      ? list !== undefined || below.positions.exactlyAt(path.slice(0, -1))?.isMerged === true
-      : list !== undefined && list.file === position?.file
-    if (!isRemoved || !isInList) continue
+    if (!isRemoved) continue
+
+    const parent = path.slice(0, -1)
+    const position = above.positions.at(path)
+    // The parent was written as a list if it has an item 0.
+    const list = below.positions.exactlyAt([...parent, '0'])
+    let isInList: boolean
+    if (keysKeptAsLists.includes(parent.at(-1) ?? '')) {
+      isInList = list !== undefined || below.positions.exactlyAt(parent)?.isMerged === true
+    } else {
+      isInList = list !== undefined && list.file === position?.file
+    }
+    if (!isInList) continue
+
     const reason = list
       ? 'in a list. Write that list as a mapping'
       : 'after a merge. Use !override on its parent'
@@ -123,12 +138,14 @@ function mergeLayers(below: Layer, above: Layer, { warn }: LoadContext): Layer {
 
 /** Resolves `extends` by merging each service over its base service. */
 function extendServices(layer: Layer, file: string, context: LoadContext): Layer {
-  return Object.keys(mappingAt(layer.tree, 'services')).reduce(
-    (extended, name) => extendService(extended, name, file, context, []),
-    layer,
-  )
+  let extended = layer
+  for (const name of Object.keys(mappingAt(layer.tree, 'services'))) {
+    extended = extendService(extended, name, file, context, [])
+  }
+  return extended
 }
 
+/** @param extending the chain of base services so far, each as `FILE SERVICE`. It is used to detect cycles. */
 function extendService(
   layer: Layer,
   name: string,
@@ -140,57 +157,65 @@ function extendService(
   const service = mappingAt(mappingAt(layer.tree, 'services'), name)
   const { service: baseName, file: baseFile = file } = mappingAt(service, 'extends')
   if (typeof baseName !== 'string' || typeof baseFile !== 'string') return layer
+
   const refusal = (text: string) => layer.positions.error(text, [...path, 'extends'])
   const step = `${baseFile} ${baseName}`
   if (extending.includes(step)) throw refusal('services extend each other in a cycle')
-  const source = baseFile === file ? layer : extendedFile(baseFile, context)
+  const source = baseFile === file ? layer : loadExtendedFile(baseFile, context)
   if (!Object.hasOwn(mappingAt(source.tree, 'services'), baseName))
     throw refusal(`${baseFile} has no service ${baseName}`)
+
+  // The base may extend another service itself. Rename it to `name`, so that the two merge.
   const complete = extendService(source, baseName, baseFile, context, [...extending, step])
+  const baseService = mappingAt(mappingAt(complete.tree, 'services'), baseName)
   const base = {
-    tree: { services: { [name]: mappingAt(mappingAt(complete.tree, 'services'), baseName) } },
+    tree: { services: { [name]: baseService } },
     positions: complete.positions.moved(['services', baseName], path),
     resets: [],
   }
-  const { extends: _, ...own } = service
-  const merged = mergeLayers(base, { ...layer, tree: { services: { [name]: own } } }, context)
+
+  const { extends: _, ...overrides } = service
+  const merged = mergeLayers(base, { ...layer, tree: { services: { [name]: overrides } } }, context)
   const services = { ...mappingAt(layer.tree, 'services'), ...mappingAt(merged.tree, 'services') }
   return { ...layer, tree: { ...layer.tree, services }, positions: merged.positions }
 }
 
 /** Loads a file that `extends` refers to. Its relative paths are resolved against its own directory. */
-function extendedFile(file: string, context: LoadContext): Layer {
-  const layer = documents(file, { ...context, directory: posix.dirname(file) }).reduce(
-    (below, above) => mergeLayers(below, above, context),
-    empty,
-  )
+function loadExtendedFile(file: string, context: LoadContext): Layer {
+  let layer = empty
+  for (const document of loadDocuments(file, { ...context, directory: posix.dirname(file) })) {
+    layer = mergeLayers(layer, document, context)
+  }
   return changedByRules(layer, extendedDefaults)
 }
 
 /** Resolves `include`. The file's own definitions override the included ones. */
 function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
   const { include = null, ...tree } = layer.tree
-  const own = { ...layer, tree }
-  const included = (isList(include) ? include : []).map((item, index) => {
+  const items = isList(include) ? include : []
+  const included = items.map((item, index) => {
     const path = ['include', String(index)]
-    return located(path, layer.positions, () => includedProject(item, file, context))
+    return located(path, layer.positions, () => loadIncludedProject(item, file, context))
   })
-  return [...included, own].reduce((below, above) => mergeLayers(below, above, context))
+  const layers = [...included, { ...layer, tree }]
+  return layers.reduce((below, above) => mergeLayers(below, above, context))
 }
 
-function includedProject(item: Value, file: string, context: LoadContext): Layer {
+function loadIncludedProject(item: Value, file: string, context: LoadContext): Layer {
   const { directory, readFile } = context
   const settings = isMapping(item) ? item : { path: item }
-  const resolved = (key: string) => asTexts(settings[key]).map((path) => posix.resolve(directory, path))
-  const files = resolved('path')
+  const resolvePaths = (key: string) => asTexts(settings[key]).map((path) => posix.resolve(directory, path))
+
+  const files = resolvePaths('path')
   const [main = ''] = files
   const including = [...context.including, file]
   if (including.includes(main)) throw new Error(`includes itself: ${[...including, main].join(' → ')}`)
-  const [inner = posix.dirname(main)] = resolved('project_directory')
-  const named = resolved('env_file')
-  const envFiles = named.length > 0 ? named : standardEnvFiles(inner, readFile)
+
+  const [projectDirectory = posix.dirname(main)] = resolvePaths('project_directory')
+  const namedEnvFiles = resolvePaths('env_file')
+  const envFiles = namedEnvFiles.length > 0 ? namedEnvFiles : standardEnvFiles(projectDirectory, readFile)
   const environment = loadEnvironment(envFiles, context.environment, readFile)
-  return loadFiles(files, { ...context, directory: inner, environment, including })
+  return loadFiles(files, { ...context, directory: projectDirectory, environment, including })
 }
 
 /**
@@ -199,15 +224,16 @@ function includedProject(item: Value, file: string, context: LoadContext): Layer
  */
 function fromVariables(environment: Environment): PathRules<Rewrite> {
   const lookup = createLookup(environment)
-  const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)
+  const fillValues = (variables: Mapping) =>
+    mapValues(variables, (value, name) => value ?? lookup(name) ?? null)
   const withContent = ofMappings((source) => {
     const content = lookup(asText(source['environment']) ?? '')
     return content === undefined ? source : { ...source, content }
   })
   return new PathRules({
-    'services.*.environment': ofMappings(known),
+    'services.*.environment': ofMappings(fillValues),
     'services.*.build': ofMappings((build) => {
-      const args = Object.entries(known(mappingAt(build, 'args'))).filter(([, value]) => value !== null)
+      const args = Object.entries(fillValues(mappingAt(build, 'args'))).filter(([, value]) => value !== null)
       return { ...build, args: Object.fromEntries(args) }
     }),
     'secrets.*': withContent,

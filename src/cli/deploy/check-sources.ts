@@ -47,9 +47,13 @@ export function checkSources(project: Project, history: KnownDeployments, use: S
   const { deployments, removed } = history
   const { name } = project.model
   const here = describeCheckout(project)
-  const earlier = removed ? findRemovedSources(project, removed, here) : findSources(project, deployments, use)
+  const earlier = removed
+    ? findRemovedSources(project, removed, here)
+    : findSources(project, deployments, use)
 
-  const comparisons = earlier.map(({ source, deployedAtMs }) => compareSources(source, deployedAtMs, here, shownPath))
+  const comparisons = earlier.map(({ source, deployedAtMs }) =>
+    compareSources(source, deployedAtMs, here, shownPath),
+  )
   const differences = new Set<string>()
   for (const { fileDifferences, envDifferences } of comparisons) {
     for (const difference of [...fileDifferences, ...envDifferences]) differences.add(difference)

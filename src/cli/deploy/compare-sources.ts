@@ -135,7 +135,8 @@ function locateFiles(
   { createdAtMs }: Checkout,
 ): readonly string[] {
   const exists = (path: string) => createdAtMs(path) !== undefined
-  const hasStandardName = (path: string) => dirname(path) === directory && standardNames.includes(basename(path))
+  const hasStandardName = (path: string) =>
+    dirname(path) === directory && standardNames.includes(basename(path))
   const expected = paths.map((path) => (path === standardInput ? path : resolve(directory, path)))
   const unmatched = new Set(given.filter((path) => !expected.includes(path)))
 

@@ -1,4 +1,4 @@
-// The lines below the display: remarks first, and the result last.
+// Prints the lines that follow a deployment's progress display: remarks first, and the result last.
 import { getTraits, pickNextStep } from '../../model/problems/problem-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
 import { counted } from '../../model/text/units.js'
@@ -16,82 +16,111 @@ export interface ReleaseFigures {
   readonly visitors?: Visitors | undefined
 }
 
-/** Prints how a deployment, or a change of replicas, has ended. Bad news goes to `stderr`. */
-export function printEnding(
-  result: Result,
+interface Outputs {
+  readonly stdout: Output
+  readonly stderr: Output
+}
+
+/** The result, as a headline with indented details. */
+interface Summary {
+  readonly mark: 'done' | 'failed' | 'troubled'
+  readonly title: string
+  /** Follows the title, dimmed. */
+  readonly note?: string
+  readonly details: readonly string[]
+}
+
+/** Prints how a deployment, or a change of replicas, has ended. Warnings and failures go to `stderr`. */
+export function printEnding(result: Result, figures: ReleaseFigures, outputs: Outputs = process): void {
+  printRemarks(result, outputs)
+
+  const summary = summarize(result, figures)
+  if (summary === undefined) return
+  const { mark, title, note = '', details } = summary
+  const output = mark === 'done' ? outputs.stdout : outputs.stderr
+  if (isLive(output)) output.write('\n')
+  announce(output, mark, { text: title, style: 'bold' }, { text: note, style: 'dim' })
+  for (const line of details) printLine(output, `  ${line}`)
+}
+
+function printLine(output: Output, line: string): void {
+  output.write(`${line}\n`)
+}
+
+function printRemarks({ report, outcome, canaries }: Result, { stdout, stderr }: Outputs): void {
+  for (const { kind, serviceName, text } of report.incidents ?? []) {
+    if (kind === 'died') printLine(stderr, `! ${serviceName}: ${text}`)
+    else printLine(stdout, `* ${serviceName}: ${text}`)
+  }
+  for (const line of canaries) printLine(stdout, line)
+  if (outcome === 'late' || outcome === 'failed' || report.outcome === 'running') return
+
+  for (const { kind, name, obstacle } of report.pruned ?? []) {
+    if (obstacle === undefined) printLine(stdout, `${name} is removed`)
+    else printLine(stderr, `! ${kind} ${name} stays: ${obstacle}`)
+  }
+  for (const text of report.warnings) printLine(stderr, warningLine({ text }))
+  const { problems } = report
+  const lines = report.outcome === 'troubled' ? problemLines(problems) : problems.map(warningLine)
+  for (const line of lines) printLine(stderr, line)
+}
+
+/** Returns undefined if a single service has converged. The progress display has already shown that. */
+function summarize(
+  { followed, report, outcome }: Result,
   { elapsedMs, visitors }: ReleaseFigures,
-  { stdout, stderr }: { readonly stdout: Output; readonly stderr: Output } = process,
-): void {
-  const { followed, report, outcome, canaries } = result
+): Summary | undefined {
   const { name } = followed
-  const { cause, problems, incidents = [] } = report
-  const print = (output: Output, lines: readonly string[]) =>
-    lines.forEach((line) => output.write(`${line}\n`))
-  const end = (mark: 'done' | 'failed' | 'troubled', text: string, lines: readonly string[], note = '') => {
-    const output = mark === 'done' ? stdout : stderr
-    if (isLive(output)) output.write('\n')
-    announce(output, mark, { text, style: 'bold' }, { text: note, style: 'dim' })
-    print(
-      output,
-      lines.map((line) => `  ${line}`),
-    )
-  }
-  const status = inline(argv('skep status', name))
-  const counts = visitorLines(visitors, outcome === 'failed')
+  const statusCommand = inline(argv('skep status', name))
+  const requestCounts = visitorLines(visitors, outcome === 'failed')
 
-  for (const { kind, serviceName, text } of incidents) {
-    if (kind === 'died') print(stderr, [`! ${serviceName}: ${text}`])
-    else print(stdout, [`* ${serviceName}: ${text}`])
+  if (outcome === 'late') {
+    const details = [...waitLines(report), `To follow it, run ${statusCommand}`]
+    return { mark: 'troubled', title: `${name} is not ready in time`, details }
   }
-  print(stdout, canaries)
-  if (outcome === 'late')
-    return end('troubled', `${name} is not ready in time`, [
-      ...waitLines(report),
-      `To follow it, run ${status}`,
-    ])
-  if (outcome === 'failed') {
-    if (cause === undefined)
-      return end('failed', `${name} was deployed again or removed during this deployment`, [])
-    const lines =
-      report.status === 'superseded'
-        ? []
-        : [...causeLines(cause, report), ...counts, ...nextStepLines(name, cause, report)]
-    return end('failed', `${cause.serviceName}: ${cause.text}`, lines)
+  if (outcome === 'failed') return summarizeFailure(name, report, requestCounts)
+  if (outcome === 'troubled') {
+    return { mark: 'troubled', title: `${name} is deployed, but needs attention`, details: requestCounts }
   }
+  // The leader probes the sites only after the deployment of a stack, so nothing more is known of a single service.
+  if (followed.deploymentId === undefined) return undefined
 
-  const isWatched = report.outcome === 'running'
-  if (!isWatched) {
-    for (const { kind, name: pruned, obstacle } of report.pruned ?? []) {
-      if (obstacle === undefined) print(stdout, [`${pruned} is removed`])
-      else print(stderr, [`! ${kind} ${pruned} stays: ${obstacle}`])
+  let note = ` in ${secondsText(elapsedMs)}`
+  if (report.message) note += ` (${report.message})`
+  if (report.outcome === 'running') {
+    const details = [`Skep is still watching this release. For its verdict, run ${statusCommand}`]
+    return { mark: 'done', title: `${name} started`, note, details }
+  }
+  return { ...summarizeSites(name, report, requestCounts), note }
+}
+
+function summarizeFailure(name: string, report: Report, requestCounts: readonly string[]): Summary {
+  const { cause } = report
+  if (cause === undefined) {
+    return {
+      mark: 'failed',
+      title: `${name} was deployed again or removed during this deployment`,
+      details: [],
     }
-    print(
-      stderr,
-      report.warnings.map((text) => warningLine({ text })),
-    )
-    print(stderr, report.outcome === 'troubled' ? problemLines(problems) : problems.map(warningLine))
   }
-  if (outcome === 'troubled') return end('troubled', `${name} is deployed, but needs attention`, counts)
-  // The leader tries the sites only for the verdict on a stack.
-  if (followed.deploymentId === undefined) return
-  const note = ` in ${secondsText(elapsedMs)}${report.message ? ` (${report.message})` : ''}`
-  if (isWatched)
-    return end(
-      'done',
-      `${name} started`,
-      [`Skep is still watching this release. For its verdict, run ${status}`],
-      note,
-    )
-  const sites = listServedSites(report)
-  const [url, ...others] = sites
-    .filter(({ errorStatus }) => errorStatus === undefined)
-    .map((site) => site.url)
-  const errors = sites.flatMap((site) =>
-    site.errorStatus ? `${site.url} answers with ${site.errorStatus}` : [],
-  )
-  const title = url === undefined ? `${name} was deployed` : `${name} is live at ${url}`
-  const mark = url === undefined && errors.length > 0 ? 'troubled' : 'done'
-  end(mark, title, [...others.map((other) => `Also at ${other}`), ...errors, ...counts], note)
+  const title = `${cause.serviceName}: ${cause.text}`
+  if (report.status === 'superseded') return { mark: 'failed', title, details: [] }
+  const details = [...causeLines(cause, report), ...requestCounts, ...nextStepLines(name, cause, report)]
+  return { mark: 'failed', title, details }
+}
+
+function summarizeSites(name: string, report: Report, requestCounts: readonly string[]): Summary {
+  const urls: string[] = []
+  const errors: string[] = []
+  for (const { url, errorStatus } of listServedSites(report)) {
+    if (errorStatus === undefined) urls.push(url)
+    else errors.push(`${url} answers with ${errorStatus}`)
+  }
+
+  const [mainUrl, ...otherUrls] = urls
+  const details = [...otherUrls.map((url) => `Also at ${url}`), ...errors, ...requestCounts]
+  if (mainUrl !== undefined) return { mark: 'done', title: `${name} is live at ${mainUrl}`, details }
+  return { mark: errors.length > 0 ? 'troubled' : 'done', title: `${name} was deployed`, details }
 }
 
 /** Lists the routes that reach a task, the shortest first, because that is usually the front page. */
@@ -104,7 +133,7 @@ function listServedSites({ services }: Report): readonly ListedSite[] {
     .sort((a, b) => a.url.length - b.url.length)
 }
 
-/** Says nothing without requests, or if the counts of a proxy are missing. */
+/** Says how many requests failed during the deployment. Returns no line without requests, or if counts are missing. */
 function visitorLines(visitors: Visitors | undefined, hasFailed: boolean): readonly string[] {
   if (visitors === undefined || visitors.requests === 0 || visitors.warnings.length > 0) return []
   const { requests, errors, longestWaitMs = 0 } = visitors
@@ -118,10 +147,11 @@ function visitorLines(visitors: Visitors | undefined, hasFailed: boolean): reado
 }
 
 function waitLines({ cause, services }: Report): readonly string[] {
-  return [
-    ...(cause === undefined ? [] : [`${cause.serviceName}: ${cause.text}`]),
-    ...services.flatMap(({ serviceName, reason }) => (reason === '' ? [] : `${serviceName}: ${reason}`)),
-  ]
+  const lines = cause === undefined ? [] : [`${cause.serviceName}: ${cause.text}`]
+  for (const { serviceName, reason } of services) {
+    if (reason !== '') lines.push(`${serviceName}: ${reason}`)
+  }
+  return lines
 }
 
 type Cause = NonNullable<Report['cause']>
@@ -151,7 +181,7 @@ function stoppedServices(services: Report['services']): readonly string[] {
   return services.filter(({ state }) => state === 'stopped').map(({ serviceName }) => serviceName)
 }
 
-/** Returns the next step of the problem that the failure has left, so that `skep status` gives the same remedy. */
+/** Suggests what to do after a failure. It takes the remedy from the open problem, so that `skep status` agrees. */
 function nextStepLines(
   name: string,
   cause: Cause,
@@ -165,14 +195,14 @@ function nextStepLines(
       (kind === cause.kind || getTraits(kind).deployment === 'judges'),
   )
   if (problem === undefined) return [`For its present state, run ${inline(argv('skep status', name))}`]
-  // The ending indents all its lines.
+  // Remove the indent of `formatRemedy`, because `printEnding` adds its own.
   return pickNextStep(problem.remedies)
     .map((step) => bindRollback(step, number))
     .flatMap(formatRemedy)
     .map((line) => line.slice(2))
 }
 
-/** Names the failed deployment in a rollback command, because the user may run it after a colleague has deployed. */
+/** Adds `--from N` to a suggested rollback, so that it cannot undo a colleague's later deployment. */
 function bindRollback<T extends { readonly command?: readonly string[] }>(
   step: T,
   failed: number | undefined,

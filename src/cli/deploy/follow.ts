@@ -16,9 +16,9 @@ export interface Followed {
   readonly deploymentId?: string
   readonly services: readonly string[]
   readonly isRollback?: boolean | undefined
-  /** Set after a stop, a start, a restart or a scaling, which any release satisfies. Says what `name` is. */
+  /** Set if the command only stops, starts, restarts or scales, so any release will do. Says what kind `name` is. */
   readonly replicasOf?: 'stack' | 'service'
-  /** How far to follow a deployment. By default, up to its verdict. The swarm goes on either way. */
+  /** The stage at which to stop following. By default, the verdict. The deployment continues either way. */
   readonly until?: Stage | undefined
 }
 
@@ -33,7 +33,7 @@ export interface Result {
 }
 
 const removed: Report = { outcome: 'failed', services: [], problems: [], warnings: [] }
-/** How long one request waits. A stream ends now and then, because the connection to a dead host reports no error. */
+/** How long one request waits. Even a stream has a limit, because a connection to a dead host reports no error. */
 const waitSeconds = { stream: 10, blocking: 1 }
 
 /**
@@ -75,7 +75,7 @@ export async function follow(
   }
 
   async function receive(): Promise<Report> {
-    for await (report of reports(api, followed, timeout)) {
+    for await (report of requestReports(api, followed, timeout)) {
       show()
       if (isFarEnough(report)) break
     }
@@ -83,14 +83,18 @@ export async function follow(
   }
 
   try {
-    do report = (await timeout.ask(() => tolerating([404], receive()))) ?? removed
-    while (!isOver() && !timeout.isOver)
+    do {
+      const latest = await timeout.ask(() => tolerating([404], receive()))
+      report = latest ?? removed
+    } while (!isOver() && !timeout.isOver)
   } finally {
     clearTimeout(pendingCheck)
   }
-  const canaries = report.services.flatMap(({ serviceName, canary }) =>
-    canary !== undefined && updated.has(serviceName) ? `${serviceName}: canary ${canary}` : [],
-  )
+
+  const canaries: string[] = []
+  for (const { serviceName, canary } of report.services) {
+    if (canary !== undefined && updated.has(serviceName)) canaries.push(`${serviceName}: canary ${canary}`)
+  }
   return { followed, report, canaries, outcome: isOver() ? getOutcome(report) : 'late' }
 }
 
@@ -100,8 +104,8 @@ function getOutcome({ outcome }: Report): Result['outcome'] {
   return outcome === 'converged' || outcome === 'troubled' ? outcome : 'failed'
 }
 
-/** Sends one request, which ends at once with an outcome. A deployment also reports each step on the way. */
-async function* reports(
+/** Sends one request. Yields a report for each step of a deployment, or a single report if there is no deployment. */
+async function* requestReports(
   api: Api,
   { name: id, deploymentId, replicasOf }: Followed,
   { leftSeconds }: DeployTimeout,
@@ -121,18 +125,16 @@ async function* reports(
     query: { timeoutSeconds },
     signal,
   })
-  for await (const line of readLines(body))
-    yield toReport(
-      checkReply(
-        'GET /skep/v1/deployments/{id}/progress',
-        withMarkedLineBreaks<unknown>(JSON.parse(line.toString())),
-      ),
-    )
+  for await (const line of readLines(body)) {
+    const json = withMarkedLineBreaks<unknown>(JSON.parse(line.toString()))
+    yield toReport(checkReply('GET /skep/v1/deployments/{id}/progress', json))
+  }
 }
 
-/** The status decides. The stack only adds whether a success still waits for something, or needs a person. */
 function toReport({ stack, ...deployment }: DeploymentProgress): Report {
   const { status } = deployment
-  const outcome = status === 'running' || status === 'converged' ? (stack?.outcome ?? status) : 'failed'
+  // Unless the deployment has failed, the stack's outcome is more precise: it may still wait, or need attention.
+  const hasFailed = status !== 'running' && status !== 'converged'
+  const outcome = hasFailed ? 'failed' : (stack?.outcome ?? status)
   return { ...removed, ...stack, ...deployment, outcome }
 }

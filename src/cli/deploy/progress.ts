@@ -27,11 +27,11 @@ interface Row {
   readonly sinceMs?: number | undefined
 }
 
-/** A log gets the reason for a wait only after this time, because most waits end in a moment. */
+/** Without a terminal, the reason for a wait is printed only after this time, because most waits end sooner. */
 export const quietMs = 3000
 const stateWidth = 'rolled-back'.length
 
-/** Shows services while they change. A terminal has one live line for each, and a log gets a line for each new state. */
+/** Shows services while they change: one live line for each on a terminal, and otherwise a line for each new state. */
 export class ServiceDisplay {
   readonly #env: Pick<Env, 'after' | 'monotonicMs'>
   readonly #output: Output
@@ -54,10 +54,12 @@ export class ServiceDisplay {
   /** @param footer what all services wait for. Only a terminal shows it. */
   update(names: readonly string[], report: Report, footer = ''): void {
     for (const name of names) {
-      const [last, row] = [this.#rows.get(name), buildRow(name, report)]
-      const isUntouched = last?.state === '' && row.mark === 'done' && report.deploymentId !== undefined
+      const last = this.#rows.get(name)
+      const row = buildRow(name, report)
+      const wasDoneAtStart = last?.state === '' && row.mark === 'done' && report.deploymentId !== undefined
       const isSame = last?.state === row.state && last.count === row.count
-      this.#rows.set(name, { ...row, sinceMs: isSame || isUntouched ? last.sinceMs : this.#elapsedMs })
+      const sinceMs = isSame || wasDoneAtStart ? last.sinceMs : this.#elapsedMs
+      this.#rows.set(name, { ...row, sinceMs })
     }
     this.#footer = footer
     this.#draw()
@@ -66,7 +68,7 @@ export class ServiceDisplay {
   /** Stops the spinners, and leaves the last states on the screen. */
   close(): void {
     this.#stopTimer()
-    // The lines that follow say why a service is not done.
+    // Drop the reasons of unfinished services, because `printEnding` gives them next.
     for (const [name, { mark = 'open', reason = '', ...row }] of this.#rows)
       this.#rows.set(name, { ...row, mark, reason: mark === 'done' ? reason : '' })
     this.#view.keep(this.#lines())
@@ -77,9 +79,13 @@ export class ServiceDisplay {
   }
 
   #draw(): void {
-    const footer = this.#footer === '' ? [] : [{ text: [spinner(this.#elapsedMs), { text: this.#footer }] }]
-    if (this.#view.isLive) this.#view.show([...this.#lines(), ...footer])
-    else for (const [name, row] of this.#rows) this.#log(name, row)
+    if (this.#view.isLive) {
+      const lines = [...this.#lines()]
+      if (this.#footer !== '') lines.push({ text: [spinner(this.#elapsedMs), { text: this.#footer }] })
+      this.#view.show(lines)
+    } else {
+      for (const [name, row] of this.#rows) this.#log(name, row)
+    }
     this.#stopTimer()
     this.#stopTimer = this.#env.after(this.#view.isLive ? frameMs : quietMs, () => this.#draw())
   }
@@ -95,15 +101,18 @@ export class ServiceDisplay {
     }))
   }
 
+  /** Prints a row, for output that is not a terminal, if its state is new or it has waited a while for a new reason. */
   #log(name: string, row: Row): void {
-    const [nowMs, last] = [this.#elapsedMs, this.#logged.get(name)]
+    const nowMs = this.#elapsedMs
+    const last = this.#logged.get(name)
     const isNew = row.state !== (last?.row.state ?? '') || row.count !== last?.row.count
-    // The reason of a cron job, which is done, only counts down to its next run.
+    // Ignore the reason of a row that is done. That of a cron job changes all the time, as its next run gets closer.
     const hasNewReason = row.mark !== 'done' && !!row.reason && row.reason !== last?.row.reason
     const isLasting = hasNewReason && nowMs - (last?.atMs ?? 0) >= quietMs
     if (!isNew && !isLasting) return
-    const shown =
-      isNew && ['starting', 'updating', 'reverting'].includes(row.state) ? { ...row, reason: '' } : row
+
+    const hasJustBegun = isNew && ['starting', 'updating', 'reverting'].includes(row.state)
+    const shown = hasJustBegun ? { ...row, reason: '' } : row
     this.#logged.set(name, { row: shown, atMs: nowMs })
     this.#output.write(`${plainText(this.#cells(name, shown, isNew ? row.sinceMs : nowMs))}\n`)
   }
@@ -147,7 +156,7 @@ function buildRow(name: string, report: Report): Row {
   if (state === 'stopped') return { state: 'stopping' }
   if (isUndone && state === 'updating') return { state: 'reverting', count, reason }
   if (state === 'converged' || stage === 'serving' || stage === 'watched') {
-    // Any other service that runs may be a migration, which has yet to end.
+    // Without a health check or a site, a running service may be a migration, which is done only when it exits.
     const serves = service.hasHealthCheck || service.sites || (report.reached ?? 'started') !== 'started'
     if (state === 'failing') return { state: up, count, reason: `restarted after ${reason}` }
     return { ...(serves && { mark: 'done' }), state: up, count }

@@ -53,11 +53,17 @@ type RollbackOptions = Parameters<typeof applyStack>[3] & {
   readonly leaveData?: readonly string[]
 }
 
-async function rollBackStack(api: RetryingClient, stack: string, history: SpecsHistory, options: RollbackOptions) {
+async function rollBackStack(
+  api: RetryingClient,
+  stack: string,
+  history: SpecsHistory,
+  options: RollbackOptions,
+) {
   mustMeanStack(stack)
   const lastWorking = history.deployments.find(({ deploymentId }) => deploymentId === history.rollbackTo)
   const number = options.to ?? lastWorking?.number
-  if (number === undefined) throw new Error(`no earlier deployment of ${stack} has worked: ${suggestHistory(stack)}`)
+  if (number === undefined)
+    throw new Error(`no earlier deployment of ${stack} has worked: ${suggestHistory(stack)}`)
 
   const from = findDeployment(history, options.from)
   const to = findDeployment(history, number)

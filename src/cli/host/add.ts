@@ -48,7 +48,7 @@ export class HostAdder {
   /** The IDs of the nodes that this run has added, by destination. */
   readonly #nodeIds = new Map<string, string>()
   readonly #promotedIds = new Set<string>()
-  /** Set if a rebuild has left an application without its data, down or unsaved. */
+  /** Set if a rebuild has left an application stopped, without its data or without a backup. */
   #isIncomplete = false
 
   /** @param manager undefined if this machine knows no swarm. */
@@ -58,47 +58,59 @@ export class HostAdder {
   }
 
   /**
-   * @param contextName the context that reaches the swarm, or will, if any.
+   * @param contextName the Docker context that reaches the swarm, or that this run creates for it.
    * @returns the exit code.
    */
   async run(destinations: readonly string[], contextName: string | undefined): Promise<number> {
-    const input = await this.#withRebuild(await this.#examine(destinations))
+    const input = await this.#addRebuild(await this.#examine(destinations))
     const plan = planAdd(input)
     if (!(await approve(plan, this.#options))) return 0
+
     const installs = plan.steps.filter(({ kind }) => installKinds.includes(kind))
-    const results = await Promise.allSettled(
-      destinations.map((target) =>
-        this.#perform(installs.filter(({ destination }) => destination === target)),
-      ),
-    )
-    const failures = results.flatMap((result) =>
-      result.status === 'rejected' ? errorText(result.reason) : [],
-    )
-    if (failures.length > 0) throw new Error(failures.join('\n'))
     const later = plan.steps.filter((step) => !installs.includes(step))
+    await this.#installInParallel(destinations, installs)
     await this.#perform(later.filter(({ kind }) => kind !== 'promote' && kind !== 'data'))
     await this.#promote(input)
     await this.#perform(later.filter(({ kind }) => kind === 'data'))
     if (this.#manager === undefined) return 0
+
     const context = await examineContext(contextName)
-    if (context !== undefined) saveContext(context, (await examineSwarm(this.#manager)).nodes)
+    if (context !== undefined) {
+      const { nodes } = await examineSwarm(this.#manager)
+      saveContext(context, nodes)
+    }
+
     const hasJoined = plan.steps.some(({ kind }) => kind === 'join')
-    const examination = await examineNodes(this.#manager, hasJoined)
+    const examination = await runDoctor(this.#manager, hasJoined)
     getPrinter(this.#options)(examinationText(examination, false))
-    const works =
-      this.#options.restore === undefined ||
-      (await reportRebuild(this.#manager, input.hosts, !this.#isIncomplete))
-    return summarizeFindings(examination) === 'fail' || this.#isIncomplete || !works ? 1 : 0
+    if (this.#options.restore !== undefined) {
+      const works = await reportRebuild(this.#manager, input.hosts, !this.#isIncomplete)
+      if (!works) return 1
+    }
+    return summarizeFindings(examination) === 'fail' || this.#isIncomplete ? 1 : 0
   }
 
-  /** Adds the rebuild, unless an earlier run has finished it. @throws {Error} if a running swarm is in its way. */
-  async #withRebuild(input: AddInput): Promise<AddInput> {
+  /** Lets each host finish its steps, even if another fails. @throws {Error} with the failures of all hosts. */
+  async #installInParallel(destinations: readonly string[], steps: readonly AddStep[]): Promise<void> {
+    const installations = destinations.map((destination) =>
+      this.#perform(steps.filter((step) => step.destination === destination)),
+    )
+    const failures: string[] = []
+    for (const result of await Promise.allSettled(installations)) {
+      if (result.status === 'rejected') failures.push(errorText(result.reason))
+    }
+    if (failures.length > 0) throw new Error(failures.join('\n'))
+  }
+
+  /**
+   * Adds the rebuild of a lost swarm to the input, if `--restore` asks for it and no earlier run has finished it.
+   * @throws {Error} if the first host manages another swarm, or the old swarm still runs.
+   */
+  async #addRebuild(input: AddInput): Promise<AddInput> {
     const { restore, newContext } = this.#options
     if (restore === undefined) return input
-    const {
-      context,
-      source: { url },
-    } = restore
+    const { context } = restore
+    const { url } = restore.source
     if (this.#manager !== undefined) {
       const { target, isReadOnly } = await call(this.#manager, 'GET /skep/v1/backups')
       if (target !== url)
@@ -119,7 +131,7 @@ export class HostAdder {
     return { ...input, nodes, rebuild: restore }
   }
 
-  /** Examines one host at a time, because `ssh` may ask about each one's key. */
+  /** Examines one host at a time, because `ssh` may ask the user to confirm each host key. */
   async #examine(destinations: readonly string[]): Promise<AddInput> {
     const hosts: HostInventory[] = []
     let nodes = this.#manager === undefined ? [] : (await examineSwarm(this.#manager)).nodes
@@ -150,12 +162,13 @@ export class HostAdder {
     }
   }
 
-  /** Performs the promotions. If the swarm refuses a node, the rest is planned again without it. */
+  /** Promotes workers to managers. If the swarm refuses a node, plans the remaining promotions again without it. */
   async #promote(input: AddInput): Promise<void> {
     const { hosts } = input
-    const steps = planAdd(input).steps.flatMap((step) =>
-      step.kind === 'promote' ? { ...step, nodeId: this.#getNodeId(step) } : [],
-    )
+    const steps = []
+    for (const step of planAdd(input).steps) {
+      if (step.kind === 'promote') steps.push({ ...step, nodeId: this.#getNodeId(step) })
+    }
     const manager = this.#manager
     if (manager === undefined || steps.length === 0) return
     const print = getPrinter(this.#options)
@@ -173,7 +186,7 @@ export class HostAdder {
     }
   }
 
-  /** Takes a promotion back if the swarm has refused the third manager. */
+  /** Undoes a promotion if the swarm has refused the third manager. */
   async #avoidTwoManagers(manager: DaemonClient): Promise<void> {
     const node = chooseDemoted((await examineSwarm(manager)).nodes, this.#promotedIds)
     if (node === undefined) return
@@ -187,7 +200,7 @@ export class HostAdder {
     return nodeId ?? this.#nodeIds.get(destination) ?? ''
   }
 
-  /** Performs any step but a promotion. */
+  /** Performs any step except a promotion. */
   async #step(host: SshHost, step: AddStep): Promise<unknown> {
     if (step.kind === 'docker') return installDocker(host, step.format)
     if (step.kind === 'wireguard') return installWireGuard(host, step.format)
@@ -196,35 +209,38 @@ export class HostAdder {
     if (step.kind === 'groups') return joinGroups(host, step.user)
     if (step.kind === 'leave') return giveUpJoin(host)
     if (step.kind === 'context') return createContext(step.name, step.url, process.env)
-    const manager = (this.#manager ??= host.api)
+
+    // Without a swarm, the first host becomes its manager.
+    this.#manager ??= host.api
+    const manager = this.#manager
     if (step.kind === 'replace') return replaceLostNodes(host, step)
-    if (step.kind === 'data') return (this.#isIncomplete = !(await restoreApplications(manager)))
+    if (step.kind === 'data') {
+      const isComplete = await restoreApplications(manager)
+      this.#isIncomplete = !isComplete
+      return undefined
+    }
     if (step.kind === 'restore') return restoreSwarm(host, step.source, step.ip)
     if ('ip' in step) return this.#enter(manager, host, step.kind, step.ip)
     return this.#label(manager, host, this.#getNodeId(step))
   }
 
-  /** Makes the host a node. */
+  /** Creates the swarm on the host, or joins the host to it. */
   async #enter(manager: DaemonClient, host: SshHost, kind: 'init' | 'join', ip: string): Promise<void> {
     const addresses = { ListenAddr: ip.includes(':') ? '[::]' : '0.0.0.0', AdvertiseAddr: ip }
     const others = kind === 'init' ? [] : (await examineSwarm(manager)).nodes
-    const Spec = { Labels: { 'skep.encrypt': this.#options.encrypt ? 'on' : 'off' } }
-    if (kind === 'init')
-      await call(host.api, 'POST /swarm/init', { json: { ...addresses, Spec } }).catch(
-        async (error: unknown) => {
-          // The request of an interrupted run may have been under way.
-          if (!hasCode(error, 'Unavailable') || (await fetchNodeId(host.api)) === '') throw error
-        },
-      )
+    if (kind === 'init') await initSwarm(host, addresses, this.#options.encrypt)
     else await joinSwarm(manager, host.api, addresses, others)
-    const id = (await host.api.read(nodeIdShape, 'GET', '/info')).Swarm.NodeID
+
+    const info = await host.api.read(nodeIdShape, 'GET', '/info')
+    const id = info.Swarm.NodeID
     if (others.some((node) => node.id === id)) throw new Error(`it claims to be the existing node ${id}`)
     this.#nodeIds.set(host.destination, id)
     await this.#label(manager, host, id)
   }
 
-  /** Records what later runs must know. A node changes while it comes up, which would make the update stale. */
+  /** Labels a node with its SSH destination and whether it may be promoted, for later runs. */
   async #label(manager: DaemonClient, { destination }: SshHost, id: string): Promise<void> {
+    // A node's version changes while it comes up, which would make the update fail.
     await awaitNode(manager, id)
     const promotion = this.#options.onlyWorkers ? 'never' : 'auto'
     await updateNode(manager, id, (spec) => ({
@@ -234,8 +250,23 @@ export class HostAdder {
   }
 }
 
-/** Runs the doctor. A new node may lose its first handshake, so a failure right after a join gets a second look. */
-async function examineNodes(manager: DaemonClient, hasJoined: boolean) {
+async function initSwarm(
+  { api }: SshHost,
+  addresses: { readonly ListenAddr: string; readonly AdvertiseAddr: string },
+  encrypt: boolean | undefined,
+): Promise<void> {
+  const Spec = { Labels: { 'skep.encrypt': encrypt ? 'on' : 'off' } }
+  try {
+    await call(api, 'POST /swarm/init', { json: { ...addresses, Spec } })
+  } catch (error) {
+    // The request of an interrupted run may have created the swarm meanwhile.
+    const isInSwarm = hasCode(error, 'Unavailable') && (await fetchNodeId(api)) !== ''
+    if (!isInSwarm) throw error
+  }
+}
+
+/** Retries once after a failure that follows a join, because a new node may lose its first WireGuard handshake. */
+async function runDoctor(manager: DaemonClient, hasJoined: boolean) {
   const examine = () => call(manager, 'GET /skep/v1/doctor', { query: { all: true } })
   const first = await examine()
   if (!hasJoined || summarizeFindings(first) !== 'fail') return first

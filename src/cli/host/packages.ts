@@ -32,7 +32,8 @@ export function findPackages(given: readonly string[] = []): readonly PackageFil
     if (statSync(path, { throwIfNoEntry: false }) === undefined)
       throw new Error(`${path} does not exist. ${packageRemedy}`)
     const atPath = listPackages(path)
-    if (atPath.length === 0) throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
+    if (atPath.length === 0)
+      throw new Error(`${path} has no package with a name such as skep_0.1.0_amd64.deb`)
     packages.push(...atPath)
   }
   return packages

@@ -35,7 +35,9 @@ export async function select(
 
 async function listDeployedServices(api: Api, project: Project) {
   const deployed = await expandToServices(api, [{ kind: 'stack', name: project.model.name }])
-  return deployed.map(({ name }) => ({ kind: 'service', name, role: classifyService(name, project) }) as const)
+  return deployed.map(
+    ({ name }) => ({ kind: 'service', name, role: classifyService(name, project) }) as const,
+  )
 }
 
 /** Says whether the Compose file has a service in an active profile, in an inactive one, or not at all. */

@@ -4,9 +4,9 @@ import { NoComposeFile } from '../compose/locate.js'
 import { findDeclaration } from '../compose/project.js'
 import { projectHere, readHere } from './here.js'
 
-/** Returns the entry of this directory's project. @throws {ComposeError} if a mistake in its files may hide one. */
+/** Finds a service or volume in this directory's project. @throws {ComposeError} if an invalid file may declare it. */
 export function declarationHere(section: 'services' | 'volumes', key: string) {
-  // A mistake in `.env` must neither hide the project's names nor block full ones.
+  // If the project does not load, skip its env files: a mistake there must neither hide short names nor block full ones.
   const variables = projectHere() ? {} : { COMPOSE_DISABLE_ENV_FILE: '1', COMPOSE_ENV_FILES: '' }
   return readHere((source) => findDeclaration(source, section, key), NoComposeFile, variables)
 }

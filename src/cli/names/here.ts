@@ -7,27 +7,35 @@ import { locateHere, NoComposeFile, type ProjectSource } from '../compose/locate
 import { resolveProjectName } from '../compose/project-name.js'
 import type { CurrentProject } from './resolve.js'
 
-/** Returns the Compose project of this command, if it has a readable one or a name for it. */
+/** Returns the Compose project of this command, from its files, or else from `-p` or `COMPOSE_PROJECT_NAME`. */
 export function projectHere(): CurrentProject | undefined {
   const directories = { workingDirectory: process.cwd(), home: homedir() }
-  const found = readHere((source) => ({
+  const fromFiles = readHere((source) => ({
     stack: source.name ?? resolveProjectName(source),
     directory: source.directory ?? dirname(source.files[0] ?? ''),
     ...directories,
   }))
+  if (fromFiles !== undefined) return fromFiles
+
   const stack = projectFlags.projectName ?? (process.env['COMPOSE_PROJECT_NAME'] || undefined)
-  return found ?? (stack === undefined ? undefined : { stack, directory: process.cwd(), ...directories })
+  if (stack === undefined) return undefined
+  return { stack, directory: process.cwd(), ...directories }
 }
 
-/** @param ignored the errors that count as having no project. */
+/**
+ * Calls `read` with the files of this command's project. Returns undefined if there is no readable project.
+ * @param ignored the class of errors that count as having no project.
+ */
 export function readHere<T>(
   read: (source: ProjectSource) => T,
   ignored = ComposeError,
   variables: Environment = {},
 ): T | undefined {
-  // A mistyped `-f` or `--env-file` must not turn the command to another project, or to the whole swarm.
+  // With explicit flags, locate the files outside the `try`. If a mistyped `-f` or `--env-file` counted as no project,
+  // the command would act on another project, or on the whole swarm.
   const { file = [], envFile = [], projectDirectory } = projectFlags
-  const source = [...file, ...envFile, projectDirectory].some(Boolean) ? locateHere(variables) : undefined
+  const hasFlags = [...file, ...envFile, projectDirectory].some(Boolean)
+  const source = hasFlags ? locateHere(variables) : undefined
   try {
     return read(source ?? locateHere(variables))
   } catch (error) {

@@ -23,12 +23,12 @@ import { projectHere, stackHere } from './here.js'
 
 export { projectHere, stackHere }
 
-/** Every command looks its names up here. Each function throws `UnknownName` for a name that means nothing. */
+/** Every command looks up its arguments here. Each function throws `UnknownName` for a name that matches nothing. */
 
-/** A shorter start of an ID, such as `db`, is more likely a mistaken name. */
+/** A shorter prefix of an ID, such as `db`, is more likely a mistyped name. */
 const leastIdLength = 6
 
-/** This directory's project has the service, but the swarm does not. */
+/** Thrown for a service that this directory's project declares, but that is not deployed. */
 export class NotDeployed extends Error {}
 
 /** @param filters those of `GET /services`. Without any, the response grows with the swarm. */
@@ -49,7 +49,7 @@ export async function listStackServices(api: Api, stack: string): Promise<readon
   return services.filter((service) => getStackName(service) === stack)
 }
 
-/** Lists the services with these full names, as far as they exist. */
+/** Lists the services with these full names, and skips names that do not exist. */
 export async function listNamedServices(
   api: Api,
   names: readonly string[],
@@ -76,8 +76,8 @@ async function listCandidates(
 ): Promise<readonly ListedService[]> {
   const findKind = (services: readonly ListedService[]) =>
     resolveName(listNamedObjects(services), wanted, projectHere(), preferred)?.kind
-  const own = await listProjectServices(api)
-  if (findKind(own) === preferred) return own
+  const projectServices = await listProjectServices(api)
+  if (findKind(projectServices) === preferred) return projectServices
 
   if (/^\w[\w.-]*$/.test(wanted)) {
     const [stack, service] = await Promise.all([
@@ -85,7 +85,7 @@ async function listCandidates(
       // The status 400 means that the name is the start of several IDs.
       tolerating([400, 404], call(api, 'GET /services/{id}', { id: wanted })),
     ])
-    const named = [...own, ...stack]
+    const named = [...projectServices, ...stack]
     const isNew = service !== undefined && !named.some(({ id }) => id === service.ID)
     if (isNew) named.push(toListedService(service))
     const kind = findKind(named)
@@ -95,17 +95,21 @@ async function listCandidates(
 }
 
 function lookUp(services: readonly KnownService[], wanted: string, preferred: StackOrService['kind']) {
-  const [all, here] = [listNamedObjects(services), projectHere()]
-  const [alias, other] = services.filter(
-    ({ id, spec }) =>
-      spec.Labels?.[containerNameLabel] === wanted ||
-      (wanted.length >= leastIdLength && id?.startsWith(wanted)),
-  )
-  const found =
-    resolveName(all, wanted, here, preferred) ??
-    all.find(({ kind, name }) => kind === 'service' && other === undefined && name === alias?.spec.Name)
-  if (found === undefined) throw unknownName(all, wanted, here)
-  return found
+  const objects = listNamedObjects(services)
+  const here = projectHere()
+  const byName = resolveName(objects, wanted, here, preferred)
+  if (byName !== undefined) return byName
+
+  // A `container_name` or the prefix of an ID works too, if it matches only one service.
+  const [match, ...others] = services.filter((service) => matchesAlias(service, wanted))
+  const byAlias = objects.find(({ kind, name }) => kind === 'service' && name === match?.spec.Name)
+  if (byAlias === undefined || others.length > 0) throw unknownName(objects, wanted, here)
+  return byAlias
+}
+
+function matchesAlias({ id = '', spec }: KnownService, wanted: string): boolean {
+  if (spec.Labels?.[containerNameLabel] === wanted) return true
+  return wanted.length >= leastIdLength && id.startsWith(wanted)
 }
 
 /** Returns the full names of the services that a name stands for. */
@@ -114,7 +118,7 @@ export async function findServices(api: Api, wanted: string): Promise<readonly s
 }
 
 /**
- * Like `findServices`, but a service of this directory's project that is not deployed stands for none, as in Compose.
+ * Like `findServices`, but returns no names for a service of this directory's project that is not deployed, as in Compose.
  */
 export async function findDeployed(api: Api, wanted: string): Promise<readonly string[]> {
   try {
@@ -127,27 +131,30 @@ export async function findDeployed(api: Api, wanted: string): Promise<readonly s
 
 /** Like `findServices`. @throws {Error} if there are several. */
 export async function findService(api: Api, wanted: string): Promise<string> {
-  return onlyOne(wanted, await findServices(api, wanted))
+  return requireSingle(wanted, await findServices(api, wanted))
 }
 
 /** Like `findService`, for a command that can write to the service's data. @throws {Error} as `lookUpToChange`. */
 export async function findServiceToEnter(api: Api, wanted: string): Promise<string> {
-  return onlyOne(wanted, (await lookUpToChange(api, wanted)).services)
+  const { services } = await lookUpToChange(api, wanted)
+  return requireSingle(wanted, services)
 }
 
 /**
- * A service of this directory's project never means anything else. Otherwise, after `skep down db`, a repeat would
- * remove the stack `db`, and `skep exec db` would write to it.
+ * Looks up a name for a command that changes something. If this directory's project declares a service of that name,
+ * nothing else can match. Otherwise a second `skep down db` would remove an unrelated stack called `db`.
  * @throws {NotDeployed}
  */
 async function lookUpToChange(api: Api, wanted: string): Promise<NamedObject> {
-  const [services, stack] = [await listCandidates(api, wanted, 'service'), projectHere()?.stack]
-  const isOwn = (service: KnownService) =>
+  const services = await listCandidates(api, wanted, 'service')
+  const stack = projectHere()?.stack
+  const isDeployedHere =
     stack !== undefined &&
-    getStackName(service) === stack &&
-    service.spec.Name === toServiceName(stack, wanted)
-  // The files are read last, because that takes longer than the rest of `skep exec`.
-  if (services.some(isOwn) || !(await isDeclaredService(wanted))) return lookUp(services, wanted, 'service')
+    services.some(
+      (service) => getStackName(service) === stack && service.spec.Name === toServiceName(stack, wanted),
+    )
+  // Read the Compose files only if necessary, because that takes longer than the rest of `skep exec`.
+  if (isDeployedHere || !(await isDeclaredService(wanted))) return lookUp(services, wanted, 'service')
   throw new NotDeployed(
     `service ${wanted} of project ${stackHere()} is not deployed: see 'skep ps'. If its stack has another name, add -p`,
   )
@@ -161,7 +168,7 @@ export interface StackOrService {
 
 export const asService = (name: string): StackOrService => ({ kind: 'service', name })
 
-/** Looks a name up for a command that changes it. @throws {Error} for a volume or a path, and as `lookUpToChange`. */
+/** Looks up a stack or service to change. @throws {Error} for a volume or a path, and as `lookUpToChange`. */
 export async function findSubject(api: Api, wanted: string): Promise<StackOrService> {
   const { kind, name, services } = await lookUpToChange(api, wanted)
   if (kind !== 'data') return { kind, name }
@@ -180,14 +187,14 @@ export async function expandToServices(api: Api, subjects: readonly StackOrServi
   return [...new Map(services.map((service) => [service.id, service])).values()]
 }
 
-/** Returns the full name of a stack or a service, for a route that takes both. '' stays, and means the whole swarm. */
+/** Returns the full name of a stack or a service, for a route that takes both. '' means the whole swarm. */
 export async function findScope(api: Api, wanted: string): Promise<string> {
+  if (wanted === '') return wanted
   // The list needs a leader, but `skep status` must work without one.
-  const services =
-    wanted === '' ? undefined : await tolerating([500, 503], listCandidates(api, wanted, 'stack'))
+  const services = await tolerating([500, 503], listCandidates(api, wanted, 'stack'))
   if (services === undefined) return wanted
-  const found = lookUp(services, wanted, 'stack')
-  return found.kind === 'data' ? onlyOne(wanted, found.services) : found.name
+  const object = lookUp(services, wanted, 'stack')
+  return object.kind === 'data' ? requireSingle(wanted, object.services) : object.name
 }
 
 /**
@@ -199,46 +206,43 @@ export async function findData(api: Api, names: readonly string[], alsoKnown: re
     listServices(api),
     call(api, 'GET /skep/v1/service-data'),
   ])
-  const mounted = listNamedObjects([
-    ...existing.map((service) => ({
-      ...stored.find(({ spec }) => spec.Name === service.spec.Name),
-      ...service,
-    })),
-    ...stored.filter(({ isRemoved }) => isRemoved),
-  ])
-  // The nodes measure their volumes for the list. So ask only if a name may be that of a volume that no service mounts.
-  const isClear = (wanted: string) =>
+  const existingWithData = existing.map((service) => {
+    const record = stored.find(({ spec }) => spec.Name === service.spec.Name)
+    return { ...record, ...service }
+  })
+  const removed = stored.filter(({ isRemoved }) => isRemoved)
+  const mounted = listNamedObjects([...existingWithData, ...removed])
+
+  // Listing all volumes is slow, because the nodes measure them. So do it only if a name may mean an unmounted volume.
+  const isResolved = (wanted: string) =>
     wanted.startsWith('.') || mounted.some(({ kind, name }) => kind === 'data' && name === wanted)
-  const { volumes = [] } = names.every(isClear) ? {} : await call(api, 'GET /skep/v1/volumes')
-  const others = [...alsoKnown, ...volumes.map(({ name }) => name)].map((name): NamedObject => ({
-    kind: 'data',
-    name,
-    services: [],
-    data: [name],
-  }))
+  const otherNames = [...alsoKnown]
+  if (!names.every(isResolved)) {
+    const { volumes } = await call(api, 'GET /skep/v1/volumes')
+    for (const { name } of volumes) otherNames.push(name)
+  }
+
+  const others = otherNames.map((name): NamedObject => ({ kind: 'data', name, services: [], data: [name] }))
   return names.map((name) => dataNamed([...mounted, ...others], name, projectHere()))
 }
 
 /** Like `findData`, for a command that must change only one volume or path. Returns an absolute path as it is. */
 export async function findVolume(api: Api, wanted: string): Promise<string> {
-  return onlyOne(
-    wanted,
-    (await findData(api, [wanted], wanted.startsWith('/') ? [parseVolumeName(wanted).source] : [])).flat(),
-  )
+  const alsoKnown = wanted.startsWith('/') ? [parseVolumeName(wanted).source] : []
+  const matches = await findData(api, [wanted], alsoKnown)
+  return requireSingle(wanted, matches.flat())
 }
 
 /** Checks that each name is a node's hostname, or the start of its ID. An empty name stands for an unused flag. */
 export async function mustKnowNodes(api: Api, ...names: readonly string[]): Promise<void> {
   if (names.join('') === '') return
   const nodes = await call(api, 'GET /nodes')
-  const hostnames = nodes.flatMap(({ Description }) => Description.Hostname ?? [])
-  const wanted = names.find(
-    (name) => !hostnames.includes(name) && !nodes.some(({ ID }) => ID.startsWith(name)),
-  )
-  if (wanted !== undefined)
-    throw new UnknownName(
-      `node ${escapedLine(wanted)} not found. ${didYouMean(nearest(wanted, hostnames)) ?? "See 'docker node ls'"}`,
-    )
+  const hostnames = nodes.map(({ Description }) => Description.Hostname).filter((name) => name !== undefined)
+  for (const name of names) {
+    if (hostnames.includes(name) || nodes.some(({ ID }) => ID.startsWith(name))) continue
+    const hint = didYouMean(nearest(name, hostnames)) ?? "See 'docker node ls'"
+    throw new UnknownName(`node ${escapedLine(name)} not found. ${hint}`)
+  }
 }
 
 /**
@@ -247,9 +251,8 @@ export async function mustKnowNodes(api: Api, ...names: readonly string[]): Prom
 export type ShortPath = (name: string) => string
 
 export async function shortPaths(api: Api): Promise<ShortPath> {
-  const directories = listNamedObjects(await listProjectServices(api)).filter(({ name }) =>
-    name.startsWith('/'),
-  )
+  const objects = listNamedObjects(await listProjectServices(api))
+  const directories = objects.filter(({ name }) => name.startsWith('/'))
   return (path) => directories.find(({ name }) => name === path)?.short ?? path
 }
 
@@ -258,7 +261,7 @@ async function isDeclaredService(key: string): Promise<boolean> {
   return declarationHere('services', key) !== undefined
 }
 
-function onlyOne(wanted: string, names: readonly string[]): string {
+function requireSingle(wanted: string, names: readonly string[]): string {
   const [name, ...others] = names
   if (name !== undefined && others.length === 0) return name
   throw new Error(`${wanted} stands for ${names.join(', ')}: name one of them`)

@@ -16,7 +16,7 @@ import { toServiceName } from '../../compose/stack/adapt/swarm-names.js'
 export interface KnownService {
   readonly id?: string
   readonly spec: ServiceSpec
-  /** What the swarm has recorded, if the command has asked for it. */
+  /** The swarm's records of the service's data, if the command has fetched them. */
   readonly data?: readonly StoredData[]
 }
 
@@ -51,48 +51,55 @@ const unique = <T>(items: readonly T[]) => [...new Set(items)]
 
 /** Lists everything that has a name: first the stacks, then the services, then their volumes and paths. */
 export function listNamedObjects(known: readonly KnownService[]): readonly NamedObject[] {
-  const all = known.flatMap(listServiceObjects)
-  return (['stack', 'service', 'data'] as const).flatMap((kind) => {
-    const ofKind = all.filter((object) => object.kind === kind)
-    return [...groupBy(ofKind, ({ name }) => name).values()].flatMap((same) => {
-      const services = unique(same.flatMap((object) => object.services)).sort()
-      const data = unique(same.flatMap((object) => object.data)).sort()
+  const perService = known.flatMap(listServiceObjects)
+  const objects: NamedObject[] = []
+  for (const kind of ['stack', 'service', 'data']) {
+    const ofKind = perService.filter((object) => object.kind === kind)
+    // Several services may name the same stack or volume, so merge their entries.
+    for (const entries of groupBy(ofKind, ({ name }) => name).values()) {
+      const services = unique(entries.flatMap((entry) => entry.services)).sort()
+      const data = unique(entries.flatMap((entry) => entry.data)).sort()
       // Each stack that shares a path has its own short name for it.
-      const spellings = new Map(same.map((object) => [`${object.stack} ${object.short}`, object]))
-      return [...spellings.values()].map((object) => ({ ...object, services, data }))
-    })
-  })
+      const byShortName = new Map(entries.map((entry) => [`${entry.stack} ${entry.short}`, entry]))
+      for (const entry of byShortName.values()) objects.push({ ...entry, services, data })
+    }
+  }
+  return objects
 }
 
+/** Lists a service's stack, the service itself, and each volume or path that it mounts. */
 function listServiceObjects(service: KnownService): readonly NamedObject[] {
   const { spec, data: stored = [] } = service
   const { Name: name = '', Labels = {} } = spec
   const stack = getStackName(service)
   const common = { stack, services: [name] }
   if (isOneOff(spec)) return [{ ...common, kind: 'service', name, data: [] }]
-  const paths = Object.entries(parseProjectPaths(Labels[projectPathsLabel]) ?? {})
-  const named = (full: string) => ({
-    ...common,
-    name: full,
-    short: full.startsWith(`${stack}_`)
-      ? full.slice(`${stack}_`.length)
-      : paths.find(([, path]) => path === full)?.[0],
-  })
-  const slots = unique(stored.flatMap((data) => data.slots))
-  const mounts = (slots.length > 0 ? slots : [1]).flatMap((slot) =>
-    listTaskMounts(buildReplicaIdentity(service, slot)),
-  )
+
+  const projectPaths = Object.entries(parseProjectPaths(Labels[projectPathsLabel]) ?? {})
+  const shorten = (fullName: string) => {
+    const prefix = `${stack}_`
+    if (fullName.startsWith(prefix)) return fullName.slice(prefix.length)
+    const [writtenPath] = projectPaths.find(([, path]) => path === fullName) ?? []
+    return writtenPath
+  }
+
+  const recordedSlots = unique(stored.flatMap((data) => data.slots))
+  const slots = recordedSlots.length > 0 ? recordedSlots : [1]
+  const mounts = slots.flatMap((slot) => listTaskMounts(buildReplicaIdentity(service, slot)))
   const isRecorded = (target: string) =>
     stored.some((data) => data.target === target && data.nodes.length > 0)
-  // The data that a service only reads belongs to another one.
+  // The data that a service only reads belongs to another service.
   const data = mounts
     .filter((mount) => !mount.isReadOnly && (isData(spec, mount) || isRecorded(mount.target)))
     .map(({ source }) => source)
-  return [
-    ...(stack === undefined ? [] : [{ ...common, kind: 'stack', name: stack, data } as const]),
-    { ...named(name), kind: 'service', data },
-    ...mounts.map(({ source }) => ({ ...named(source), kind: 'data', data: [source] }) as const),
-  ]
+
+  const objects: NamedObject[] = []
+  if (stack !== undefined) objects.push({ ...common, kind: 'stack', name: stack, data })
+  objects.push({ ...common, kind: 'service', name, short: shorten(name), data })
+  for (const { source } of mounts) {
+    objects.push({ ...common, kind: 'data', name: source, short: shorten(source), data: [source] })
+  }
+  return objects
 }
 
 function matchesShortName(
@@ -103,12 +110,13 @@ function matchesShortName(
   if (here === undefined || stack !== here.stack || short === undefined) return false
   if (kind === 'service') return !wanted.includes('/') && name === toServiceName(stack, wanted)
   if (!name.startsWith('/')) return short === wanted
-  const resolve = (workingDirectory: string, path: string) =>
-    posix.resolve(
-      workingDirectory,
-      path.replace(/^~\//, () => `${here.home}/`),
-    )
-  return wanted.includes('/') && resolve(here.directory, short) === resolve(here.workingDirectory, wanted)
+
+  // A directory matches any relative path that leads to it, such as `../data` from a subdirectory.
+  if (!wanted.includes('/')) return false
+  const expandHome = (path: string) => path.replace(/^~\//, () => `${here.home}/`)
+  const declaredPath = posix.resolve(here.directory, expandHome(short))
+  const wantedPath = posix.resolve(here.workingDirectory, expandHome(wanted))
+  return declaredPath === wantedPath
 }
 
 const matchesFullName = ({ name }: NamedObject, wanted: string) => name === parseVolumeName(wanted).source
@@ -118,16 +126,18 @@ const matchesFullName = ({ name }: NamedObject, wanted: string) => name === pars
  * @param preferred the kind that wins if a stack and a service have the name.
  */
 export function resolveName(
-  all: readonly NamedObject[],
+  objects: readonly NamedObject[],
   wanted: string,
   here: CurrentProject | undefined,
   preferred: 'stack' | 'service',
 ): NamedObject | undefined {
-  const found = [
-    ...all.filter((object) => matchesShortName(object, wanted, here)),
-    ...all.filter((object) => matchesFullName(object, wanted)),
+  const matches = [
+    ...objects.filter((object) => matchesShortName(object, wanted, here)),
+    ...objects.filter((object) => matchesFullName(object, wanted)),
   ]
-  return found.find(({ kind }) => kind === preferred) ?? found.find(({ kind }) => kind !== 'data') ?? found[0]
+  const ofPreferredKind = matches.find(({ kind }) => kind === preferred)
+  const stackOrService = matches.find(({ kind }) => kind !== 'data')
+  return ofPreferredKind ?? stackOrService ?? matches[0]
 }
 
 /**
@@ -136,16 +146,16 @@ export function resolveName(
  * @throws {Error} if the name has no data, or has several meanings with different data.
  */
 export function dataNamed(
-  all: readonly NamedObject[],
+  objects: readonly NamedObject[],
   wanted: string,
   here: CurrentProject | undefined,
 ): readonly string[] {
-  const exact = all.find((object) => object.kind === 'data' && matchesFullName(object, wanted))
+  const exact = objects.find((object) => object.kind === 'data' && matchesFullName(object, wanted))
   if (exact !== undefined) return exact.data
-  const found = all.filter(
+  const found = objects.filter(
     (object) => matchesShortName(object, wanted, here) || matchesFullName(object, wanted),
   )
-  if (found[0] === undefined) throw unknownName(all, wanted, here)
+  if (found[0] === undefined) throw unknownName(objects, wanted, here)
   const withData = found.filter(({ data }) => data.length > 0)
   const [first] = withData
   if (first === undefined) throw new Error(`${found[0].kind} ${found[0].name} has no local data`)
@@ -157,28 +167,30 @@ export function dataNamed(
 }
 
 /**
- * Gives `SERVICE:PATH` the full name of its service, and a directory such as `./data` its path on the node. Keeps each
- * part that is no short name in `stack`, and a suffix such as `:ro`.
+ * Expands the short names in `SERVICE:PATH`: `db:./data:ro` becomes, for example, `shop_db:/srv/shop/data:ro`. A part
+ * that is not a short name in `stack` stays unchanged.
  */
-export function fullMount(all: readonly NamedObject[], stack: string, mount: string): string {
+export function fullMount(objects: readonly NamedObject[], stack: string, mount: string): string {
   const [key = '', ...rest] = mount.split(':')
-  const own = all.filter((object) => object.stack === stack)
-  const exists = (name: string) => own.some((object) => object.kind === 'service' && object.name === name)
+  const inStack = objects.filter((object) => object.stack === stack)
+  const exists = (name: string) => inStack.some((object) => object.kind === 'service' && object.name === name)
   const service = [key, toServiceName(stack, key)].find(exists) ?? key
-  const directories = own.filter(({ name, services }) => name.startsWith('/') && services.includes(service))
-  return [service, ...rest.map((part) => directories.find(({ short }) => short === part)?.name ?? part)].join(
-    ':',
+
+  const directories = inStack.filter(
+    ({ name, services }) => name.startsWith('/') && services.includes(service),
   )
+  const expanded = rest.map((part) => directories.find(({ short }) => short === part)?.name ?? part)
+  return [service, ...expanded].join(':')
 }
 
 /**
- * Gives a grant `mount` its full names. Returns any other grant as it is.
+ * Expands the short names in a grant `mount=SERVICE:PATH`. Returns any other grant unchanged.
  * @throws {UnknownName} if the grant could never apply to a service of `stack`.
  */
-export function fullGrant(all: readonly NamedObject[], stack: string, grant: string): string {
+export function fullGrant(objects: readonly NamedObject[], stack: string, grant: string): string {
   const [wanted] = grantsOfKind([grant], 'mount')
   if (wanted === undefined) return grant
-  const mount = fullMount(all, stack, wanted)
+  const mount = fullMount(objects, stack, wanted)
   if (isNamedAfter(stack, mount) && parseMountGrant(mount).path.startsWith('/')) return `mount=${mount}`
   throw new UnknownName(
     `${grant} names no service and directory of stack ${stack}. If they are not deployed yet, write mount=${stack}_SERVICE:/PATH:ro`,
@@ -187,21 +199,23 @@ export function fullGrant(all: readonly NamedObject[], stack: string, grant: str
 
 /** Creates the error for an unknown name. It suggests only names that work in this directory. */
 export function unknownName(
-  all: readonly NamedObject[],
+  objects: readonly NamedObject[],
   wanted: string,
   here: CurrentProject | undefined,
 ): UnknownName {
-  const own = all.flatMap(({ stack, short }) => (stack === here?.stack && short) || [])
-  const elsewhere = all.filter(({ short }) => short === wanted).map(({ name }) => name)
-  const similar = nearest(wanted, [...own, ...all.map(({ name }) => name)])
-  const names = [elsewhere.sort(), similar, own].find(({ length }) => length > 0)
+  const shortNamesHere: string[] = []
+  for (const { stack, short } of objects) {
+    if (short && stack === here?.stack) shortNamesHere.push(short)
+  }
+  const inOtherStacks = objects.filter(({ short }) => short === wanted).map(({ name }) => name)
+  const similar = nearest(wanted, [...shortNamesHere, ...objects.map(({ name }) => name)])
+  const names = [inOtherStacks.sort(), similar, shortNamesHere].find((list) => list.length > 0)
   const hint = didYouMean(names) ?? "See 'skep ps' and 'skep volume ls'"
   return new UnknownName(escapedLine(`no such stack, service, volume or path: ${wanted}. ${hint}`))
 }
 
 /** Suggests the first few names. Returns undefined if there are none. */
 export function didYouMean(names: readonly string[] = []): string | undefined {
-  return names.length === 0
-    ? undefined
-    : `Did you mean ${unique(names).slice(0, maxSuggestions).join(' or ')}?`
+  if (names.length === 0) return undefined
+  return `Did you mean ${unique(names).slice(0, maxSuggestions).join(' or ')}?`
 }

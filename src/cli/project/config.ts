@@ -30,26 +30,33 @@ export const configCommand = new Command('config')
     const profiles = Object.values({ ...whole.services, ...inactive }).flatMap(
       (service) => service.profiles ?? [],
     )
-    const list =
-      (flags.services && keys) ??
-      (flags.images && services.map(([key, { image }]) => image || builtImageName(model, key))) ??
-      (flags.volumes && Object.keys(model.volumes)) ??
-      (flags.networks && Object.keys(model.networks)) ??
-      (flags.profiles && [...new Set(profiles)].sort()) ??
-      (flags.environment && Object.entries(environment).map((pair) => pair.join('=')))
-    if (list !== undefined) for (const line of list) printUnwrapped(`${line}\n`)
-    else if (flags.quiet) return
-    else if (flags.output === undefined) printUnwrapped(fileText(model, flags.format))
-    else writeFileSync(flags.output, fileText(model, flags.format))
+
+    let list: readonly string[] | undefined
+    if (flags.services) list = keys
+    else if (flags.images) list = services.map(([key, { image }]) => image || builtImageName(model, key))
+    else if (flags.volumes) list = Object.keys(model.volumes)
+    else if (flags.networks) list = Object.keys(model.networks)
+    else if (flags.profiles) list = [...new Set(profiles)].sort()
+    else if (flags.environment) list = Object.entries(environment).map((pair) => pair.join('='))
+    if (list !== undefined) {
+      for (const line of list) printUnwrapped(`${line}\n`)
+      return
+    }
+
+    if (flags.quiet) return
+    const text = formatComposeFile(model, flags.format)
+    if (flags.output === undefined) printUnwrapped(text)
+    else writeFileSync(flags.output, text)
   })
 
-/** Returns a Compose file for the model. As with Compose, it has no value of a secret that comes from a variable. */
-function fileText(model: ComposeModel, format: 'yaml' | 'json'): string {
-  function written(this: object, key: string, value: unknown): unknown {
-    const isLoaders =
-      key === 'x-origin' || key === 'x-directory' || (key === 'content' && 'environment' in this)
-    return isLoaders ? undefined : value
+/** Prints a model as a Compose file. Like Compose, it omits the value of a secret that comes from a variable. */
+function formatComposeFile(model: ComposeModel, format: 'yaml' | 'json'): string {
+  function omitLoaderKeys(this: object, key: string, value: unknown): unknown {
+    if (key === 'x-origin' || key === 'x-directory') return undefined
+    if (key === 'content' && 'environment' in this) return undefined
+    return value
   }
-  const json = JSON.stringify(model, written, 2).replaceAll('$', () => '$$')
+  // Escape each `$`, so that the output is not interpolated a second time when it is loaded.
+  const json = JSON.stringify(model, omitLoaderKeys, 2).replaceAll('$', () => '$$')
   return format === 'json' ? `${json}\n` : yamlText(JSON.parse(json))
 }

@@ -84,7 +84,9 @@ if the task failed without an exit code, was replaced, or succeeded while 'skep 
     if (hasCommand) overrides.Args = words
     const run = (service: KnownService) => runOneOff(api, service, overrides, options)
 
-    const project = isInFile ? activeProject([wanted], volume && buildMountOverride(wanted, volume)) : undefined
+    const project = isInFile
+      ? activeProject([wanted], volume && buildMountOverride(wanted, volume))
+      : undefined
     if (project !== undefined) {
       const { withFileVersion } = await import('./file-version.js')
       const replaced = (volume ?? []).map((text) => `${name}:${asText(parseVolume(text)['target'])}`)

@@ -38,7 +38,8 @@ export function parseChaos(text: string, names: readonly string[]): readonly Cha
   if (!Array.isArray(json)) throw new Error('it must be a JSON list of steps')
   const steps: ChaosStep[] = []
   for (const [index, step] of (json as unknown[]).entries()) {
-    if (!Value.Check(ChaosStepSchema, step)) throw new Error(`step ${index + 1} is not {"atMs": N, ${fieldsText}}`)
+    if (!Value.Check(ChaosStepSchema, step))
+      throw new Error(`step ${index + 1} is not {"atMs": N, ${fieldsText}}`)
     checkNodesExist(step, names)
     steps.push(step)
   }

@@ -29,7 +29,9 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
 
   // With several replicas, anonymous volumes are unlikely to hold a database, so they default to scratch.
   const replicas = spec.Mode?.Replicated?.Replicas ?? 1
-  const undeclared = keptMounts.map(getMountTarget).filter((target) => declaredKind(spec, target) === undefined)
+  const undeclared = keptMounts
+    .map(getMountTarget)
+    .filter((target) => declaredKind(spec, target) === undefined)
   return withDeclared(newSpec, 'scratch', replicas > 1 ? undeclared : [])
 }
 

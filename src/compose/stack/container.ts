@@ -60,7 +60,9 @@ function toCommand({ entrypoint }: ServiceModel): readonly string[] | undefined 
 }
 
 function toEnv({ environment = {} }: ServiceModel): readonly string[] {
-  const entries = Object.entries(environment).map(([name, value]) => (value === null ? name : `${name}=${value}`))
+  const entries = Object.entries(environment).map(([name, value]) =>
+    value === null ? name : `${name}=${value}`,
+  )
   return entries.sort()
 }
 

@@ -35,24 +35,25 @@ export interface Stack {
 export function toStack(project: Project, readFile: ReadFile, deployed?: PortOwners): Stack {
   const { positions } = project
   const { model, unused } = adaptToSwarm(project, deployed)
-  const at = <T>(path: readonly string[], action: () => T) => located(path, positions, action)
-  for (const [key, { image }] of Object.entries(model.services))
+  for (const [key, { image }] of Object.entries(model.services)) {
     if (image === undefined) throw positions.error('must be set', ['services', key, 'image'])
-  const sources = (kind: 'configs' | 'secrets') =>
-    own(model[kind]).map(([key, source]) => at([kind, key], () => toSourceSpec(source, model, readFile)))
-  return {
-    networks: own(model.networks).map(([, network]) => toNetworkSpec(network, model)),
-    configs: sources('configs'),
-    secrets: sources('secrets'),
-    services: Object.entries(model.services).map(([key, service]) =>
-      at(['services', key], () => toServiceSpec(key, service, model)),
-    ),
-    dependencies: toDependencies(model),
-    unused,
   }
+
+  // `located` adds the file and line to an error.
+  const convertSources = (kind: 'configs' | 'secrets') =>
+    listNonExternal(model[kind]).map(([key, source]) =>
+      located([kind, key], positions, () => toSourceSpec(source, model, readFile)),
+    )
+  const networks = listNonExternal(model.networks).map(([, network]) => toNetworkSpec(network, model))
+  const configs = convertSources('configs')
+  const secrets = convertSources('secrets')
+  const services = Object.entries(model.services).map(([key, service]) =>
+    located(['services', key], positions, () => toServiceSpec(key, service, model)),
+  )
+  return { networks, configs, secrets, services, dependencies: toDependencies(model), unused }
 }
 
-function own<T extends { readonly external?: boolean }>(
+function listNonExternal<T extends { readonly external?: boolean }>(
   resources: Named<T>,
 ): readonly (readonly [string, T])[] {
   return Object.entries(resources).filter(([, { external }]) => external !== true)

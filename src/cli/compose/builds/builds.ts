@@ -31,7 +31,14 @@ export interface ImageBuild {
   readonly dockerfile: string | undefined
 }
 
+/** Throws an error about one service. `path` leads from the service to the invalid key. */
 type Fail = (text: string, ...path: readonly string[]) => never
+
+function createFail({ positions }: Project, key: string): Fail {
+  return (text, ...path) => {
+    throw positions.error(text, ['services', key, ...path])
+  }
+}
 
 /**
  * Extracts a project's builds, ordered so that base images are built first.
@@ -42,29 +49,26 @@ export function splitBuilds(
   project: Project,
   exists: (path: string) => boolean,
 ): { readonly builds: readonly ImageBuild[]; readonly project: Project } {
-  const { model: written, positions } = project
-  const createFail =
-    (key: string): Fail =>
-    (text, ...keys) => {
-      throw positions.error(text, ['services', key, ...keys])
-    }
+  const written = project.model
   const model = mapServices(written, (service, key) =>
     service.build ? { ...service, image: service.image || builtImageName(written, key) } : service,
   )
 
   const builds: ImageBuild[] = []
-  for (const key of inBuildOrder(model, createFail)) {
+  for (const key of sortForBuild(project)) {
     const service = model.services[key] ?? {}
     const { build, image = '' } = service
     if (build === undefined) continue
-    checkBuild(build, service, createFail(key))
-    checkInputs(build, model, exists, createFail(key))
+    const fail = createFail(project, key)
+    checkBuild(build, service, fail)
+    checkInputs(build, model, exists, fail)
+
     const call = toBuildCall(build, service, model)
-    const other = builds.find(
+    const conflicting = builds.find(
       (other) => isSameTag(other.image, image) && !isDeepStrictEqual(other.call, call),
     )
-    if (other !== undefined)
-      createFail(key)(`${other.service} builds another image under this name: rename one of them`, 'image')
+    if (conflicting !== undefined)
+      fail(`${conflicting.service} builds another image under this name: rename one of them`, 'image')
     builds.push({
       service: key,
       image,
@@ -87,30 +91,33 @@ export const builtImageName = ({ name }: ComposeModel, key: string): string => `
 
 /** Returns the builds of the services with these keys, and those whose images they use. */
 export function selectBuilds(builds: readonly ImageBuild[], model: ComposeModel, keys: readonly string[]) {
-  const needed = postOrder(keys, createBaseLookup(model))
+  const needed = postOrder(keys, (key) => listContextServices(model, key))
   return builds.filter(({ service }) => needed.includes(service))
 }
 
-const createBaseLookup =
-  ({ services }: ComposeModel) =>
-  (key: string) =>
-    Object.values(services[key]?.build?.additional_contexts ?? {}).flatMap(
-      (context) => serviceOfContext(context) ?? [],
-    )
+/** Returns the services whose images a service's build names in `additional_contexts`, as `service:NAME`. */
+function listContextServices({ services }: ComposeModel, key: string): string[] {
+  const contexts = Object.values(services[key]?.build?.additional_contexts ?? {})
+  return contexts.map(serviceOfContext).filter((service) => service !== undefined)
+}
 
 function getPullPolicy({ image, pull_policy: policy = 'missing' }: ServiceModel): ImageBuild['pull'] {
   if (!image || policy === 'build' || policy === 'never') return 'never'
   return policy === 'missing' || policy === 'if_not_present' ? 'first' : 'always'
 }
 
-function inBuildOrder(model: ComposeModel, createFail: (key: string) => Fail): readonly string[] {
-  const [{ services }, bases] = [model, createBaseLookup(model)]
-  const cycle = findCycle(Object.keys(services), bases)
-  if (cycle !== undefined)
-    createFail(cycle[0] ?? '')(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
+/** Returns the keys of all services, each after those whose images its build may use. */
+function sortForBuild(project: Project): readonly string[] {
+  const { services } = project.model
+  const listBases = (key: string) => listContextServices(project.model, key)
+  const cycle = findCycle(Object.keys(services), listBases)
+  if (cycle !== undefined) {
+    const fail = createFail(project, cycle[0] ?? '')
+    fail(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
+  }
   // Build a service after its `depends_on` services, because its Dockerfile may use one of their images in FROM.
-  const started = postOrder(Object.keys(services), (key) => Object.keys(services[key]?.depends_on ?? {}))
-  return postOrder(started, bases)
+  const startOrder = postOrder(Object.keys(services), (key) => Object.keys(services[key]?.depends_on ?? {}))
+  return postOrder(startOrder, listBases)
 }
 
 function checkBuild(build: BuildModel, service: ServiceModel, fail: Fail): void {
@@ -137,6 +144,7 @@ function checkInputs(
   }
   need(resolveContext(build), 'context')
   const dockerfile = resolveDockerfile(build) ?? ''
+  // Docker also accepts the default name in lower case.
   if (isMissing(dockerfile.replace(/\/Dockerfile$/, '/dockerfile'))) need(dockerfile, 'dockerfile')
   for (const [name, context] of Object.entries(build.additional_contexts ?? {})) {
     need(context, 'additional_contexts', name)
@@ -158,13 +166,17 @@ function checkInputs(
 
 /** Merges the builds that differ only in their tags into the first of them. */
 export function mergedBuilds(builds: readonly ImageBuild[]): readonly ImageBuild[] {
-  return builds.flatMap((build) => {
-    const same = builds.filter(({ call }) => isDeepStrictEqual(call, build.call))
-    return same[0] === build ? { ...build, tags: [...new Set(same.flatMap(({ tags }) => tags))] } : []
-  })
+  const merged: ImageBuild[] = []
+  for (const build of builds) {
+    const equal = builds.filter(({ call }) => isDeepStrictEqual(call, build.call))
+    if (equal[0] !== build) continue
+    const tags = new Set(equal.flatMap((other) => other.tags))
+    merged.push({ ...build, tags: [...tags] })
+  }
+  return merged
 }
 
-/** Returns the earlier builds whose images a build may use. If its Dockerfile does not tell, these are all of them. */
+/** Returns the earlier builds whose images a build may use: all of them if its Dockerfile is unreadable or has variables. */
 export function findBases(
   { dockerfile, call }: ImageBuild,
   earlier: readonly ImageBuild[],
@@ -172,11 +184,13 @@ export function findBases(
 ): readonly ImageBuild[] {
   const read = (path: string) => (posix.isAbsolute(path) ? readFile(path)?.toString() : undefined)
   const text = dockerfile === undefined ? call.input : read(dockerfile)
-  const uses = text?.replaceAll(/\\\r?\n/g, '').match(/^\s*FROM\s.*|\bfrom=\S+/gim)
-  if (!uses || uses.some((use) => use.includes('$'))) return earlier
-  const named = [...uses, ...call.args.filter((flag) => flag.startsWith('--build-context='))].join(' ')
-  // Docker also finds `library/base:latest` as `base`.
-  return earlier.filter(({ tags }) =>
-    tags.some((tag) => named.includes(posix.basename(tag).replace(/:.*/, ''))),
-  )
+  const joinedLines = text?.replaceAll(/\\\r?\n/g, '')
+  const references = joinedLines?.match(/^\s*FROM\s.*|\bfrom=\S+/gim)
+  if (!references || references.some((reference) => reference.includes('$'))) return earlier
+
+  const contextFlags = call.args.filter((flag) => flag.startsWith('--build-context='))
+  const mentions = [...references, ...contextFlags].join(' ')
+  // Compare only the last part of the name, because Docker also finds `library/base:latest` as `base`.
+  const isMentioned = (tag: string) => mentions.includes(posix.basename(tag).replace(/:.*/, ''))
+  return earlier.filter(({ tags }) => tags.some(isMentioned))
 }

@@ -53,13 +53,20 @@ export const adaptPorts: Adaptation = (model, report, deployed) => {
 }
 
 /** Records a service's ingress ports in `owners`. Refuses a port that another service of the project publishes. */
-function claimPorts(ports: readonly PortModel[], key: string, owners: Map<string, string>, refuse: Refuse): void {
+function claimPorts(
+  ports: readonly PortModel[],
+  key: string,
+  owners: Map<string, string>,
+  refuse: Refuse,
+): void {
   for (const port of ports) {
     if (port.mode === 'host' || !isNumbered(port)) continue
     const name = portName(port)
     const owner = owners.get(name)
     if (owner !== undefined && owner !== key)
-      refuse(`service ${owner} publishes ${name} too, and a swarm gives a port to one service; choose another port`)
+      refuse(
+        `service ${owner} publishes ${name} too, and a swarm gives a port to one service; choose another port`,
+      )
     owners.set(name, key)
   }
 }
@@ -136,7 +143,8 @@ function mergeAddresses(service: ServiceModel, ports: readonly PortModel[], refu
   const bindings: PortBinding[] = []
   for (const [name, entries] of groupBy(ingressPorts, portName)) {
     const targets = new Set(entries.map(({ target }) => target))
-    if (targets.size > 1) refuse(`${name} leads to several ports of the container; publish each under its own number`)
+    if (targets.size > 1)
+      refuse(`${name} leads to several ports of the container; publish each under its own number`)
     const addresses = entries.map((entry) => entry.host_ip).filter((address) => address !== undefined)
     const isOpenEverywhere = addresses.length < entries.length
     bindings.push({ name, entries, addresses: isOpenEverywhere ? [] : [...new Set(addresses)] })
