@@ -1,5 +1,6 @@
 import { isSameTag, parseImageReference } from '../model/images/image-reference.js'
 import { imageSourceLabel, usesLocalImage } from '../model/images/local-images.js'
+import type { RegistryFailure } from '../model/images/registry-failure.js'
 import type { Platform, ServiceSpec } from '../model/spec/index.js'
 import type { RegistryResponse, RegistryPlatform } from './registry.js'
 import type { Wording } from './wording.js'
@@ -39,56 +40,80 @@ export function chooseImage(
   facts: ImageFacts,
   wording: Wording,
 ): ImageChoice {
+  const { registry, local } = facts
+  if (!('digest' in registry)) return chooseWithoutRegistry(spec, deployed, { ...facts, registry }, wording)
+
+  const tag = getImage(spec)
+  const platforms = registry.platforms.map(toPlatform)
+  if (tag.includes('@')) return { spec: withImage(spec, tag, platforms) }
+
+  const pinned = withImage(spec, `${tag}@${registry.digest}`, platforms)
+  const hasLocalBuild = local !== undefined && (local.RepoDigests ?? []).length === 0
+  if (!hasLocalBuild) return { spec: pinned }
+  const warning = `${spec.Name} uses ${tag} from its registry. To use the image that was built or loaded on the manager, set pull_policy: never`
+  return { spec: pinned, warning }
+}
+
+type FactsAfterFailure = ImageFacts & { readonly registry: RegistryFailure }
+
+/** Falls back to the manager's engine, then to the service's current image, then to that of another service. */
+function chooseWithoutRegistry(
+  spec: ServiceSpec,
+  deployed: ServiceSpec | undefined,
+  facts: FactsAfterFailure,
+  wording: Wording,
+): ImageChoice {
   const { registry, local, running } = facts
   const tag = getImage(spec)
-  const hasDigest = tag.includes('@')
-  if ('digest' in registry) {
-    const image = hasDigest ? tag : `${tag}@${registry.digest}`
-    const pinned = withImage(spec, image, registry.platforms.map(toPlatform))
-    if (hasDigest || local === undefined || (local.RepoDigests ?? []).length > 0) return { spec: pinned }
-    const warning = `${spec.Name} uses ${tag} from its registry. To use the image that was built or loaded on the manager, set pull_policy: never`
-    return { spec: pinned, warning }
-  }
   const cause = `cannot ask the registry for ${tag} (${registry.failure})`
-  if (hasDigest) {
+  if (tag.includes('@')) {
     const isKept = getImage(deployed) === tag && keptPlatforms(spec, deployed).length > 0
     return isKept ? asDeployed(spec, deployed, cause) : { spec }
   }
+
   const former = deployed !== undefined && isSameTag(getImage(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
-  // The containerd image store gives even a built image a digest, which equals its ID.
-  const isOwn = local !== undefined && listDigests(tag, local).every((digest) => digest === local.Id)
-  // If the tag is unchanged, a registry outage or an expired login must not switch the service to a local image, which
-  // would restart its tasks. So switch only if the registry refuses and the deployed image has no digest.
-  const isRefused = registry.kind === 'missing' || registry.kind === 'denied'
-  const mayBecomeLocal =
-    former === undefined ? isOwn || isRefused : isOwn && isRefused && !getImage(former).includes('@')
-  if (local !== undefined && (wasLocal || mayBecomeLocal)) {
+  if (wasLocal && local !== undefined) return { spec: asLocal(spec) }
+  if (maySwitchToLocal(tag, former, facts)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`
-    return { spec: asLocal(spec), ...(!wasLocal && { warning }) }
+    return { spec: asLocal(spec), warning }
   }
+
   if (former !== undefined) {
     const kept = asDeployed(spec, former, cause)
     // An outage ends by itself. After a login has expired, no deployment gets a newer image until somebody acts.
     const hasLostAccess = registry.kind === 'denied' && getImage(former).includes('@') && !wasLocal
-    return hasLostAccess
-      ? { spec: kept.spec, withheld: `${kept.warning}. To get newer ones, ${wording.logIn()}` }
-      : kept
+    if (!hasLostAccess) return kept
+    return { spec: kept.spec, withheld: `${kept.warning}. To get newer ones, ${wording.logIn()}` }
   }
-  if (running !== undefined)
-    return {
-      spec: withDeployedImage(spec, running),
-      warning: `${cause}: ${spec.Name} gets the image of ${running.Name}`,
-    }
-  return {
-    spec,
-    warning: `${cause}: each node looks for the tag itself, so replicas of ${spec.Name} may differ`,
+
+  if (running !== undefined) {
+    const warning = `${cause}: ${spec.Name} gets the image of ${running.Name}`
+    return { spec: withDeployedImage(spec, running), warning }
   }
+  const warning = `${cause}: each node looks for the tag itself, so replicas of ${spec.Name} may differ`
+  return { spec, warning }
+}
+
+/** Whether a service may start to use the manager's image. @param former its deployed spec, if that has the same tag. */
+function maySwitchToLocal(
+  tag: string,
+  former: ServiceSpec | undefined,
+  { registry, local }: FactsAfterFailure,
+): boolean {
+  if (local === undefined) return false
+  // The containerd image store gives even a built image a digest, which equals its ID.
+  const wasNeverPulled = listDigests(tag, local).every((digest) => digest === local.Id)
+  const isRefused = registry.kind === 'missing' || registry.kind === 'denied'
+  if (former === undefined) return wasNeverPulled || isRefused
+  // If the tag is unchanged, a registry outage or an expired login must not switch the service to a local image, which
+  // would restart its tasks. So switch only if the registry refuses and the deployed image has no digest.
+  return wasNeverPulled && isRefused && !getImage(former).includes('@')
 }
 
 /**
- * Like `chooseImage`, for a service whose data an image with the same tag has written. The service keeps that image,
- * because the tag may have moved to a version that cannot read the data.
+ * Like `chooseImage`, for a service that has written data with an earlier image of the same tag. The service keeps that
+ * image, because the tag may have moved to a version that cannot read the data.
  * @param writer the spec that has written the data.
  */
 export function keepImage(
@@ -157,10 +182,13 @@ export function listDigests(
   local: Omit<NonNullable<ImageFacts['local']>, 'Id'> | undefined,
 ): readonly string[] {
   const repository = parseImageReference(tag)
-  return (local?.RepoDigests ?? []).flatMap((text) => {
+  const digests: string[] = []
+  for (const text of local?.RepoDigests ?? []) {
     const { domain, path, digest } = parseImageReference(text) ?? {}
-    return domain === repository?.domain && path === repository?.path ? (digest ?? []) : []
-  })
+    const isSameRepository = domain === repository?.domain && path === repository?.path
+    if (isSameRepository && digest !== undefined) digests.push(digest)
+  }
+  return digests
 }
 
 /** Returns the image of a service spec, or an empty string. */

@@ -9,11 +9,17 @@ import { isAwaited } from '../compose/stack/dependencies.js'
 import { asLocal, getImage, toPlatform, withImage } from './choose-image.js'
 import type { DeployContext } from './context.js'
 import { dryRun, type DeployStep } from './draft.js'
-import { afterRemoval, findAnonymousData, keepVolumes, readImageVolumes } from './image-volumes.js'
+import {
+  afterRemoval,
+  findAnonymousData,
+  keepVolumes,
+  readImageVolumes,
+  type FormerVolumes,
+} from './image-volumes.js'
 import { pinImages } from './pin-images.js'
 import { imageError } from './refusals.js'
 
-/** Builds are slow, so the swarm gets a chance to refuse the stack first. */
+/** Lets the swarm refuse an invalid stack before the builds start, because those are slow. */
 export const validateBeforeBuilds: DeployStep = async (draft, context) => {
   if (context.builder !== undefined) await dryRun(draft, context)
 }
@@ -21,9 +27,10 @@ export const validateBeforeBuilds: DeployStep = async (draft, context) => {
 /** Drops the builds whose image can be pulled, and marks the services whose image comes from no registry. */
 export const pullOrPlanBuilds: DeployStep = async (draft, context) => {
   const { builder, known } = context
-  const running = known.deployed.flatMap(({ spec }) => (usesLocalImage(spec.Labels) ? getImage(spec) : []))
-  const built = (await builder?.plan(running)) ?? []
-  const local = [...built, ...(await neverPulled(built, context))]
+  const localServices = known.deployed.filter(({ spec }) => usesLocalImage(spec.Labels))
+  const runningImages = localServices.map(({ spec }) => getImage(spec))
+  const built = (await builder?.plan(runningImages)) ?? []
+  const local = [...built, ...(await listNeverPulled(built, context))]
   const isLocal = (spec: ServiceSpec) => local.some((tag) => isSameTag(tag, getImage(spec)))
   return { services: draft.services.map((spec) => (isLocal(spec) ? asLocal(spec) : spec)) }
 }
@@ -36,27 +43,29 @@ export const pinDigests: DeployStep = pinImages
 
 export const build: DeployStep = (_, { builder }) => builder?.build()
 
-/** Refuses a new image if its platform alone keeps a service from every node. The swarm's scheduler decides that. */
+/** Refuses a new image if its platform is the only reason why a service fits on no node. */
 export const checkPlatforms: DeployStep = async (draft, context) => {
-  const isNew = (spec: ServiceSpec) =>
-    !context.current.some((before) => before.Name === spec.Name && getImage(before) === getImage(spec))
-  if (!draft.services.some(isNew)) return
+  const findCurrent = (spec: ServiceSpec) => context.current.find(({ Name }) => Name === spec.Name)
+  const withNewImage = draft.services.filter((spec) => getImage(findCurrent(spec)) !== getImage(spec))
+  if (withNewImage.length === 0) return
+
   const services = await Promise.all(draft.services.map((spec) => withLocalPlatform(spec, context)))
-  // A plan is slow, and most new images have the platforms of the one before.
-  const ranBefore = (spec: ServiceSpec) =>
-    context.current.some(
-      (before) => before.Name === spec.Name && isDeepStrictEqual(getDemands(before), getDemands(spec)),
-    )
-  if (services.every(ranBefore)) return
+  // Skip the slow dry runs in the usual case, where each new image has the platforms of the previous one.
+  if (services.every((spec) => hasSamePlacement(findCurrent(spec), spec))) return
+
+  // Ask the scheduler twice: with the images' platforms, and without them.
   const { unplaced } = await dryRun({ ...draft, services }, context)
   if (unplaced.length === 0) return
-  const otherwise = await dryRun({ ...draft, services: services.map(onAnyPlatform) }, context)
-  for (const spec of draft.services.filter(isNew)) {
-    const isOwn = ({ serviceName }: DeployPlan['unplaced'][number]) => serviceName === spec.Name
-    const nodes = unplaced.find(isOwn)?.nodes
-    if (nodes === undefined || otherwise.unplaced.some(isOwn)) continue
-    const reasons = nodes.map(({ hostname, reasons: all }) => `\n    ${hostname}: ${all.join('; ')}`).join('')
-    const text = `no node for ${spec.Name} has the platform of ${getImage(spec).split('@')[0]}. Build the image for the nodes' architecture${reasons}`
+  const withoutPlatforms = await dryRun({ ...draft, services: services.map(removePlatforms) }, context)
+
+  for (const spec of withNewImage) {
+    const nodes = unplaced.find(({ serviceName }) => serviceName === spec.Name)?.nodes
+    const hasOtherCause = withoutPlatforms.unplaced.some(({ serviceName }) => serviceName === spec.Name)
+    if (nodes === undefined || hasOtherCause) continue
+
+    const [tag] = getImage(spec).split('@')
+    const details = nodes.map(({ hostname, reasons }) => `\n    ${hostname}: ${reasons.join('; ')}`).join('')
+    const text = `no node for ${spec.Name} has the platform of ${tag}. Build the image for the nodes' architecture${details}`
     throw imageError(text, spec, context.project)
   }
 }
@@ -65,35 +74,39 @@ export const checkPlatforms: DeployStep = async (draft, context) => {
 export const uploadBuilds: DeployStep = async ({ services }, { api, images, isDeployer, project }) => {
   if (!isDeployer) return {}
   const digests = new Map<string, string>()
-  for (const image of unsentImages(services))
+  for (const image of unsentImages(services)) {
     digests.set(image, await images.upload(image, api, project.model.name))
-  const pinned = (spec: ServiceSpec) =>
-    withImage(spec, `${getImage(spec)}@${digests.get(getImage(spec))}`, [])
-  return { services: services.map((spec) => (isUnsent(spec) ? pinned(spec) : spec)) }
+  }
+
+  const pinned = services.map((spec) => {
+    if (!isUnsent(spec)) return spec
+    const image = getImage(spec)
+    return withImage(spec, `${image}@${digests.get(image)}`, [])
+  })
+  return { services: pinned }
 }
 
 /** Turns anonymous volumes, and those of an image's `VOLUME`, into named ones. */
 export const keepImageVolumes: DeployStep = async (draft, context) => {
   const { known, current, options } = context
   const volumes = await readImageVolumes(context, draft.services)
-  const before = ({ Name }: ServiceSpec) => known.deployed.find(({ spec }) => spec.Name === Name)
-  const kept = await Promise.all(
-    draft.services.map((spec) =>
-      keepVolumes(
-        spec,
-        volumes,
-        {
-          spec: before(spec)?.spec,
-          anonymous: draft.anonymous.get(spec.Name) ?? [],
-          leaveData: options.leaveData ?? [],
-          isUnchanged: async () =>
-            current.some(({ Name }) => Name === spec.Name) && keepsTasks(await dryRun(draft, context), spec),
-        },
-        isAwaited(spec, context.written.dependencies),
-      ),
-    ),
-  )
-  const returned = kept.map(({ spec }) => afterRemoval(spec, before(spec)))
+  const findPrevious = ({ Name }: ServiceSpec) => known.deployed.find(({ spec }) => spec.Name === Name)
+
+  const conversions = draft.services.map((spec) => {
+    const former: FormerVolumes = {
+      spec: findPrevious(spec)?.spec,
+      anonymous: draft.anonymous.get(spec.Name) ?? [],
+      leaveData: options.leaveData ?? [],
+      async isUnchanged() {
+        if (!current.some(({ Name }) => Name === spec.Name)) return false
+        return keepsTasks(await dryRun(draft, context), spec)
+      },
+    }
+    return keepVolumes(spec, volumes, former, isAwaited(spec, context.written.dependencies))
+  })
+  const kept = await Promise.all(conversions)
+
+  const returned = kept.map(({ spec }) => afterRemoval(spec, findPrevious(spec)))
   return {
     services: kept.map(({ spec }) => spec),
     notes: kept.flatMap(({ notes }) => notes),
@@ -119,7 +132,7 @@ export const storeBuilds: DeployStep = async ({ services }, { images, options, c
  * Returns the images that have `pull_policy: never` and are not built by this deployment.
  * @throws {ComposeError} if the manager's engine lacks one of them.
  */
-async function neverPulled(
+async function listNeverPulled(
   built: readonly string[],
   { project: { model, positions }, images, options }: DeployContext,
 ): Promise<readonly string[]> {
@@ -155,15 +168,22 @@ async function withLocalPlatform(spec: ServiceSpec, { images }: DeployContext): 
   return withImage({ ...spec, Labels }, getImage(spec), [platform])
 }
 
-function getDemands({ TaskTemplate: task }: ServiceSpec) {
-  return [task?.Placement?.Platforms ?? [], task?.Placement?.Constraints ?? []]
+function hasSamePlacement(current: ServiceSpec | undefined, spec: ServiceSpec): boolean {
+  if (current === undefined) return false
+  const before = current.TaskTemplate?.Placement
+  const after = spec.TaskTemplate?.Placement
+  return (
+    isDeepStrictEqual(before?.Platforms ?? [], after?.Platforms ?? []) &&
+    isDeepStrictEqual(before?.Constraints ?? [], after?.Constraints ?? [])
+  )
 }
 
-function onAnyPlatform({ TaskTemplate: task, ...spec }: ServiceSpec): ServiceSpec {
+function removePlatforms({ TaskTemplate: task, ...spec }: ServiceSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Platforms: [] } } }
 }
 
+/** Whether a plan leaves the tasks of a service running. */
 function keepsTasks({ changes }: DeployPlan, { Name }: ServiceSpec): boolean {
-  const own = changes.filter(({ kind, name }) => kind === 'service' && name === Name)
-  return own.every((change) => change.changes.length === 0 || change.keepsTasks === true)
+  const serviceChanges = changes.filter(({ kind, name }) => kind === 'service' && name === Name)
+  return serviceChanges.every((change) => change.changes.length === 0 || change.keepsTasks === true)
 }

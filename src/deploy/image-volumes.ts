@@ -21,7 +21,7 @@ export type ImageVolumes = { readonly paths: readonly string[] } | { readonly fa
 
 /**
  * Returns the `VOLUME` paths that each service's image declares, by the name of the service. If the engine lacks an
- * image, it pulls the image first. If that fails, a running container may still tell.
+ * image, it pulls the image first. If that fails, it looks at the volumes of a running container.
  */
 export async function readImageVolumes(
   { api, images }: DeployContext,
@@ -38,14 +38,14 @@ export async function readImageVolumes(
   const tryRead = memoize((name: string) =>
     read(name).catch((error: unknown) => ({ failure: errorText(error) })),
   )
-  const getEntry = async (spec: ServiceSpec) => {
-    const found = await tryRead(getImageReference(spec))
-    if ('paths' in found) return [spec.Name, found] as const
-    // If this fails too, the user gets the first reason.
+  const readEntry = async (spec: ServiceSpec) => {
+    const fromImage = await tryRead(getImageReference(spec))
+    if ('paths' in fromImage) return [spec.Name, fromImage] as const
+    // If this fails too, report the image's failure.
     const paths = await readRunningVolumes(api, spec).catch(() => undefined)
-    return [spec.Name, paths === undefined ? found : { paths }] as const
+    return [spec.Name, paths === undefined ? fromImage : { paths }] as const
   }
-  return new Map(await Promise.all(services.filter(keepsVolumes).map(getEntry)))
+  return new Map(await Promise.all(services.filter(keepsVolumes).map(readEntry)))
 }
 
 /**
@@ -68,8 +68,9 @@ export async function findAnonymousData(
     started.filter(({ Labels }) => !usesLocalImage(Labels)),
   )
   const listTargets = (spec: ServiceSpec) => {
-    const found = volumes.get(spec.Name)
-    return keptTargets(withKeptVolumes(spec, found !== undefined && 'paths' in found ? found.paths : []))
+    const imageVolumes = volumes.get(spec.Name)
+    const paths = imageVolumes !== undefined && 'paths' in imageVolumes ? imageVolumes.paths : []
+    return keptTargets(withKeptVolumes(spec, paths))
   }
   return new Map(started.map((spec) => [spec.Name, listTargets(spec)]))
 }
@@ -103,8 +104,8 @@ export async function keepVolumes(
 }> {
   const { Name: name = '' } = spec
   const keptBefore = keptTargets(before ?? {})
-  const found = volumes.get(spec.Name) ?? { paths: [] }
-  const imagePaths = 'paths' in found ? found.paths : keptBefore
+  const imageVolumes = volumes.get(spec.Name) ?? { paths: [] }
+  const imagePaths = 'paths' in imageVolumes ? imageVolumes.paths : keptBefore
   const kept = withKeptVolumes(spec, isAwaited ? [] : imagePaths)
   const isData = (target: string) => !isDeclaredScratch(kept, target)
   const targets = keptTargets(kept).filter(isData)
@@ -134,7 +135,7 @@ export async function keepVolumes(
   const note = (text: string) => notes.push({ serviceName: name, text })
   for (const target of keptTargets(kept)) {
     if (!isData(target)) {
-      // A built image inherits each VOLUME of its base, which says nothing about the user's program.
+      // A built image inherits each VOLUME of its base, which the user's application may never write to.
       if (usesLocalImage(spec.Labels) && mountAt(spec, target) === undefined) continue
       note(
         `a replica that moves to another node leaves its files in ${target} behind. If they are data, add skep.data=${target} to deploy.labels`,
@@ -145,7 +146,7 @@ export async function keepVolumes(
       note(`its new tasks start without the data that is in ${target} now. Later updates keep the data there`)
     }
   }
-  const warnings = checkScratchLabel(spec, kept, found)
+  const warnings = checkScratchLabel(spec, kept, imageVolumes)
   for (const target of keptBefore) {
     const wasData = !isDeclaredScratch(before ?? {}, target)
     if (!wasData || isDeclaredScratch(spec, target) || isData(target)) continue
@@ -160,12 +161,12 @@ export async function keepVolumes(
  * Returns a warning for each path in `skep.scratch` at which nothing is mounted, or one that the image is unreadable.
  * @param kept `spec` after `withKeptVolumes`.
  */
-function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, found: ImageVolumes): string[] {
-  if ('failure' in found)
+function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, volumes: ImageVolumes): string[] {
+  if ('failure' in volumes)
     return [
-      `${spec.Name}: an update may lose data in a VOLUME of its image, which could not be pulled: ${found.failure}`,
+      `${spec.Name}: an update may lose data in a VOLUME of its image, which could not be pulled: ${volumes.failure}`,
     ]
-  const imageTargets = found.paths.map((Target) => getMountTarget({ Target }))
+  const imageTargets = volumes.paths.map((Target) => getMountTarget({ Target }))
   const warnings: string[] = []
   for (const path of readValidLabel(spec.Labels, 'skep.scratch') ?? []) {
     if (path === 'all' || mountAt(kept, path) !== undefined || imageTargets.includes(path)) continue
@@ -175,8 +176,9 @@ function checkScratchLabel(spec: ServiceSpec, kept: ServiceSpec, found: ImageVol
 }
 
 /**
- * Decides about the anonymous volumes of a removed service that returns with the user's own image. Compose would start
- * without them. Skep mounts them again, because they may hold a database, unless the image has dropped its `VOLUME`.
+ * Decides what happens to the anonymous volumes of a removed service that is deployed again with a locally built image.
+ * Compose would start it with empty ones. Skep mounts the old ones, because they may hold a database, unless the image
+ * has dropped its `VOLUME`.
  * @param spec from `keepVolumes`.
  */
 export function afterRemoval(

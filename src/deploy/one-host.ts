@@ -36,48 +36,58 @@ export function onOneHost(
   deployed: readonly DeployedService[],
   nodeId: string,
 ): Placed {
-  const free = services.filter(
+  const unconstrained = services.filter(
     (spec) => spec.Mode?.Replicated !== undefined && getConstraints(spec).length === 0,
   )
-  const hostBound = free.filter((spec) => findPinCause(spec, free) !== undefined)
-  const getCause = (spec: ServiceSpec) => findPinCause(spec, free) ?? 'proxy'
-  const getReason = (spec: ServiceSpec) => pinReason(getCause(spec))
+  const hostBound = unconstrained.filter((spec) => findPinCause(spec, unconstrained) !== undefined)
   const findDeployed = (specs: readonly ServiceSpec[]) =>
     deployed.filter(({ spec: { Name } }) => specs.some((spec) => spec.Name === Name))
-  const pinned = findDeployed(hostBound).filter(({ spec }) => isPinnedToHost(spec))
+
+  const deployedHostBound = findDeployed(hostBound)
+  const pinned = deployedHostBound.filter(({ spec }) => isPinnedToHost(spec))
   // Prefer the data's current node, so that the other services follow it after a move or a restore.
-  const [known] = [
-    ...pinned.flatMap(({ data }) => listDataNodes(data)).map((node) => node.nodeId),
-    ...findDeployed(hostBound).flatMap(({ spec }) => requiredNodes(spec, ['node.id'])),
-  ]
-  const hostId = known ?? nodeId
+  const [dataNode] = pinned.flatMap(({ data }) => listDataNodes(data))
+  const [constrainedId] = deployedHostBound.flatMap(({ spec }) => requiredNodes(spec, ['node.id']))
+  const earlierHostId = dataNode?.nodeId ?? constrainedId
+  const hostId = earlierHostId ?? nodeId
+
   const elsewhere = deployed.filter(({ nodeId: id }) => id !== undefined && id !== hostId)
   const isMovable = (spec: ServiceSpec) => !needsDeployedData(spec, elsewhere, services)
+  const movable = hostBound.filter(isMovable)
 
-  const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
-  const mayBeSought = (spec: ServiceSpec) =>
-    isDiscoverable(spec) || findExplicitName(buildReplicaIdentity({ spec }, 1)) !== undefined
-  const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && mayBeSought(spec)))
   // Services that already run unpinned, for example after `docker stack deploy`, work where they are. Pinning them now
   // could move them away from their data.
-  if (known === undefined && pinned.length === 0 && findDeployed(hostBound.filter(isMovable)).length > 0)
-    return { services, notes: [], warnings: [] }
+  const runsUnpinned = earlierHostId === undefined && pinned.length === 0 && findDeployed(movable).length > 0
+  if (runsUnpinned) return { services, notes: [], warnings: [] }
 
-  return {
-    services: services.map((spec) =>
-      members.includes(spec) && isMovable(spec) ? withPin(spec, getCause(spec), [pinTo(hostId)]) : spec,
-    ),
-    notes: members.filter(isMovable).map((spec) => ({
-      serviceName: spec.Name ?? '',
-      text: `stays on the manager that first deployed it, because ${getReason(spec)}`,
-    })),
-    warnings: members
-      .filter((spec) => !isMovable(spec))
-      .map(
-        (spec) =>
-          `${spec.Name}: may need the manager, because ${getReason(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
-      ),
+  // A service that reads the Docker socket sees only the containers of its own node.
+  const hasSocketReader = movable.some(readsSocket)
+  const members = unconstrained.filter(
+    (spec) => hostBound.includes(spec) || (hasSocketReader && mayBeFoundThroughSocket(spec)),
+  )
+
+  const pinnedSpecs = new Map<ServiceSpec, ServiceSpec>()
+  const notes: ServiceNote[] = []
+  const warnings: string[] = []
+  for (const spec of members) {
+    const cause = findPinCause(spec, unconstrained) ?? 'proxy'
+    const reason = pinReason(cause)
+    if (isMovable(spec)) {
+      pinnedSpecs.set(spec, withPin(spec, cause, [pinTo(hostId)]))
+      const text = `stays on the manager that first deployed it, because ${reason}`
+      notes.push({ serviceName: spec.Name ?? '', text })
+    } else {
+      warnings.push(
+        `${spec.Name}: may need the manager, because ${reason}, but runs on the node that has its data. 'skep volume move' moves a volume`,
+      )
+    }
   }
+  return { services: services.map((spec) => pinnedSpecs.get(spec) ?? spec), notes, warnings }
+}
+
+/** Whether another service may look for this one's containers, by their labels or their `container_name`. */
+function mayBeFoundThroughSocket(spec: ServiceSpec): boolean {
+  return isDiscoverable(spec) || findExplicitName(buildReplicaIdentity({ spec }, 1)) !== undefined
 }
 
 /** Returns why a service must run on the stack's shared node, or undefined if it has no such need of its own. */
@@ -130,23 +140,24 @@ export function withoutDataPins(
   services: readonly ServiceSpec[],
   shared: readonly string[],
 ): { readonly services: readonly ServiceSpec[]; readonly dataNodes: readonly DataNode[] } {
-  const results = services.map((spec) => {
+  const specs: ServiceSpec[] = []
+  const dataNodes: DataNode[] = []
+  for (const spec of services) {
     const { Name: serviceName = '', TaskTemplate: task } = spec
     const [nodeId] = isPinnedToHost(spec) ? requiredNodes(spec, ['node.id']) : []
     const mounts = deployedDataMounts(spec).filter(
       (mount) => !readsPath(mount) && !shared.includes(mount.source),
     )
-    if (nodeId === undefined || mounts.length === 0) return { spec, dataNodes: [] }
-    const Constraints = getConstraints(spec).filter((text) => text !== pinTo(nodeId))
-    return {
-      spec: { ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } },
-      dataNodes: mounts.map(({ target }) => ({ serviceName, target, nodeId })),
+    if (nodeId === undefined || mounts.length === 0) {
+      specs.push(spec)
+      continue
     }
-  })
-  return {
-    services: results.map(({ spec }) => spec),
-    dataNodes: results.flatMap(({ dataNodes }) => dataNodes),
+
+    const Constraints = getConstraints(spec).filter((text) => text !== pinTo(nodeId))
+    specs.push({ ...spec, TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } } })
+    for (const { target } of mounts) dataNodes.push({ serviceName, target, nodeId })
   }
+  return { services: specs, dataNodes }
 }
 
 export function readsSocket({ Labels, TaskTemplate: task }: ServiceSpec): boolean {

@@ -76,11 +76,8 @@ function whyOtherPlatform(
 ): string | undefined {
   const [{ Architecture: wanted } = {}] = spec.TaskTemplate?.Placement?.Platforms ?? []
   const offered = platforms.map(({ architecture }) => architecture)
-  if (
-    !wanted ||
-    offered.length === 0 ||
-    offered.some((architecture) => normalArchitecture(architecture) === normalArchitecture(wanted))
-  )
+  if (!wanted || offered.length === 0) return undefined
+  if (offered.some((architecture) => normalArchitecture(architecture) === normalArchitecture(wanted)))
     return undefined
   return `${image} has no variant for ${wanted}, only for ${offered.join(', ')}. Build it for that architecture, or change \`platform\``
 }

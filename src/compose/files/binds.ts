@@ -44,35 +44,42 @@ export interface BindDecision {
   readonly bind: Bind
   /** Explains the decision to the user. Messages show this text after the mount's path. */
   readonly text: string
-  /** True if every deployment must show the text, and not only the first. */
+  /** True if the text is a warning, which every deployment shows. Otherwise only the first does. */
   readonly isWarning?: boolean
   readonly archive?: SecretSpec
   readonly mount?: Mount
   /** The only node that has the files, or that will get them. */
   readonly nodeId?: string | undefined
-  /** Whether a read-only mount ties its service to the files. A writable one does so anyway. */
+  /** True for a read-only mount whose service must run where the files are. A writable mount implies that. */
   readonly follows?: boolean
   /** The IDs of the nodes that lack the path. */
   readonly lacking?: readonly string[]
 }
 
+/** Lists the bind mounts of the specs, each with its entry in the Compose file. */
 export function listBinds(project: Project, services: readonly ServiceSpec[]): readonly Bind[] {
   const { model, positions } = project
-  const all = Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
-    volumes.map((written, at) => ({ key, written, path: ['services', key, 'volumes', String(at)] })),
+  const entries = Object.entries(model.services).flatMap(([key, { volumes = [] }]) =>
+    volumes.map((written, index) => ({ key, written, path: ['services', key, 'volumes', String(index)] })),
   )
-  return services.flatMap((service) =>
-    getMounts(service).flatMap((mount) => {
+
+  const binds: Bind[] = []
+  for (const service of services) {
+    for (const mount of getMounts(service)) {
       const { Type, Source: source = '', Target: target = '' } = mount
-      const same = all.filter(({ written }) => written.source === source && written.target === target)
-      const found = same.find(({ key }) => `${model.name}_${key}` === service.Name) ?? same[0]
-      if (Type !== 'bind' || found === undefined) return []
-      const { written, path } = found
+      if (Type !== 'bind') continue
+      const matching = entries.filter(({ written }) => written.source === source && written.target === target)
+      // Prefer the service's own entry. With `volumes_from`, only another service has one.
+      const entry = matching.find(({ key }) => `${model.name}_${key}` === service.Name) ?? matching[0]
+      if (entry === undefined) continue
+
+      const { written, path } = entry
       const name = getBindName(project, source, written['x-origin'])
       const refusal = (text: string) => positions.error(text, path)
-      return [{ service, mount, source, target, written, name, refusal }]
-    }),
-  )
+      binds.push({ service, mount, source, target, written, name, refusal })
+    }
+  }
+  return binds
 }
 
 function getBindName(
@@ -96,6 +103,11 @@ export function getMounts({ TaskTemplate: task }: ServiceSpec): readonly Mount[]
   return task?.ContainerSpec?.Mounts ?? []
 }
 
+/** Whether a service mounts this path or volume. */
+export function mountsSource(spec: ServiceSpec, source: string): boolean {
+  return getMounts(spec).some(({ Source }) => Source === source)
+}
+
 export function getConstraints({ TaskTemplate: task }: ServiceSpec): readonly string[] {
   return task?.Placement?.Constraints ?? []
 }
@@ -105,7 +117,7 @@ export function isPlaced(spec: ServiceSpec): boolean {
   return requiredNodes(spec).length > 0
 }
 
-/** Whether a service runs on many nodes on purpose, each time with that node's files. */
+/** Whether a service is meant to run on many nodes, where each task uses the files of its own node. */
 export function spreads(spec: ServiceSpec): boolean {
   return isGlobal(spec) || withLocalDataLabels(spec).Labels?.['skep.volume-copies'] === 'per-node'
 }
@@ -140,17 +152,14 @@ export function nodeMount(
   mayCreate: boolean,
   deployed: readonly ServiceData[],
 ): Mount {
-  const before = deployed
-    .flatMap(({ spec, isRemoved }) => (spec.Name === service.Name && !isRemoved ? getMounts(spec) : []))
-    .find(({ Source }) => Source === source)
-  const creates =
-    createsSource(written) &&
-    (before === undefined ? mayCreate : before.BindOptions?.CreateMountpoint === true)
-  return {
-    ...mount,
-    Source: source,
-    ...(creates && { BindOptions: { ...mount.BindOptions, CreateMountpoint: true } }),
-  }
+  const deployedMounts = deployed
+    .filter(({ spec, isRemoved }) => spec.Name === service.Name && !isRemoved)
+    .flatMap(({ spec }) => getMounts(spec))
+  const before = deployedMounts.find(({ Source }) => Source === source)
+  const isAllowed = before === undefined ? mayCreate : before.BindOptions?.CreateMountpoint === true
+
+  if (!isAllowed || !createsSource(written)) return { ...mount, Source: source }
+  return { ...mount, Source: source, BindOptions: { ...mount.BindOptions, CreateMountpoint: true } }
 }
 
 /** Files such as `.gitkeep`, which only exist because Git cannot store empty directories. */

@@ -13,18 +13,25 @@ export async function servicesWithFoundData(
   managerId: string,
   { deployed, findPaths }: Pick<BindFacts, 'deployed' | 'findPaths'>,
 ): Promise<readonly DeployedService[]> {
-  const listSources = (spec: ServiceSpec) =>
-    deployedDataMounts(spec).flatMap((mount) => (isTemplate(mount) ? [] : mount.source))
-  const fresh = services.filter(({ Name }) => !deployed.some(({ spec }) => spec.Name === Name))
-  const sources = [...new Set(fresh.flatMap(listSources))]
+  const newServices = services.filter(({ Name }) => !deployed.some(({ spec }) => spec.Name === Name))
+  const sources = [...new Set(newServices.flatMap(listSources))]
   const nodes = sources.length === 0 ? [] : await findPaths(sources)
-  return fresh.flatMap((spec) => {
-    const [nodeId] = listSources(spec).flatMap((source) => {
-      const nodesWithData = nodes
-        .filter(({ withData = [] }) => withData.includes(source))
-        .map((node) => node.nodeId)
-      return nodesWithData.includes(managerId) ? [] : nodesWithData
-    })
-    return nodeId === undefined ? [] : { spec, nodeId, isRemoved: true, data: [] }
-  })
+
+  const withData: DeployedService[] = []
+  for (const spec of newServices) {
+    for (const source of listSources(spec)) {
+      const nodeIds = nodes.filter((node) => node.withData?.includes(source)).map((node) => node.nodeId)
+      const [nodeId] = nodeIds
+      if (nodeId === undefined || nodeIds.includes(managerId)) continue
+      withData.push({ spec, nodeId, isRemoved: true, data: [] })
+      break
+    }
+  }
+  return withData
+}
+
+/** Returns the volumes and paths of a service's data, except those whose name is a template. */
+function listSources(spec: ServiceSpec): string[] {
+  const mounts = deployedDataMounts(spec).filter((mount) => !isTemplate(mount))
+  return mounts.map(({ source }) => source)
 }

@@ -1,6 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { isDockerSocket } from '../../model/services/docker-socket.js'
 import { listSpecMounts, isWithin } from '../../model/volumes/local-volumes.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import type { NodeRef } from '../../model/objects.js'
 import { deployedDataMounts } from '../stack/local-data.js'
 import {
@@ -9,7 +10,7 @@ import {
   isPlaced,
   isScratchBind,
   isWritable,
-  getMounts,
+  mountsSource,
   nodeMount,
   overlap,
   spreads,
@@ -17,12 +18,12 @@ import {
   type BindDecision,
 } from './binds.js'
 import type { BindFacts, NodePaths } from './facts.js'
-import { findObstacleOnNode, listDataNodes, writtenAt } from './on-node.js'
+import { findObstacleOnNode, listDataNodes, writtenAt, type WrittenPath } from './on-node.js'
 
 /**
- * Decides where services with absolute paths run. Only the nodes' files count, never those of this machine. The
- * managers place a service that writes to a path that a node has, so this is about the other mounts.
- * @param projectDirectory its path on the machine that runs `skep deploy`.
+ * Decides where services with absolute bind mounts run. Only the nodes' files count, never those of this machine. The
+ * managers already place a service that writes to an existing path, so this handles new paths and read-only mounts.
+ * @param projectDirectory the project's path on the machine that runs `skep deploy`.
  * @throws {ComposeError} if no node has a path that a service only reads, or that it may not create.
  */
 export async function placeHostPaths(
@@ -30,45 +31,65 @@ export async function placeHostPaths(
   facts: BindFacts,
   projectDirectory: string,
 ): Promise<readonly BindDecision[]> {
-  const asked = binds.filter(({ source }) => !isDockerSocket(source) && !source.includes('{{'))
-  const readers = asked.filter((bind) => !keepsData(bind))
-  const required = asked.filter((bind) => keepsData(bind) && mustExist(bind, asked, facts))
-  const paths = [...new Set(asked.map(({ source }) => source))]
-  const nodes = readers.length + required.length === 0 ? [] : await facts.findPaths(paths)
+  // The nodes cannot look up a template, and each has a Docker socket.
+  const plainBinds = binds.filter(({ source }) => !isDockerSocket(source) && !source.includes('{{'))
+  const writers = plainBinds.filter(keepsData)
+  const readers = plainBinds.filter((bind) => !keepsData(bind))
+  const required = writers.filter((bind) => mustExist(bind, writers, facts))
+
+  let nodes: readonly NodePaths[] = []
+  if (readers.length > 0 || required.length > 0) {
+    const paths = new Set(plainBinds.map(({ source }) => source))
+    nodes = await facts.findPaths([...paths])
+  }
   for (const { source, refusal } of required) {
-    if (nodes.length > 0 && nodes.every((node) => node.paths?.includes(source) === false))
+    const isMissingEverywhere = nodes.length > 0 && nodes.every((node) => lacksPath(node, source))
+    if (isMissingEverywhere)
       throw refusal(`no node has ${source}: create it on a node, or set bind.create_host_path`)
   }
-  const decisions = new Map<Bind, BindDecision>()
-  for (const bind of binds) {
-    const mount = nodeMount(bind, bind.source, keepsData(bind), facts.deployed)
-    const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
-    decisions.set(bind, { bind, mount, text: `is a path of the node that runs the task${created}` })
-  }
-  const change = (bind: Bind, more: Partial<BindDecision>) =>
-    decisions.set(bind, { bind, text: '', ...decisions.get(bind), ...more })
 
-  const writersByPath = groupBy(asked.filter(keepsData), ({ source }) => source)
-  for (const [path, writers] of writersByPath) {
-    const manager = await chooseManagerForNewPath(path, writers, facts, projectDirectory)
+  const decisions = new Map(binds.map((bind) => [bind, decideByDefault(bind, facts)]))
+  const amend = (bind: Bind, changes: Partial<BindDecision>) => {
+    decisions.set(bind, { bind, text: '', ...decisions.get(bind), ...changes })
+  }
+
+  for (const [path, pathWriters] of groupBy(writers, ({ source }) => source)) {
+    const manager = await chooseManagerForNewPath(path, pathWriters, facts, projectDirectory)
     if (manager === undefined) continue
     const text = `is on ${manager.hostname}, so the service runs there`
-    for (const writer of writers) change(writer, { nodeId: manager.nodeId, text })
+    for (const writer of pathWriters) amend(writer, { nodeId: manager.nodeId, text })
   }
+
   for (const reader of readers) {
-    const writers = asked.filter(
-      (bind) => keepsData(bind) && reader.source !== '/' && overlap(reader.source, bind.source),
-    )
-    const dataNode = await findDataNode(reader, writers, nodes, facts)
-    // A writer creates its directory, but a reader may start first.
-    change(reader, { mount: nodeMount(reader, reader.source, writers.length > 0, facts.deployed) })
+    const pathWriters =
+      reader.source === '/' ? [] : writers.filter(({ source }) => overlap(reader.source, source))
+    const hasWriter = pathWriters.length > 0
+    // The reader may start before the writer, so it must be able to create the directory too.
+    amend(reader, { mount: nodeMount(reader, reader.source, hasWriter, facts.deployed) })
+
+    const dataNode = await findDataNode(reader, pathWriters, nodes, facts)
     if (dataNode !== undefined) {
       const { nodeId, hostname } = dataNode
-      change(reader, { nodeId, follows: true, text: `is written on ${hostname}, so the service runs there` })
-      for (const writer of writers) change(writer, { nodeId })
-    } else if (writers.length === 0) change(reader, avoidingNodesWithout(reader, nodes, facts))
+      amend(reader, { nodeId, follows: true, text: `is written on ${hostname}, so the service runs there` })
+      for (const writer of pathWriters) amend(writer, { nodeId })
+    } else if (!hasWriter) {
+      amend(reader, avoidNodesWithoutPath(reader, nodes, facts))
+    }
   }
   return [...decisions.values()]
+}
+
+/** Mounts the path on whichever node runs the task. */
+function decideByDefault(bind: Bind, { deployed }: BindFacts): BindDecision {
+  const mount = nodeMount(bind, bind.source, keepsData(bind), deployed)
+  let text = 'is a path of the node that runs the task'
+  if (mount.BindOptions?.CreateMountpoint === true) text += ', and is created if it is missing'
+  return { bind, mount, text }
+}
+
+/** Whether a node has responded that it does not have a path. */
+function lacksPath({ paths }: NodePaths, path: string): boolean {
+  return paths !== undefined && !paths.includes(path)
 }
 
 /** Returns the manager if the user deploys on it, and no other node has the path that these mounts will write to. */
@@ -79,72 +100,92 @@ async function chooseManagerForNewPath(
   projectDirectory: string,
 ): Promise<NodeRef | undefined> {
   if (writers.some((bind) => isScratchBind(bind) || spreads(bind.service))) return undefined
-  const isMounted = facts.deployed.some(({ spec }) => getMounts(spec).some(({ Source }) => Source === path))
+  const isMounted = facts.deployed.some(({ spec }) => mountsSource(spec, path))
   if (isMounted || writtenAt(path, [...facts.deployed, ...facts.others]).length > 0) return undefined
+
   const manager = await facts.compare(projectDirectory)
   if (!manager.same) return undefined
   for (const { nodeId, paths, shared } of await facts.findPaths([path])) {
-    // A node that does not answer may have it.
+    // A node that does not respond may have it.
     const mayHavePath = paths?.includes(path) ?? true
     if (shared?.includes(path) || (mayHavePath && nodeId !== manager.nodeId)) return undefined
   }
   return (await findObstacleOnNode(writers, manager, facts)) === undefined ? manager : undefined
 }
 
-/** Whether a mount is new, and no mount of the stack creates its path. */
-function mustExist({ service, source }: Bind, binds: readonly Bind[], { deployed }: BindFacts): boolean {
-  const creates = (other: Bind) =>
-    keepsData(other) && createsSource(other.written) && overlap(source, other.source)
-  const hasMount = ({ spec }: BindFacts['deployed'][number]) =>
-    spec.Name === service.Name && getMounts(spec).some(({ Source }) => Source === source)
-  return !binds.some(creates) && !deployed.some(hasMount)
+/** Whether a writable mount needs an existing path, because it is new and none of `writers` creates that path. */
+function mustExist({ service, source }: Bind, writers: readonly Bind[], { deployed }: BindFacts): boolean {
+  const isCreated = writers.some((writer) => createsSource(writer.written) && overlap(source, writer.source))
+  const isDeployed = deployed.some(({ spec }) => spec.Name === service.Name && mountsSource(spec, source))
+  return !isCreated && !isDeployed
 }
 
-/** Returns the one node on which a service writes the files that `reader` reads, if there is such a node. */
+/**
+ * Returns the single node on which other services write, or will write, the files that `reader` reads.
+ * @param writers the stack's writable mounts of those files.
+ */
 async function findDataNode(
   reader: Bind,
   writers: readonly Bind[],
   nodes: readonly NodePaths[],
-  { deployed, others, compare }: BindFacts,
+  facts: BindFacts,
 ): Promise<NodeRef | undefined> {
   const { service, source } = reader
-  if ([reader, ...writers].some(isScratchBind) || isWritable(reader)) return undefined
   const services = [service, ...writers.map((writer) => writer.service)]
-  if (source === '/' || isPlaced(service) || services.some(spreads)) return undefined
-  if (writers.length > 0 && new Set(services).size === 1) return undefined
-  const all = writtenAt(source, [...deployed, ...others]).filter(
+  if (source === '/' || isWritable(reader) || isPlaced(service)) return undefined
+  // Each node has its own files.
+  if ([reader, ...writers].some(isScratchBind) || services.some(spreads)) return undefined
+  const isOwnWriter = writers.length > 0 && writers.every((writer) => writer.service === service)
+  if (isOwnWriter) return undefined
+
+  const [dataNode, ...otherDataNodes] = listDataNodes(findDataToRead(reader, services, facts))
+  if (otherDataNodes.length > 0) return undefined
+  if (dataNode !== undefined) {
+    const isMissing = nodes.some((node) => node.nodeId === dataNode.nodeId && lacksPath(node, source))
+    return isMissing && writers.length === 0 ? undefined : dataNode
+  }
+
+  // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
+  const hasConstraints = services.some((spec) => getConstraints(spec).length > 0)
+  if (writers.length === 0 || hasConstraints) return undefined
+  const [candidate, ...otherCandidates] = nodes.filter((node) =>
+    writers.some((writer) => !lacksPath(node, writer.source)),
+  )
+  // If no node has the path, choose the manager. Any comparison returns it.
+  if (candidate === undefined) return facts.compare('/')
+  const hasResponded = candidate.paths !== undefined
+  return hasResponded && otherCandidates.length === 0 ? candidate : undefined
+}
+
+/**
+ * Returns the data of other services that a read-only mount is probably meant to read.
+ * @param services the reader's service, and those of the stack that write to its files.
+ */
+function findDataToRead(
+  { service, source }: Bind,
+  services: readonly ServiceSpec[],
+  { deployed, others }: BindFacts,
+): readonly WrittenPath[] {
+  const overlapping = writtenAt(source, [...deployed, ...others]).filter(
     ({ writer }) => writer.spec.Name !== service.Name,
   )
-  const inside = all.filter(
+  const related = overlapping.filter(
     (data) => isWithin(source, data.source) || services.some(({ Name }) => Name === data.writer.spec.Name),
   )
-  // A directory such as `/var/log` may contain the data of any service. So it decides only if nothing else does.
-  const isFree = getConstraints(service).length === 0 && deployedDataMounts(service).length === 0
-  const [dataNode, ...otherDataNodes] = listDataNodes(inside.length === 0 && isFree ? all : inside)
-  if (dataNode !== undefined) {
-    const isMissing = nodes.some(
-      ({ nodeId, paths }) => nodeId === dataNode.nodeId && paths?.includes(source) === false,
-    )
-    return otherDataNodes.length > 0 || (isMissing && writers.length === 0) ? undefined : dataNode
-  }
-  // No task has written there yet. Choose the node now, because the scheduler would separate reader and writer.
-  if (writers.length === 0 || services.some((spec) => getConstraints(spec).length > 0)) return undefined
-  const sources = writers.map((writer) => writer.source)
-  const nodesWithData = nodes.filter(({ paths }) => paths?.some((path) => sources.includes(path)) ?? true)
-  if (nodesWithData.length === 0) return compare('/')
-  return nodesWithData.length === 1 && nodesWithData[0]?.paths !== undefined ? nodesWithData[0] : undefined
+  if (related.length > 0) return related
+  // A directory such as `/var/log` may contain the data of any service. That counts only if nothing else places the reader.
+  const canRunAnywhere = getConstraints(service).length === 0 && deployedDataMounts(service).length === 0
+  return canRunAnywhere ? overlapping : []
 }
 
 /** Keeps a service away from the nodes that lack a path, because they would reject its tasks again and again. */
-function avoidingNodesWithout(
+function avoidNodesWithoutPath(
   { service, source, refusal }: Bind,
   nodes: readonly NodePaths[],
   { deployed }: BindFacts,
 ): Partial<BindDecision> {
-  const before = deployed.find(
-    ({ spec }) => spec.Name === service.Name && getMounts(spec).some(({ Source }) => Source === source),
-  )
-  // A node that does not answer keeps its verdict, so that a reboot changes no service.
+  const before = deployed.find(({ spec }) => spec.Name === service.Name && mountsSource(spec, source))
+  // If a node does not respond, keep the last deployment's decision, so that a node's reboot changes no service.
   const wasAvoided = (nodeId: string) => getConstraints(before?.spec ?? {}).includes(`node.id!=${nodeId}`)
   const lacking = nodes.filter(({ nodeId, paths }) =>
     paths === undefined ? wasAvoided(nodeId) : !paths.includes(source),

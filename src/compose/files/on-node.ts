@@ -16,6 +16,7 @@ import {
   isBlank,
   isWritable,
   getMounts,
+  mountsSource,
   overlap,
   type ProjectBind,
   type Bind,
@@ -51,22 +52,26 @@ export interface WrittenPath extends StoredData {
 
 /** Returns the data that services have written to `path`, or to a directory above or below it. */
 export function writtenAt(path: string, services: readonly ServiceData[]): readonly WrittenPath[] {
-  return services.flatMap((writer) =>
-    writer.data.flatMap((data) =>
-      data.type === 'bind' && overlap(data.source, path) ? { ...data, writer } : [],
-    ),
-  )
+  const written: WrittenPath[] = []
+  for (const writer of services) {
+    for (const data of writer.data) {
+      if (data.type === 'bind' && overlap(data.source, path)) written.push({ ...data, writer })
+    }
+  }
+  return written
 }
 
 /** Returns the nodes that have the data, each once. */
 export function listDataNodes(data: readonly StoredData[]): readonly NodeRef[] {
-  return [...new Map(data.flatMap(({ nodes }) => nodes).map((node) => [node.nodeId, node])).values()]
+  const nodes = data.flatMap((stored) => stored.nodes)
+  const byId = new Map(nodes.map((node) => [node.nodeId, node]))
+  return [...byId.values()]
 }
 
 /**
  * Decides which node holds, or will hold, the files that a group of bind mounts share.
  * @param written returns the data that services have written at a path of a node.
- * @param projectDirectory its path on the machine that runs `skep deploy`.
+ * @param projectDirectory the project's path on the machine that runs `skep deploy`.
  * @throws {ComposeError} if the files exist only on the machine that runs `skep deploy`, or both the swarm and this
  *   manager have data.
  */
@@ -76,50 +81,54 @@ export async function locate(
   facts: BindFacts,
   projectDirectory: string,
 ): Promise<BindLocation> {
-  const binds = (await takesOwnFiles(group, written, facts))
-    ? group.map((bind) => ({ ...bind, nodePath: bind.source }))
-    : group
-  const data = binds.flatMap(({ nodePath }) => written(nodePath))
-  const users = findUsers(binds, facts)
-  const usedPaths = binds
-    .filter((bind) => findUsers([bind], facts).length > 0)
-    .map(({ nodePath }) => nodePath)
-  const isKnown = ({ nodePath }: NodeBind) =>
-    [...usedPaths, ...data.map(({ source }) => source)].some((path) => isWithin(nodePath, path))
-  if (users.length === 0) await mustNotCollide(binds, data, facts)
+  let binds = group
+  if (await takesOwnFiles(group, written, facts))
+    binds = group.map((bind) => ({ ...bind, nodePath: bind.source }))
 
-  const fresh = binds.filter((bind) => !isKnown(bind))
-  const manager = await managerWith(fresh, binds, facts)
-  const [dataNode, ...otherDataNodes] = listDataNodes(data)
-  if (manager !== undefined && (dataNode?.nodeId ?? manager.nodeId) === manager.nodeId) {
+  const data = binds.flatMap(({ nodePath }) => written(nodePath))
+  const mountedBy = findMountingServices(binds, facts)
+  if (mountedBy.length === 0) await mustNotCollide(binds, data, facts)
+
+  const mountedBinds = binds.filter((bind) => findMountingServices([bind], facts).length > 0)
+  const knownPaths = [...mountedBinds.map(({ nodePath }) => nodePath), ...data.map(({ source }) => source)]
+  const newBinds = binds.filter(({ nodePath }) => !knownPaths.some((path) => isWithin(nodePath, path)))
+
+  const manager = await findManagerWithFiles(newBinds, binds, facts)
+  const dataNodes = listDataNodes(data)
+  const [dataNode] = dataNodes
+  if (manager !== undefined && (dataNode === undefined || dataNode.nodeId === manager.nodeId)) {
     const text = `is on ${manager.hostname}, so the service runs there`
     return { binds, nodeId: manager.nodeId, text }
   }
-
-  if (dataNode !== undefined || users.length > 0) {
-    const nodeId = otherDataNodes.length > 0 ? undefined : (dataNode?.nodeId ?? users[0]?.nodeId)
-    const isElsewhere = await someAsync(binds, async ({ content, source, nodePath }) => {
-      if (isBlank(content)) return false
-      const here = await facts.compare(source, nodePath)
-      return !here.same || here.nodeId !== nodeId
-    })
-    const where =
-      listDataNodes(data)
-        .map(({ hostname }) => hostname)
-        .join(', ') || 'the node that has it'
-    const needsNode = needsOneNode(binds) || !binds.some(isWritable)
-    return {
-      binds,
-      // Without a record, the files may be on a file system that all nodes share.
-      nodeId: needsNode || dataNode !== undefined ? nodeId : undefined,
-      text: `stays on ${where}${isElsewhere ? ': the files on this machine are not used' : ''}`,
-      isWarning: isElsewhere,
-    }
-  }
+  if (dataNode !== undefined || mountedBy.length > 0)
+    return locateExistingFiles(binds, dataNodes, mountedBy, facts)
   return locateNewDirectory(binds, facts, projectDirectory)
 }
 
-/** Chooses the node that creates a missing directory. A user who deploys on a node expects it in the project there. */
+/** Leaves the files where an earlier deployment has mounted them, and warns if this machine has different ones. */
+async function locateExistingFiles(
+  binds: readonly NodeBind[],
+  dataNodes: readonly NodeRef[],
+  mountedBy: BindFacts['deployed'],
+  facts: BindFacts,
+): Promise<BindLocation> {
+  const nodeId = dataNodes.length > 1 ? undefined : (dataNodes[0]?.nodeId ?? mountedBy[0]?.nodeId)
+  const withLocalFiles = binds.filter(({ content }) => !isBlank(content))
+  const comparisons = await Promise.all(
+    withLocalFiles.map(({ source, nodePath }) => facts.compare(source, nodePath)),
+  )
+  const ignoresLocalFiles = comparisons.some((comparison) => !comparison.same || comparison.nodeId !== nodeId)
+
+  const hostnames = dataNodes.map(({ hostname }) => hostname).join(', ')
+  let text = `stays on ${hostnames || 'the node that has it'}`
+  if (ignoresLocalFiles) text += ': the files on this machine are not used'
+
+  // If the swarm has recorded no data at a writable path, that may be on a file system that all nodes share.
+  const needsNode = dataNodes.length > 0 || needsOneNode(binds) || !binds.some(isWritable)
+  return { binds, nodeId: needsNode ? nodeId : undefined, text, isWarning: ignoresLocalFiles }
+}
+
+/** Chooses the node that creates a missing directory. A user who deploys on a manager expects it to appear there. */
 async function locateNewDirectory(
   binds: readonly NodeBind[],
   facts: BindFacts,
@@ -194,19 +203,22 @@ async function takesOwnFiles(
     if (!same) continue
     if (data.length === 0) {
       // No service has written there, so this checkout only has a newer version of the project's files.
-      return !isOutside && findUsers(group, facts).every((user) => (user.nodeId ?? nodeId) === nodeId)
+      if (isOutside) return false
+      return findMountingServices(group, facts).every((service) => (service.nodeId ?? nodeId) === nodeId)
     }
     const isOnDataNode = dataNodes.length === 0 || dataNodes.some((dataNode) => dataNode.nodeId === nodeId)
     if (isOnDataNode && (await facts.compare(source, nodePath)).same) continue
     const mounts = [...new Set(data.map(({ writer, target }) => mountName(writer.spec, target)))]
     if (source !== nodePath && mounts.every((mount) => facts.leaveData.includes(mount))) return true
-    const there = `${nodePath} on ${dataNodes.map((dataNode) => dataNode.hostname).join(', ') || 'its node'}`
-    const switches =
+
+    const hostnames = dataNodes.map((dataNode) => dataNode.hostname).join(', ')
+    const dataLocation = `${nodePath} on ${hostnames || 'its node'}`
+    const howToSwitch =
       source === nodePath
         ? `run ${inline(argv('skep volume use', data[0]?.source ?? source, hostname))} first`
         : `add ${leaveDataFlags(mounts)}`
     throw refusal(
-      `${name} has files here, but the data of ${data[0]?.writer.spec.Name} is in ${there}. To keep that data, move ${source} on ${hostname} out of the way, or deploy from a machine that is not a node. To use the files here instead, ${switches}`,
+      `${name} has files here, but the data of ${data[0]?.writer.spec.Name} is in ${dataLocation}. To keep that data, move ${source} on ${hostname} out of the way, or deploy from a machine that is not a node. To use the files here instead, ${howToSwitch}`,
     )
   }
   return false
@@ -221,9 +233,8 @@ async function mustNotCollide(
   data: readonly WrittenPath[],
   { others, compare }: BindFacts,
 ): Promise<void> {
-  for (const { name, source, nodePath, refusal } of binds.filter(
-    (bind) => isWritable(bind) && !bind.isOutside,
-  )) {
+  const writableInProject = binds.filter((bind) => isWritable(bind) && !bind.isOutside)
+  for (const { name, source, nodePath, refusal } of writableInProject) {
     const rival = data.find(
       (stored) => stored.source === nodePath && !stored.writer.isRemoved && others.includes(stored.writer),
     )
@@ -238,13 +249,13 @@ async function mustNotCollide(
  * Returns the manager if it has the files of mounts that are new to the swarm.
  * @throws {ComposeError} if a mount needs files that the manager lacks.
  */
-async function managerWith(
-  fresh: readonly NodeBind[],
+async function findManagerWithFiles(
+  newBinds: readonly NodeBind[],
   group: readonly NodeBind[],
   { compare }: BindFacts,
 ): Promise<NodeRef | undefined> {
   let manager: NodeRef | undefined
-  for (const { source, nodePath, name, content, reason, remedy, refusal } of fresh) {
+  for (const { source, nodePath, name, content, reason, remedy, refusal } of newBinds) {
     const result = await compare(source, nodePath)
     if (result.same && content.kind !== 'missing') manager = result
     else if (!isBlank(content) || !group.some(isWritable))
@@ -255,14 +266,9 @@ async function managerWith(
   return manager
 }
 
-function findUsers(binds: readonly NodeBind[], { deployed }: BindFacts): BindFacts['deployed'] {
-  return deployed.filter(({ spec }) =>
-    getMounts(spec).some(({ Source }) => binds.some(({ nodePath }) => nodePath === Source)),
-  )
-}
-
-async function someAsync<T>(items: readonly T[], test: (item: T) => Promise<boolean>): Promise<boolean> {
-  return (await Promise.all(items.map(test))).includes(true)
+/** Returns the stack's deployed services that already mount one of these paths. */
+function findMountingServices(binds: readonly NodeBind[], { deployed }: BindFacts): BindFacts['deployed'] {
+  return deployed.filter(({ spec }) => binds.some(({ nodePath }) => mountsSource(spec, nodePath)))
 }
 
 /**
@@ -291,7 +297,7 @@ export async function locateDeviceVolumes(
   services: readonly ServiceSpec[],
   { compare, deployed }: BindFacts,
 ): Promise<readonly DeviceVolume[]> {
-  const found = []
+  const volumes: DeviceVolume[] = []
   for (const [key, { name, driver_opts: options }] of Object.entries(model.volumes)) {
     const { o = '', device = '' } = options ?? {}
     if (!o.split(',').includes('bind') || directory === '/' || !isWithin(device, directory)) continue
@@ -309,9 +315,10 @@ export async function locateDeviceVolumes(
     for (const service of services) {
       const { Name: serviceName = '' } = service
       const note = `${device} is on ${hostname}, so the service runs there`
-      for (const { source, target } of deployedDataMounts(service))
-        if (source === name) found.push({ serviceName, target, nodeId, note })
+      for (const { source, target } of deployedDataMounts(service)) {
+        if (source === name) volumes.push({ serviceName, target, nodeId, note })
+      }
     }
   }
-  return found
+  return volumes
 }

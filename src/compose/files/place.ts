@@ -3,7 +3,7 @@ import { withDeclared } from '../../model/volumes/mount-kinds.js'
 import { withPin } from '../../model/placement/pins.js'
 import { mountName, type DataNode } from '../../model/volumes/service-data.js'
 import { shippedFilesLabel } from '../../model/stacks/shipped-files.js'
-import type { SecretSpec, ServiceSpec } from '../../model/spec/index.js'
+import type { Mount, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { noteText, type ServiceNote } from '../service-note.js'
 import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
@@ -14,6 +14,7 @@ import {
   isScratchBind,
   isWritable,
   getMounts,
+  mountsSource,
   nodeMount,
   overlap,
   resolveBindSource,
@@ -36,7 +37,7 @@ export interface PlacedBinds {
   readonly notes: readonly ServiceNote[]
   /** Like `notes`, for the mounts that may not have the files that the user expects. */
   readonly warnings: readonly string[]
-  /** The mounts that were writable, and whose very files are now shipped. Replacing them loses no data. */
+  /** The mounts that were writable, and now ship the same files read-only. Replacing them loses no data. */
   readonly leaveData: readonly string[]
   readonly dataNodes: readonly DataNode[]
 }
@@ -54,102 +55,166 @@ export async function placeBinds(
   facts: BindFacts,
   isOneHost = false,
 ): Promise<PlacedBinds> {
-  const { deployed, others, read, realPath } = facts
   const binds = listBinds(project, services)
-  const root = realPath(project.directory) ?? project.directory
-  const own = binds
-    .filter(({ written }) => written['x-origin'] !== undefined)
-    .map((bind) => ({
-      ...bind,
-      content: read(bind.source),
-      isOutside: !isWithin(bind.source, project.directory) || !isWithin(realPath(bind.source) ?? root, root),
-    }))
-  const getRecordedPaths = (group: readonly ProjectBind[]) =>
-    recordedPaths(group, deployed, (name) => resolveBindSource(project, name))
-  // A service that may write to a directory above the whole project, such as `/home`, says nothing about the project.
-  const concernsProject = ({ source }: WrittenPath) =>
-    !isWithin(project.directory, source) || isWithin(source, project.directory)
-  const written = (nodePath: string) => {
-    const ownData = writtenAt(nodePath, deployed).filter(concernsProject)
-    return ownData.length > 0 ? ownData : writtenAt(nodePath, others).filter(concernsProject)
-  }
-  const getNodePath = (bind: ProjectBind) => getRecordedPaths([bind])(bind.source)
+  const projectBinds = readProjectBinds(project, binds, facts)
+  checkSourcesExist(project, projectBinds, facts)
 
-  const missing = own.find(
-    (bind) =>
-      bind.content.kind === 'missing' &&
-      !createsSource(bind.written) &&
-      !deployed.some(({ spec }) => getMounts(spec).some(({ Source }) => Source === getNodePath(bind))),
-  )
-  if (missing !== undefined)
-    throw missing.refusal(`cannot find ${missing.name}: create it, or set bind.create_host_path`)
+  const { shipped, unshipped } = ship(project.model.name, projectBinds, (bind) => {
+    const data = findWrittenData(project, findNodePath(project, bind, [bind], facts), facts)
+    const foreign = data.find(({ writer }) => !services.some(({ Name }) => Name === writer.spec.Name))
+    return findShippingObstacle(bind, projectBinds, foreign)
+  })
 
-  const isForeign = ({ writer }: WrittenPath) => !services.some(({ Name }) => Name === writer.spec.Name)
-  const { shipped, unshipped } = ship(project.model.name, own, (bind) =>
-    findShippingObstacle(bind, own, written(getNodePath(bind)).find(isForeign)),
-  )
   const decisions = [...shipped]
-  const hostPaths: Bind[] = binds.filter((bind) => bind.written['x-origin'] === undefined)
-  for (const group of overlapping(unshipped)) {
-    const onNode = group.map((bind) => ({ ...bind, nodePath: getRecordedPaths(group)(bind.source) }))
-    const writers = group.filter(isWritable)
-    const buildMount = (bind: NodeBind) => nodeMount(bind, bind.nodePath, writers.length > 0, deployed)
-    if (writers.length > 0 && writers.every(isScratchBind)) {
-      decisions.push(...onNode.map((bind) => ({ ...asScratch(bind), mount: buildMount(bind) })))
-      continue
-    }
-    const { binds: located, ...location } = await locate(onNode, written, facts, project.directory)
-    for (const bind of located) {
-      if (written(bind.nodePath).length > 0) checkSameProject(project, bind, services, facts)
-      if (!isScratchBind(bind))
-        decisions.push({ bind, ...location, mount: buildMount(bind), follows: !isWritable(bind) })
-      else if (writers.length > 0) decisions.push({ ...asScratch(bind), mount: buildMount(bind) })
-      // Nothing ties this service to the files, so it can only stay away from the nodes without them.
-      else hostPaths.push({ ...bind, source: bind.nodePath })
-    }
+  const hostPaths = binds.filter((bind) => !isProjectFile(bind))
+  for (const group of groupOverlapping(unshipped)) {
+    const placed = await placeUnshipped(project, services, group, facts)
+    decisions.push(...placed.decisions)
+    hostPaths.push(...placed.hostPaths)
   }
   decisions.push(...(await placeHostPaths(hostPaths, facts, project.directory)))
-
   const devices = await locateDeviceVolumes(project, services, facts)
-  const listDecisions = (service: ServiceSpec) => decisions.filter(({ bind }) => bind.service === service)
-  for (const service of services) mustBeOnOneNode(listDecisions(service))
-  const remarks = (areWarnings: boolean) =>
-    services
-      .flatMap(listDecisions)
-      .filter(({ isWarning = false }) => isWarning === areWarnings)
-      .filter(({ isWarning, nodeId }) => isWarning || nodeId === undefined || !isOneHost)
-      .map(({ bind, text }) => ({ serviceName: bind.service.Name ?? '', text: `${bind.name} ${text}` }))
+
+  const specs: ServiceSpec[] = []
+  const notes: ServiceNote[] = []
+  const warnings: string[] = []
+  for (const service of services) {
+    const serviceDecisions = decisions.filter(({ bind }) => bind.service === service)
+    mustBeOnOneNode(serviceDecisions)
+    specs.push(applyPlacement(applyMounts(service, serviceDecisions), serviceDecisions))
+    for (const { bind, text, isWarning, nodeId } of serviceDecisions) {
+      const note = { serviceName: service.Name ?? '', text: `${bind.name} ${text}` }
+      if (isWarning) warnings.push(noteText(note))
+      else if (nodeId === undefined || !isOneHost) notes.push(note)
+    }
+  }
+
+  const dataNodes: DataNode[] = []
+  for (const { bind, nodeId } of decisions) {
+    if (nodeId === undefined) continue
+    dataNodes.push({ serviceName: bind.service.Name ?? '', target: getMountTarget(bind.mount), nodeId })
+  }
+  for (const { note, ...dataNode } of devices) {
+    dataNodes.push(dataNode)
+    if (!isOneHost) notes.push({ serviceName: dataNode.serviceName, text: note })
+  }
+
+  // Several mounts may ship the same archive.
+  const secretsByName = new Map<string | undefined, SecretSpec>()
+  for (const { archive } of shipped) {
+    if (archive !== undefined) secretsByName.set(archive.Name, archive)
+  }
+
   return {
-    services: services.map((service) =>
-      tied(applied(service, listDecisions(service)), listDecisions(service)),
-    ),
-    dataNodes: [
-      ...decisions.flatMap(({ bind: { service, mount }, nodeId }) =>
-        nodeId === undefined
-          ? []
-          : { serviceName: service.Name ?? '', target: getMountTarget(mount), nodeId },
-      ),
-      ...devices.map(({ note: _note, ...dataNode }) => dataNode),
-    ],
-    secrets: [
-      ...new Map(shipped.flatMap(({ archive }) => (archive ? [[archive.Name, archive]] : []))).values(),
-    ],
+    services: specs,
+    dataNodes,
+    secrets: [...secretsByName.values()],
     paths: new Map(shipped.map(({ archive, bind }) => [archive?.Name ?? '', bind.name])),
-    notes: [
-      ...remarks(false),
-      ...(isOneHost ? [] : devices).map(({ serviceName, note }) => ({ serviceName, text: note })),
-    ],
-    warnings: [...remarks(true).map(noteText), ...temporaryDirectoryWarnings(decisions)],
-    leaveData: await shippedData(shipped, facts),
+    notes,
+    warnings: [...warnings, ...warnOfTemporaryDirectories(decisions)],
+    leaveData: await findShippedData(shipped, facts),
   }
 }
 
+/** Whether a mount names files of the user's machine, such as `./data` or `~/data`, and not a path of a node. */
+function isProjectFile({ written }: Bind): boolean {
+  return written['x-origin'] !== undefined
+}
+
+/** Reads the files of the mounts that refer to the user's machine. */
+function readProjectBinds(
+  { directory }: Project,
+  binds: readonly Bind[],
+  { read, realPath }: BindFacts,
+): readonly ProjectBind[] {
+  const root = realPath(directory) ?? directory
+  return binds.filter(isProjectFile).map((bind) => {
+    const content = read(bind.source)
+    const isInside = isWithin(bind.source, directory) && isWithin(realPath(bind.source) ?? root, root)
+    return { ...bind, content, isOutside: !isInside }
+  })
+}
+
+/** @throws {ComposeError} if a new mount's source is missing, and may not be created. */
+function checkSourcesExist(project: Project, binds: readonly ProjectBind[], facts: BindFacts): void {
+  for (const bind of binds) {
+    if (bind.content.kind !== 'missing' || createsSource(bind.written)) continue
+    const nodePath = findNodePath(project, bind, [bind], facts)
+    if (facts.deployed.some(({ spec }) => mountsSource(spec, nodePath))) continue
+    throw bind.refusal(`cannot find ${bind.name}: create it, or set bind.create_host_path`)
+  }
+}
+
+/** Returns a mount's path on the node, where an earlier deployment may have put the files of its group. */
+function findNodePath(
+  project: Project,
+  bind: ProjectBind,
+  group: readonly ProjectBind[],
+  { deployed }: BindFacts,
+): string {
+  const toNodePath = recordedPaths(group, deployed, (name) => resolveBindSource(project, name))
+  return toNodePath(bind.source)
+}
+
+/** Returns the data that this stack has written at a path of a node, or else that of other stacks. */
+function findWrittenData(
+  { directory }: Project,
+  nodePath: string,
+  { deployed, others }: BindFacts,
+): readonly WrittenPath[] {
+  // Ignore a service that mounts a directory above the whole project, such as `/home`.
+  const concernsProject = ({ source }: WrittenPath) =>
+    !isWithin(directory, source) || isWithin(source, directory)
+  const stackData = writtenAt(nodePath, deployed).filter(concernsProject)
+  if (stackData.length > 0) return stackData
+  return writtenAt(nodePath, others).filter(concernsProject)
+}
+
+/**
+ * Decides where a group of overlapping mounts is, whose files Skep does not ship.
+ * @returns the decisions, and the mounts that are left to `placeHostPaths`.
+ */
+async function placeUnshipped(
+  project: Project,
+  services: readonly ServiceSpec[],
+  group: readonly (ProjectBind & Obstacle)[],
+  facts: BindFacts,
+): Promise<{ readonly decisions: readonly BindDecision[]; readonly hostPaths: readonly Bind[] }> {
+  const onNode = group.map((bind) => ({ ...bind, nodePath: findNodePath(project, bind, group, facts) }))
+  const writers = group.filter(isWritable)
+  const hasWriter = writers.length > 0
+  const buildMount = (bind: NodeBind) => nodeMount(bind, bind.nodePath, hasWriter, facts.deployed)
+  if (hasWriter && writers.every(isScratchBind)) {
+    return { decisions: onNode.map((bind) => decideScratch(bind, buildMount(bind))), hostPaths: [] }
+  }
+
+  const findData = (nodePath: string) => findWrittenData(project, nodePath, facts)
+  const { binds, ...location } = await locate(onNode, findData, facts, project.directory)
+  const decisions: BindDecision[] = []
+  const hostPaths: Bind[] = []
+  for (const bind of binds) {
+    if (findData(bind.nodePath).length > 0) checkSameProject(project, bind, services, facts)
+    if (!isScratchBind(bind)) {
+      decisions.push({ bind, ...location, mount: buildMount(bind), follows: !isWritable(bind) })
+    } else if (hasWriter) {
+      decisions.push(decideScratch(bind, buildMount(bind)))
+    } else {
+      // Nothing ties this service to the files, so it can only stay away from the nodes without them.
+      hostPaths.push({ ...bind, source: bind.nodePath })
+    }
+  }
+  return { decisions, hostPaths }
+}
+
 /** Splits mounts into groups that share no files with each other. */
-function overlapping<T extends ProjectBind>(binds: readonly T[]): readonly (readonly T[])[] {
-  return binds.reduce<readonly (readonly T[])[]>((groups, bind) => {
-    const joined = groups.filter((group) => group.some((other) => overlap(bind.source, other.source)))
-    return [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), bind]]
-  }, [])
+function groupOverlapping<T extends ProjectBind>(binds: readonly T[]): readonly (readonly T[])[] {
+  let groups: T[][] = []
+  for (const bind of binds) {
+    const touched = groups.filter((group) => group.some((other) => overlap(bind.source, other.source)))
+    groups = groups.filter((group) => !touched.includes(group))
+    groups.push([...touched.flat(), bind])
+  }
+  return groups
 }
 
 /** @throws {ComposeError} if the files of one service are on different nodes, so that it could run nowhere. */
@@ -162,8 +227,8 @@ function mustBeOnOneNode(decisions: readonly BindDecision[]): void {
   )
 }
 
-/** Returns the mounts whose data is what this deployment ships, because the user has added `:ro` on the data's node. */
-async function shippedData(
+/** Returns the mounts whose data this deployment ships, because the user has added `:ro` and deploys on the data's node. */
+async function findShippedData(
   shipped: readonly BindDecision[],
   { deployed, compare }: BindFacts,
 ): Promise<string[]> {
@@ -186,15 +251,17 @@ const temporaryDirectories = ['/tmp', '/var/tmp', '/run', '/dev/shm']
  * Warns about writable bind mounts under temporary directories such as `/tmp`, where CI systems often check out
  * projects.
  */
-function temporaryDirectoryWarnings(decisions: readonly BindDecision[]): readonly string[] {
-  return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
-    bind.written['x-origin'] !== undefined &&
-    ReadOnly !== true &&
-    !isScratchBind(bind) &&
-    temporaryDirectories.some((directory) => isWithin(Source, directory))
-      ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. Use a named volume, or an absolute path that lasts`
-      : [],
-  )
+function warnOfTemporaryDirectories(decisions: readonly BindDecision[]): readonly string[] {
+  const warnings: string[] = []
+  for (const { bind, mount } of decisions) {
+    const { Source = '', ReadOnly } = mount ?? {}
+    if (!isProjectFile(bind) || ReadOnly === true || isScratchBind(bind)) continue
+    if (!temporaryDirectories.some((directory) => isWithin(Source, directory))) continue
+    warnings.push(
+      `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. Use a named volume, or an absolute path that lasts`,
+    )
+  }
+  return warnings
 }
 
 /**
@@ -204,24 +271,21 @@ function temporaryDirectoryWarnings(decisions: readonly BindDecision[]): readonl
 function ship(
   stack: string,
   binds: readonly ProjectBind[],
-  obstacleTo: (bind: ProjectBind) => Obstacle | undefined,
+  findObstacle: (bind: ProjectBind) => Obstacle | undefined,
 ) {
   const shipped: BindDecision[] = []
   const unshipped: (ProjectBind & Obstacle)[] = []
   const sizes = new Map<string | undefined, number>()
   for (const bind of binds) {
-    const obstacle = obstacleTo(bind)
+    const obstacle = findObstacle(bind)
     if (obstacle !== undefined) {
       unshipped.push({ ...bind, ...obstacle })
       continue
     }
     const archive = toArchive(stack, bind, binds)
     const size = Buffer.byteLength(archive.Data ?? '', 'base64')
-    const total = [...new Map(sizes).set(archive.Name, size).values()].reduce((sum, bytes) => sum + bytes)
-    if (size > archiveLimits.one || total > archiveLimits.all) {
-      const [what, limit] =
-        size > archiveLimits.one ? ['is', archiveLimits.one] : ['and the other files are', archiveLimits.all]
-      const reason = `${what} larger than ${limit / 1000} kB after compression`
+    const reason = whyTooLarge(size, new Map(sizes).set(archive.Name, size))
+    if (reason !== undefined) {
       unshipped.push({ ...bind, reason, remedy: intoImage })
       continue
     }
@@ -235,17 +299,26 @@ function ship(
   return { shipped, unshipped }
 }
 
+/** @param sizes the bytes of each of the stack's archives, including this one. */
+function whyTooLarge(size: number, sizes: ReadonlyMap<unknown, number>): string | undefined {
+  if (size > archiveLimits.one) return `is larger than ${archiveLimits.one / 1000} kB after compression`
+  const total = [...sizes.values()].reduce((sum, bytes) => sum + bytes)
+  if (total > archiveLimits.all)
+    return `and the other files are larger than ${archiveLimits.all / 1000} kB after compression`
+  return undefined
+}
+
 const onManager = 'run skep deploy on a manager that has it'
 const intoImage = `Copy it into the image, or ${onManager}`
 const absolutePath = `Write the absolute path that it has on a node, or ${onManager}`
 
 /**
- * Says why a copy of a mount's files could differ from what the user means, if it could.
+ * Returns why a mount cannot be shipped, because a read-only copy of its files might not be what the user means.
  * @param foreign data in these files that a service outside the Compose file has written.
  */
 function findShippingObstacle(
   bind: ProjectBind,
-  all: readonly ProjectBind[],
+  binds: readonly ProjectBind[],
   foreign: WrittenPath | undefined,
 ): Obstacle | undefined {
   if (bind.isOutside)
@@ -258,7 +331,7 @@ function findShippingObstacle(
     return { reason: 'is writable', remedy }
   }
   if (bind.written['x-ship'] === false) return { reason: 'has x-ship: false', remedy: absolutePath }
-  const writer = all.find((other) => isWritable(other) && overlap(bind.source, other.source))
+  const writer = binds.find((other) => isWritable(other) && overlap(bind.source, other.source))
   if (writer !== undefined) {
     const reason = `shares files with ${writer.name}, which ${writer.service.Name} can write to`
     return { reason, remedy: `Add :ro there too, use a named volume, or ${onManager}` }
@@ -268,22 +341,29 @@ function findShippingObstacle(
   return bind.content.kind === 'unshippable' ? { reason: bind.content.reason, remedy: intoImage } : undefined
 }
 
-function applied(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
+/** Rewrites a service's bind mounts: a shipped one becomes a secret, and the others get their path on the node. */
+function applyMounts(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
   if (decisions.length === 0) return service
   const { TaskTemplate: task = {} } = service
   const { Labels, Secrets = [], ...container } = task.ContainerSpec ?? {}
-  const Mounts = getMounts(service).flatMap((mount) => {
+
+  const Mounts: Mount[] = []
+  for (const mount of getMounts(service)) {
     const decision = decisions.find(({ bind }) => bind.mount === mount)
-    return decision === undefined ? mount : (decision.mount ?? [])
-  })
-  const archives = decisions.flatMap(({ bind, archive }) =>
-    archive
-      ? { SecretName: archive.Name ?? '', File: { Name: bind.target, UID: '0', GID: '0', Mode: 0o444 } }
-      : [],
-  )
-  const paths = decisions.flatMap(({ bind: { name, written }, mount }) =>
-    mount?.Source === undefined || written['x-origin'] === undefined ? [] : [[name, mount.Source] as const],
-  )
+    if (decision === undefined) Mounts.push(mount)
+    else if (decision.mount !== undefined) Mounts.push(decision.mount)
+  }
+
+  const archives = []
+  const paths: [name: string, nodePath: string][] = []
+  for (const { bind, archive, mount } of decisions) {
+    if (archive !== undefined) {
+      const File = { Name: bind.target, UID: '0', GID: '0', Mode: 0o444 }
+      archives.push({ SecretName: archive.Name ?? '', File })
+    }
+    if (mount?.Source !== undefined && isProjectFile(bind)) paths.push([bind.name, mount.Source])
+  }
+
   const targets = archives.map(({ File }) => File.Name).sort()
   return {
     ...service,
@@ -304,16 +384,16 @@ function applied(service: ServiceSpec, decisions: readonly BindDecision[]): Serv
  * Declares read-only mounts as data if the service must run where their files are, and excludes the nodes that lack a
  * path.
  */
-function tied(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
-  const read = decisions.flatMap(({ bind, follows }) => (follows ? getMountTarget(bind.mount) : []))
-  const avoided = decisions.flatMap(({ lacking = [] }) => lacking).map((nodeId) => `node.id!=${nodeId}`)
-  return withPin(withDeclared(service, 'data', read), 'missing-path', avoided.sort())
+function applyPlacement(service: ServiceSpec, decisions: readonly BindDecision[]): ServiceSpec {
+  const dataTargets = decisions.filter(({ follows }) => follows).map(({ bind }) => getMountTarget(bind.mount))
+  const constraints = decisions.flatMap(({ lacking = [] }) => lacking).map((nodeId) => `node.id!=${nodeId}`)
+  return withPin(withDeclared(service, 'data', dataTargets), 'missing-path', constraints.sort())
 }
 
-function asScratch(bind: ProjectBind): BindDecision {
-  const isWarning = !isBlank(bind.content)
-  const files = isWarning
-    ? ': the files on this machine are not shipped. If the container only reads them, add :ro'
-    : ''
-  return { bind, isWarning, text: `is scratch, so each node has its own${files}` }
+function decideScratch(bind: ProjectBind, mount: Mount): BindDecision {
+  const hasLocalFiles = !isBlank(bind.content)
+  let text = 'is scratch, so each node has its own'
+  if (hasLocalFiles)
+    text += ': the files on this machine are not shipped. If the container only reads them, add :ro'
+  return { bind, mount, text, isWarning: hasLocalFiles }
 }

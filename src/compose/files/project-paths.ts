@@ -11,23 +11,23 @@ import type { NodeBind } from './on-node.js'
  * Returns where a group of overlapping mounts is on the node, according to an earlier deployment. That deployment may
  * have run in another directory, or on another machine.
  * @param resolve turns a name such as `./data` into a path of this machine.
- * @returns a function that converts a path of this machine. It changes nothing if no deployment knows the files.
+ * @returns a function that converts a path of this machine to the node's. Without a record, the two are the same.
  */
 export function recordedPaths(
   group: readonly ProjectBind[],
   deployed: readonly DeployedService[],
   resolve: (name: string) => string,
 ): (source: string) => string {
-  const known = deployed
-    .flatMap(({ spec, data }) =>
-      Object.entries(readProjectPaths(spec)).map(([name, nodePath]) => ({
-        source: resolve(name),
-        nodePath,
-        hasData: data.some(({ source }) => source === nodePath),
-      })),
-    )
-    .filter((path) => group.some(({ source }) => overlap(source, path.source)))
-  const anchor = known.find(({ hasData }) => hasData) ?? known[0]
+  const records = []
+  for (const { spec, data } of deployed) {
+    for (const [name, nodePath] of Object.entries(readProjectPaths(spec))) {
+      const localPath = resolve(name)
+      if (!group.some(({ source }) => overlap(source, localPath))) continue
+      const hasData = data.some(({ source }) => source === nodePath)
+      records.push({ source: localPath, nodePath, hasData })
+    }
+  }
+  const anchor = records.find(({ hasData }) => hasData) ?? records[0]
   return (source) => (anchor === undefined ? source : toNodePath(source, anchor))
 }
 
@@ -40,9 +40,8 @@ export function listPossibleNodePaths(
   const paths = sources.filter((source) => source.startsWith('/'))
   const nodePaths = new Set<string>()
   for (const { spec } of deployed) {
-    for (const [name, nodePath] of Object.entries(
-      parseProjectPaths(spec.Labels?.[projectPathsLabel]) ?? {},
-    )) {
+    const recorded = parseProjectPaths(spec.Labels?.[projectPathsLabel]) ?? {}
+    for (const [name, nodePath] of Object.entries(recorded)) {
       const anchor = { source: resolveBindSource(project, name), nodePath }
       for (const path of paths) nodePaths.add(toNodePath(path, anchor))
     }
@@ -50,15 +49,16 @@ export function listPossibleNodePaths(
   return [...nodePaths]
 }
 
-/** Converts a path of this machine. @param anchor another path, and where that is on the node. */
+/** Converts a path of this machine to the node's. @param anchor a nearby path whose place on the node is known. */
 function toNodePath(source: string, anchor: { readonly source: string; readonly nodePath: string }): string {
   return posix.resolve(anchor.nodePath, posix.relative(anchor.source, source))
 }
 
 /**
- * `blog/docker` and `shop/docker` are both the stack `docker`, but one must not get the other's `./data`.
- * @throws {ComposeError} if the data belongs to another project directory, and only their names link them. On
- *   another machine, that directory is usually a second checkout, so it counts only if it has no service in common.
+ * Refuses to give a project the data of another one whose directory has the same name. For example, `blog/docker` and
+ * `shop/docker` are both the stack `docker`, but one must not get the other's `./data`.
+ * @throws {ComposeError} if the data's directory is another project on this machine, or shares no service with this one.
+ *   Otherwise it is probably a second checkout of the same project.
  */
 export function checkSameProject(
   { directory, isNamedAfterDirectory, model }: Project,
@@ -68,14 +68,14 @@ export function checkSameProject(
 ): void {
   const other = posix.resolve(nodePath, posix.relative(source, directory))
   if (!isNamedAfterDirectory || realPath(other) === realPath(directory)) return
-  const isKnown = (other: ServiceSpec) =>
+
+  const sharesService = services.some((service) =>
     deployed.some(
-      ({ spec }) => spec.Name === other.Name || repositoryOfImage(spec) === repositoryOfImage(other),
-    )
-  if (
-    !services.some(isKnown) ||
-    standardNames.some((file) => realPath(posix.join(other, file)) !== undefined)
+      ({ spec }) => spec.Name === service.Name || repositoryOfImage(spec) === repositoryOfImage(service),
+    ),
   )
+  const isComposeFile = (file: string) => realPath(posix.join(other, file)) !== undefined
+  if (!sharesService || standardNames.some(isComposeFile))
     throw refusal(
       `${name} would be the data of the project in ${other}, whose stack is also named ${model.name}. Give this project a \`name\` of its own. If both are the same project, name it with -p ${model.name}`,
     )
