@@ -37,31 +37,29 @@ export async function checkExistingVolumes(
   nodeId: string,
 ): Promise<readonly string[]> {
   const warnings = []
-  let found: Awaited<ReturnType<typeof findCopies>> | undefined
+  const names = Object.values(model.volumes).map((volume) => volume.name)
+  let copies: Awaited<ReturnType<typeof findCopies>> | undefined
   for (const [key, { name }] of Object.entries(model.volumes)) {
     const [declared] = withMarkedLineBreaks(listDeclarations(specs.declared, name))
     if (declared === undefined || listDeclarations(specs.deployed, name).length > 0) continue
     // Listing the swarm's volumes asks every node, so do it only if the stack has a new volume.
-    found ??= await findCopies(
-      api,
-      nodeId,
-      Object.values(model.volumes).map((volume) => volume.name),
-    )
-    const own = found.filter((copy) => copy.name === name)
-    const hosts = (verdict: Verdict) =>
-      own
-        .flatMap((copy) =>
-          compareVolume(declared, withMarkedLineBreaks(copy)) === verdict ? copy.hostname : [],
-        )
-        .join(', ')
-    if (hosts('conflict') !== '') {
+    copies ??= await findCopies(api, nodeId, names)
+
+    const hosts: Record<Verdict, string[]> = { conflict: [], unsure: [], same: [] }
+    for (const copy of copies) {
+      if (copy.name !== name) continue
+      const verdict = compareVolume(declared, withMarkedLineBreaks(copy))
+      hosts[verdict].push(copy.hostname)
+    }
+
+    if (hosts.conflict.length > 0) {
       // The error message leaves out the options, because they may contain a password.
-      const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`
+      const text = `volume ${name} exists on ${hosts.conflict.join(', ')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`
       throw positions.error(text, ['volumes', key])
     }
-    if (hosts('unsure') !== '')
+    if (hosts.unsure.length > 0)
       warnings.push(
-        `volume ${name} exists on ${hosts('unsure')} and keeps the driver and driver_opts that it has there. ${fixHint(name)}`,
+        `volume ${name} exists on ${hosts.unsure.join(', ')} and keeps the driver and driver_opts that it has there. ${fixHint(name)}`,
       )
   }
   return warnings
@@ -109,32 +107,38 @@ function driverName(name: string | undefined): string {
 
 /** Returns the `VolumeOptions` of every mount of this volume. External volumes have no stack label and are skipped. */
 function listDeclarations(services: readonly ServiceSpec[], name: string): readonly Declaration[] {
-  return services
-    .flatMap(getMounts)
-    .flatMap(({ Source, VolumeOptions: options }) =>
-      Source === name && options?.Labels?.[stackLabel] !== undefined ? options : [],
-    )
+  const declarations: Declaration[] = []
+  for (const { Source, VolumeOptions: options } of services.flatMap(getMounts)) {
+    if (Source === name && options?.Labels?.[stackLabel] !== undefined) declarations.push(options)
+  }
+  return declarations
 }
 
+/** Lists the copies of these volumes on all nodes. The manager's own engine adds the details of its copies. */
 async function findCopies(api: Api, managerId: string, names: readonly string[]) {
   const { volumes } = await call(api, 'GET /skep/v1/volumes', { query: { skipSizes: true, names } })
-  const { Volumes } = checked(
-    volumesShape,
-    'GET /volumes',
-    (await unlessEngineFails(api.json('GET', `/volumes?${filtersQuery({ name: names })}`))) ?? {},
-  )
-  return volumes
-    .filter(({ absence }) => absence !== 'missing' && absence !== 'node removed')
-    .map(({ name, hostname, nodeId, driver, isPlain = false, options, stackName = '' }) => {
-      const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
-      const copy: VolumeCopy =
-        own === undefined
-          ? {
-              driver,
-              isPlain,
-              ...(options && { options, labels: { [stackLabel]: stackName } }),
-            }
-          : { driver, isPlain: isPlainVolume(own), options: own.Options ?? {}, labels: own.Labels ?? {} }
-      return { ...copy, name, hostname }
-    })
+  const response = await unlessEngineFails(api.json('GET', `/volumes?${filtersQuery({ name: names })}`))
+  const { Volumes } = checked(volumesShape, 'GET /volumes', response ?? {})
+
+  const copies: (VolumeCopy & { readonly name: string; readonly hostname: string })[] = []
+  for (const volume of volumes) {
+    const { name, hostname, nodeId, driver, isPlain = false, options, stackName = '', absence } = volume
+    if (absence === 'missing' || absence === 'node removed') continue
+
+    const common = { name, hostname, driver }
+    const local = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
+    if (local !== undefined) {
+      copies.push({
+        ...common,
+        isPlain: isPlainVolume(local),
+        options: local.Options ?? {},
+        labels: local.Labels ?? {},
+      })
+    } else if (options !== undefined) {
+      copies.push({ ...common, isPlain, options, labels: { [stackLabel]: stackName } })
+    } else {
+      copies.push({ ...common, isPlain })
+    }
+  }
+  return copies
 }

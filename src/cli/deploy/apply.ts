@@ -123,11 +123,12 @@ export async function applyStack(
     volumeNotes: [...newNotes(notes, response.changes), ...response.volumeNotes],
     warnings: [...warnings, ...response.warnings],
   }
-  const shown =
-    options.dryRun && options.format === 'json'
-      ? JSON.stringify(plan, undefined, 2)
-      : planText(options.dryRun ? plan : briefPlan(plan, calls.services), shipped)
-  if (shown !== '') console.log(shown)
+  if (options.dryRun && options.format === 'json') {
+    console.log(JSON.stringify(plan, undefined, 2))
+  } else {
+    const text = planText(options.dryRun ? plan : briefPlan(plan, calls.services), shipped)
+    if (text !== '') console.log(text)
+  }
   if (options.dryRun) return hasChanges(plan) ? exitCodes.changes : 0
   if (options.asks && plan.effects.some(({ sharedData }) => sharedData.length > 0))
     await confirm('Scale anyway?')
@@ -139,27 +140,18 @@ export async function applyStack(
   const apply = () => calls.apply({ basis: plan.basis, author: `${userName()}@${hostname()}` }, headers)
   const timeout = newRetries(timeoutMs)
   const hasSites = calls.services.some(({ Labels }) => Labels?.['skep.http'] !== undefined)
-  const isCounted = hasSites && hasChanges(plan) && !options.detach && options.until === undefined
-  const firstCount = isCounted ? countVisitors(api, { name }) : undefined
+  const countsVisitors = hasSites && hasChanges(plan) && !options.detach && options.until === undefined
+  const firstCount = countsVisitors ? countVisitors(api, { name }) : undefined
+
   let stored: Stored | undefined
   try {
     stored = await commit({ plan: calls.plan, apply }, plan, timeout)
     if (options.detach) return 0
     const { deploymentId } = stored
     const services = calls.services.map(({ Name = '' }) => Name)
-    const [{ isRollback }, { until }] = [calls, options]
-    const display = new ServiceDisplay(env, process.stdout, services)
-    const followed = { name, deploymentId, services, isRollback, until }
-    const leave = () => {
-      display.close()
-      console.error(`! The deployment goes on. To follow it, run ${inline(argv('skep status', name))}`)
-      process.kill(process.pid, 'SIGINT')
-    }
-    process.once('SIGINT', leave)
-    const result = await follow(api, followed, timeout, display).finally(() => {
-      process.off('SIGINT', leave)
-      display.close()
-    })
+    const followed = { name, deploymentId, services, isRollback: calls.isRollback, until: options.until }
+    const result = await followUntilInterrupted(api, followed, timeout)
+
     const since = (await firstCount)?.until
     const visitors = since === undefined ? undefined : await countVisitors(api, { name, since })
     printEnding(result, { elapsedMs: performance.now(), visitors })
@@ -170,6 +162,27 @@ export async function applyStack(
     const fate = stored === undefined ? 'may have been stored' : 'was stored'
     console.error(`stack ${name} ${fate}, but its state is unknown: ${errorText(error)}`)
     return exitCodes.late
+  }
+}
+
+/** Shows a deployment's progress. After Ctrl+C, it says that the deployment continues, and lets the signal end `skep`. */
+async function followUntilInterrupted(
+  api: DaemonClient,
+  followed: Followed,
+  timeout: DeployTimeout,
+): Promise<Result> {
+  const display = new ServiceDisplay(env, process.stdout, followed.services)
+  const leave = () => {
+    display.close()
+    console.error(`! The deployment goes on. To follow it, run ${inline(argv('skep status', followed.name))}`)
+    process.kill(process.pid, 'SIGINT')
+  }
+  process.once('SIGINT', leave)
+  try {
+    return await follow(api, followed, timeout, display)
+  } finally {
+    process.off('SIGINT', leave)
+    display.close()
   }
 }
 
@@ -197,26 +210,23 @@ export async function followReplicas(
   changed: readonly (Followed | string)[],
 ): Promise<number> {
   const deadline = newRetries(parseDurationMs(defaultTimeout))
-  const all = changed.map((service): Followed =>
+  const subjects = changed.map((service): Followed =>
     typeof service === 'string' ? { name: service, services: [service], replicasOf: 'service' } : service,
   )
-  return followAll(api, all, deadline, process.stdout)
+  return followAll(api, subjects, deadline, process.stdout)
 }
 
 async function followAll(
   api: DaemonClient,
-  all: readonly Followed[],
+  subjects: readonly Followed[],
   deadline: DeployTimeout,
   stdout: Output,
 ): Promise<number> {
-  const display = new ServiceDisplay(
-    env,
-    stdout,
-    all.flatMap(({ services }) => services),
-  )
+  const serviceNames = subjects.flatMap(({ services }) => services)
+  const display = new ServiceDisplay(env, stdout, serviceNames)
   const results: Result[] = []
   try {
-    for (const followed of all) results.push(await follow(api, followed, deadline, display))
+    for (const followed of subjects) results.push(await follow(api, followed, deadline, display))
   } finally {
     display.close()
   }
@@ -241,7 +251,7 @@ function userName(): string {
 }
 
 /**
- * Applies a plan, and repeats the request if its response is lost. Its key makes that safe.
+ * Applies a plan, and repeats the request if its response is lost. The request's `Idempotency-Key` makes that safe.
  * @throws {OutOfTime} if it stays unknown whether the stack was stored. After any other error, nothing has changed.
  */
 export async function commit(
@@ -255,9 +265,11 @@ export async function commit(
     } catch (error) {
       if (!isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
-      const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)
-      if (attempt === attempts)
-        throw now?.basis === basis ? error : new OutOfTime(errorText(error), { cause: error })
+      const newPlan = await timeout.ask(calls.plan).catch(undefinedIfRefused)
+      if (attempt < attempts) continue
+      // The same basis means that the stack has not changed.
+      if (newPlan?.basis === basis) throw error
+      throw new OutOfTime(errorText(error), { cause: error })
     }
   }
 }

@@ -58,7 +58,7 @@ export interface DeployOptions extends ApplyOptions {
   readonly yes?: boolean
   /** Lets the command leave out files and profiles that the stack was deployed with. */
   readonly changeFiles?: boolean
-  /** Whether the user expects Compose's habit: an image stays in use until they build or pull another. */
+  /** As in Compose, reuses a built image until the user builds or pulls another. */
   readonly keepsImages?: boolean
 }
 
@@ -71,7 +71,7 @@ const files: UserFiles = {
 
 /**
  * Prepares a project, shows the plan, applies it, and waits for the result.
- * @param apply takes the prepared stack in place of the last three steps.
+ * @param apply if given, gets the prepared stack, and replaces showing, applying and waiting.
  * @returns the exit code.
  * @throws {ComposeError | DaemonError} only if the stack has not changed.
  */
@@ -79,17 +79,18 @@ export async function deploy(
   api: DaemonClient,
   loaded: Project,
   options: DeployOptions,
-  apply?: (calls: StackCalls, all: ApplyOptions, stack: Omit<Stack, 'unused'>) => Promise<number>,
+  apply?: (calls: StackCalls, options: ApplyOptions, stack: Omit<Stack, 'unused'>) => Promise<number>,
 ): Promise<number> {
   const { services: named = [], scale = new Map<string, number>() } = options
   const { name, services } = loaded.model
   const selected = selectServices(loaded.model, named, options.deps !== false)
+  // This throws if `--scale` names an unknown service.
   selectServices(loaded.model, [...scale.keys()], false)
-  const recreated = selected.filter(
-    (key) =>
-      options.rerun?.includes(key) ||
-      (named.length === 0 || named.includes(key) ? options.forceRecreate : options.alwaysRecreateDeps),
-  )
+  const recreated = selected.filter((key) => {
+    if (options.rerun?.includes(key)) return true
+    const isDependency = named.length > 0 && !named.includes(key)
+    return isDependency ? options.alwaysRecreateDeps : options.forceRecreate
+  })
   const leaveData = (options.leaveData ?? []).map((mount) =>
     mount.replace(/^[^:]+/, (key) => (Object.hasOwn(services, key) ? toServiceName(name, key) : key)),
   )
@@ -128,11 +129,14 @@ export async function deploy(
       warn: (text) => console.error(`! ${text}`),
     })
     const isSelected = ({ serviceName }: ServiceNote) => stack.untouched?.includes(serviceName) !== true
-    // A script for Compose goes ahead, with the warning of the plan.
+    // A script is not asked, because Compose does not ask either. It still gets the plan's warning.
     const asks = scale.size > 0 && !options.yes && process.stdin.isTTY
-    const all = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
-    const calls = specCalls(api, name, { ...stack, sources: [source] }, all, await message)
-    const code = await (apply?.(calls, all, stack) ?? applyStack(api, name, calls, all))
+    const applyOptions = { ...options, ...draft, asks, notes: draft.notes.filter(isSelected) }
+    const calls = specCalls(api, name, { ...stack, sources: [source] }, applyOptions, await message)
+    const code =
+      apply === undefined
+        ? await applyStack(api, name, calls, applyOptions)
+        : await apply(calls, applyOptions, stack)
     isDeployed = !options.dryRun
     if (code !== 0 && code !== exitCodes.troubled) return code
     return (await awaitStores(images, draft.unstored)) || code
@@ -144,7 +148,7 @@ export async function deploy(
   }
 }
 
-/** Waits until no prune can destroy the images. @returns the exit code. */
+/** Waits until the swarm has stored the built images, so that a prune cannot destroy them. @returns the exit code. */
 async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[]): Promise<number> {
   try {
     for (const image of unstored) await images.store(image)
@@ -156,7 +160,7 @@ async function awaitStores(images: ManagerImages, unstored: readonly BuiltImage[
   }
 }
 
-/** @returns the source for the stack to remember. @throws {Error} if the command leaves out a part of the earlier one. */
+/** Returns the files to record with the stack. @throws {Error} if the command omits one that it was deployed with. */
 async function mustKeepSources(
   api: DaemonClient,
   project: Project,
@@ -168,41 +172,43 @@ async function mustKeepSources(
   throw new Error(`${obstacle}\nNothing has changed. If you mean to change the files, add --change-files`)
 }
 
-/** Like `deploy`, but replaces and removes no service. Those that are deployed only start, as they are. */
+/** Like `deploy`, but replaces and removes no service. It deploys the missing ones, and only starts the others. */
 export async function deployMissing(api: DaemonClient, project: Project, options: DeployOptions) {
   const { model } = project
-  const [missing, started]: [string[], string[]] = [[], []]
+  const toName = (key: string) => toServiceName(model.name, key)
   const selected = selectServices(model, options.services ?? [], options.deps !== false)
-  const deployed = await listNamedServices(
-    api,
-    selected.map((key) => toServiceName(model.name, key)),
-  )
-  if (selected.some((key) => !deployed.some(({ name }) => name === toServiceName(model.name, key))))
-    await mustKeepSources(api, project, { ...options, selected, prune: false })
+  const deployed = await listNamedServices(api, selected.map(toName))
+  const isDeployed = (key: string) => deployed.some(({ name }) => name === toName(key))
+  if (!selected.every(isDeployed)) await mustKeepSources(api, project, { ...options, selected, prune: false })
+
   // Dependents come first, because a service waits only for the dependencies that start together with it.
-  const reach = (key: string) => selectServices(model, [key], true).length
-  for (const key of selected.toSorted((a, b) => reach(b) - reach(a))) {
-    const id = toServiceName(model.name, key)
-    if (!deployed.some(({ name }) => name === id)) missing.push(key)
-    else if (await startIfDown(api, id)) started.push(id)
+  const countDependencies = (key: string) => selectServices(model, [key], true).length
+  const missing: string[] = []
+  const started: string[] = []
+  for (const key of selected.toSorted((a, b) => countDependencies(b) - countDependencies(a))) {
+    if (!isDeployed(key)) missing.push(key)
+    else if (await startIfDown(api, toName(key))) started.push(toName(key))
   }
-  // A deployment waits for no dependency that it leaves out.
-  const needed = selectServices(model, missing, true).map((key) => toServiceName(model.name, key))
-  const [first = [], last = []] = [true, false].map((is) =>
-    started.filter((id) => needed.includes(id) === is),
-  )
-  const code = await followReplicas(api, first)
+
+  // The deployment does not wait for dependencies that it leaves out, so wait for those here.
+  const dependencies = selectServices(model, missing, true).map(toName)
+  const startedDependencies = started.filter((name) => dependencies.includes(name))
+  const startedOthers = started.filter((name) => !dependencies.includes(name))
+  const code = await followReplicas(api, startedDependencies)
   if (missing.length === 0 || (code !== 0 && code !== exitCodes.troubled)) return code
-  const rest = { ...options, services: missing, deps: false, prune: false }
-  return (await deploy(api, project, rest)) || (await followReplicas(api, last)) || code
+
+  const deployCode = await deploy(api, project, { ...options, services: missing, deps: false, prune: false })
+  if (deployCode !== 0) return deployCode
+  const othersCode = await followReplicas(api, startedOthers)
+  return othersCode !== 0 ? othersCode : code
 }
 
-/** @returns whether the service has yet to come up. */
+/** Starts a service unless it runs. @returns whether the caller must wait for it to come up. */
 async function startIfDown(api: DaemonClient, id: string): Promise<boolean> {
-  // A deployer may depend on an administrator's service, but not start it (e2e/cli/daily-work).
-  const found = await call(api, 'GET /skep/v1/services/{id}', { id, query: { anyRelease: true } })
-  const isRunning = found.services[0]?.state === 'converged'
-  const { outcome } = isRunning ? found : await call(api, 'POST /skep/v1/services/{id}/start', { id })
+  // Check first, because a deployer may depend on an administrator's service, but not start it (e2e/cli/daily-work).
+  const current = await call(api, 'GET /skep/v1/services/{id}', { id, query: { anyRelease: true } })
+  const isRunning = current.services[0]?.state === 'converged'
+  const { outcome } = isRunning ? current : await call(api, 'POST /skep/v1/services/{id}/start', { id })
   return outcome !== 'converged'
 }
 
@@ -226,10 +232,10 @@ async function chooseBuilds(
 ) {
   // Compose looks for the files of a build only when it builds. Many guides hand out a Compose file without them.
   const mustHaveFiles = options.build ?? !options.keepsImages
-  const { builds: all, project } = splitBuilds(whole, (path) => !mustHaveFiles || existsSync(path))
+  const { builds: declared, project } = splitBuilds(whole, (path) => !mustHaveFiles || existsSync(path))
   const builds: ImageBuild[] = []
   const reused = new Set<string>()
-  for (const build of selectBuilds(all, project.model, selected)) {
+  for (const build of selectBuilds(declared, project.model, selected)) {
     const { service, image } = build
     const mayReuse =
       options.keepsImages && whole.model.services[service]?.pull_policy !== 'build' && build.pull !== 'always'
@@ -257,11 +263,11 @@ export async function getBuildEngine(api: DaemonClient, buildOn = 'default') {
 
 /** Returns a client for the engine of a Docker context, and the variables that point the docker CLI at it. */
 function ownEngine(context: string) {
-  const own = {
+  const variables = {
     ...process.env,
     DOCKER_HOST: undefined,
     DOCKER_TLS_VERIFY: undefined,
     DOCKER_CONTEXT: context,
   }
-  return { api: new DaemonClient(findEndpoint(own)), environment: dockerEnvironment(own) }
+  return { api: new DaemonClient(findEndpoint(variables)), environment: dockerEnvironment(variables) }
 }

@@ -31,7 +31,7 @@ export type AddStep = SshStep &
     | { readonly kind: 'restore'; readonly ip: string; readonly source: TargetAccess }
     | { readonly kind: 'data' }
     | { readonly kind: 'context'; readonly name: string; readonly url: string }
-    /** Removes the lost nodes, and then does the work of `context`. */
+    /** Removes the lost nodes, and then creates the Docker context, like the step `context`. */
     | { readonly kind: 'replace'; readonly name: string; readonly url: string }
   )
 
@@ -54,163 +54,242 @@ export interface AddInput {
   readonly rebuild?: { readonly source: TargetAccess; readonly context: string }
 }
 
-/** An interrupted run has left the host trying to reach a manager. */
+/** Whether an interrupted run has left the host trying to reach a manager. */
 const isStuck = ({ state, nodeId }: HostInventory) => state === 'pending' && nodeId === ''
 const isNode = (host: HostInventory) => host.state !== '' && host.state !== 'inactive' && !isStuck(host)
 const isInDockerSwarm = (host: HostInventory) =>
   !isNode(host) && !['inactive', 'missing', ''].includes(host.engine)
 
+/** The input, with the part that each host plays in this run. */
+interface Situation extends AddInput {
+  /** The hosts that are in no swarm yet. */
+  readonly newcomers: readonly HostInventory[]
+  /** The host that starts or restores the swarm, if there is none. */
+  readonly founder: HostInventory | undefined
+  /** The newcomers except the founder. */
+  readonly joiners: readonly HostInventory[]
+  /** The first host, if an interrupted run has restored the swarm there, and has not unlocked it yet. */
+  readonly halfRestored: HostInventory | undefined
+  readonly leader: NodeInventory | undefined
+  /** Whether the swarm is encrypted, or will be. */
+  readonly usesEncryption: boolean
+}
+
 /** Decides what `skep host add` does. Hosts join as workers, so a failed join cannot cost the swarm its quorum. */
 export function planAdd(input: AddInput): HostPlan<AddStep> {
-  const { hosts, nodes, packages, dataPort, advertiseAddr, rebuild } = input
-  const newcomers = hosts.filter((host) => !isNode(host) && !isInDockerSwarm(host))
-  // A restored manager is locked until it has got the backup's key.
-  const halfRestored = rebuild && hosts[0]?.state === 'locked' ? hosts[0] : undefined
-  const founder = nodes.length === 0 ? (halfRestored ?? newcomers[0]) : undefined
-  const getIp = (host: HostInventory) =>
-    host === founder ? (advertiseAddr ?? host.sshAddress) : host.routeAddress
-  const release = nodes.find(({ role }) => role === 'leader')?.release
-  const isEncrypted = input.isEncrypted ?? input.encrypt
+  const situation = assess(input)
+  const { hosts, nodes, packages, rebuild, newContext, founder, joiners, leader } = situation
   const steps: AddStep[] = []
-  const obstacles: string[] = []
+  const obstacles = checkFlags(situation)
 
-  if (advertiseAddr !== undefined && nodes.length > 0 && !nodes.some(({ ip }) => ip === advertiseAddr))
-    obstacles.push(
-      `--advertise-addr is only for a new swarm, and this one already runs at ${findManagerIp(input)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
-    )
-  if (!input.encrypt && (isEncrypted || rebuild !== undefined))
-    obstacles.push(
-      '--no-encrypt is only for a new swarm. Leave the flag out, and run "skep label skep.encrypt=off" afterwards',
-    )
   for (const host of hosts) {
-    const { destination, format, user } = host
-    const isNew = newcomers.includes(host)
-    const file = host.release === '' ? choosePackage(host, packages, release) : undefined
-    const obstacle =
-      (rebuild && isInDockerSwarm(host)
-        ? 'it is in a swarm of Docker. Run "docker swarm leave" there'
-        : undefined) ??
-      (host === halfRestored ? undefined : hostObstacle(host, nodes)) ??
-      (isNew ? joinObstacle(host, getIp(host), [...nodes, ...hosts]) : undefined) ??
-      (typeof file === 'string' ? file : undefined)
-    if (obstacle !== undefined) obstacles.push(`${destination}: ${obstacle}`)
-    if (isNew && host.engine === 'missing')
-      steps.push({ destination, kind: 'docker', format, text: "install the distribution's Docker" })
-    if (isEncrypted && host.hasWireGuard === '' && format !== '' && !isInDockerSwarm(host))
-      steps.push({ destination, kind: 'wireguard', format, text: 'install WireGuard' })
-    if (typeof file === 'object')
-      steps.push({ destination, kind: 'skep', file, text: `install ${packageText(file)}` })
-    if (isStuck(host)) steps.push({ destination, kind: 'leave', text: 'give up its unfinished join' })
-    if (isNew && switchesSocket(host))
-      steps.push({ destination, kind: 'socket', text: "let skepd serve Docker's socket" })
-    if (host.isInGroup === '' && !isInDockerSwarm(host))
-      steps.push({
-        destination,
-        kind: 'groups',
-        user,
-        text: `add ${user} to the groups skep and docker, which have root's power`,
-      })
+    const choice = host.release === '' ? choosePackage(host, packages, leader?.release) : undefined
+    const obstacle = findObstacle(host, situation)
+    if (obstacle !== undefined) obstacles.push(`${host.destination}: ${obstacle}`)
+    else if (typeof choice === 'string') obstacles.push(`${host.destination}: ${choice}`)
+    steps.push(...planInstallation(host, typeof choice === 'object' ? choice : undefined, situation))
   }
+
+  if (founder !== undefined) steps.push(planFirstNode(founder, situation))
+  steps.push(...planLabels(input))
 
   const first = founder ?? hosts.find(isNode)
-  if (founder !== undefined) {
-    const ip = getIp(founder)
-    const { destination } = founder
-    steps.push(
-      rebuild
-        ? {
-            destination,
-            kind: 'restore',
-            ip,
-            source: rebuild.source,
-            text: `restore the swarm from ${rebuild.source.url}, at ${ip}`,
-          }
-        : {
-            destination,
-            kind: 'init',
-            ip,
-            text: `start a new swarm at ${ip}${isEncrypted ? '' : ', without encryption'}`,
-          },
-    )
-  }
-  steps.push(...labelSteps(input))
   if (first !== undefined && rebuild !== undefined) {
     const step = contextStep(first, rebuild.context)
     steps.push({ ...step, kind: 'replace', text: `replace the lost nodes, and ${step.text}` })
-  } else if (first !== undefined && input.newContext !== undefined)
-    steps.push(contextStep(first, input.newContext))
-  const joiners = newcomers.filter((host) => host !== founder)
-  const target = (founder ?? nodes.find(({ role }) => role === 'leader'))?.hostname
-  for (const { destination, routeAddress: ip } of joiners)
+  } else if (first !== undefined && newContext !== undefined) {
+    steps.push(contextStep(first, newContext))
+  }
+
+  const target = (founder ?? leader)?.hostname
+  for (const { destination, routeAddress: ip } of joiners) {
     steps.push({ destination, kind: 'join', ip, text: `join the swarm of ${target} as ${ip}` })
+  }
 
   const managers = Math.max(1, nodes.filter(isVoter).length)
   const promoted = input.onlyWorkers ? [] : choosePromoted(managers, listManagerCandidates(input, joiners))
   for (const candidate of promoted) steps.push({ ...candidate, kind: 'promote', text: 'become a manager' })
-  if (first !== undefined && rebuild !== undefined)
-    steps.push({
-      destination: first.destination,
-      kind: 'data',
-      text: 'restore the data, and take over the backups',
-    })
 
-  const ips = [...nodes.map(({ ip }) => ip), ...newcomers.map(getIp)].filter((ip) => isIP(ip) !== 0)
-  const unexamined = nodes.filter(({ id, ip }) => ip !== '' && !hosts.some(({ nodeId }) => nodeId === id))
-  const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
-  // Only the backup knows whether a lost swarm was encrypted. An unencrypted swarm may have encrypted networks.
-  const needsOnlyTunnel = input.isEncrypted ?? (isEncrypted && rebuild === undefined)
-  const udpPorts = needsOnlyTunnel ? [tunnelPort] : [dataPort, tunnelPort]
-  const notes = [
-    rebuild !== undefined &&
-      'The old hosts must be off for good, or two swarms write to the same backups. What they wrote after their last backups is lost.',
-    newcomers.length > 0 &&
-      ips.length > 1 &&
-      firewallNote(
-        hosts,
-        unexamined.map(({ id }) => nodeWord(nodes, id)),
-        ips,
-        udpPorts,
-      ),
-    isEncrypted && natNote(joiners, findManagerIp(input)),
-    advertiseAddr !== undefined &&
-      founder?.hasManagerIp === '' &&
-      `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
-    managers + promoted.length < wantedManagers &&
-      nodes.length + newcomers.length >= wantedManagers &&
-      'The swarm needs three managers to survive the loss of one. To add one, run "docker node promote NODE".',
-    migrating.length > 0 &&
-      `Docker's own swarm mode runs on ${migrating.join(', ')}, and continues. When all hosts of that swarm have Skep, open port 2378/tcp between them, and run "skep migrate" on one of its managers.`,
-  ]
-  return { steps, notes: notes.filter((note) => note !== false), obstacles }
+  if (first !== undefined && rebuild !== undefined) {
+    const text = 'restore the data, and take over the backups'
+    steps.push({ destination: first.destination, kind: 'data', text })
+  }
+  return { steps, notes: listNotes(situation, managers + promoted.length), obstacles }
 }
 
-/** Finishes the nodes that have joined without their labels, and applies `--worker` to those that have them. */
-function labelSteps({ hosts, nodes, newContext, onlyWorkers }: AddInput): readonly AddStep[] {
-  return hosts.flatMap(({ destination, nodeId }, at) => {
+function assess(input: AddInput): Situation {
+  const { hosts, nodes, rebuild } = input
+  const newcomers = hosts.filter((host) => !isNode(host) && !isInDockerSwarm(host))
+  // A restored manager is locked until it has got the backup's key.
+  const halfRestored = rebuild && hosts[0]?.state === 'locked' ? hosts[0] : undefined
+  const founder = nodes.length === 0 ? (halfRestored ?? newcomers[0]) : undefined
+  return {
+    ...input,
+    newcomers,
+    founder,
+    joiners: newcomers.filter((host) => host !== founder),
+    halfRestored,
+    leader: nodes.find(({ role }) => role === 'leader'),
+    usesEncryption: input.isEncrypted ?? input.encrypt,
+  }
+}
+
+/** Returns the address that a new node advertises. */
+function chooseIp(host: HostInventory, { founder, advertiseAddr }: Situation): string {
+  if (host === founder) return advertiseAddr ?? host.sshAddress
+  return host.routeAddress
+}
+
+/** Returns an obstacle for each flag that applies only to a new swarm, if there is a swarm already. */
+function checkFlags(situation: Situation): string[] {
+  const { nodes, advertiseAddr, encrypt, usesEncryption, rebuild } = situation
+  const obstacles: string[] = []
+  if (advertiseAddr !== undefined && nodes.length > 0 && !nodes.some(({ ip }) => ip === advertiseAddr))
+    obstacles.push(
+      `--advertise-addr is only for a new swarm, and this one already runs at ${findManagerIp(situation)}. Leave the flag out. To change a node's address, see "A new address" in docs/routine.md`,
+    )
+  if (!encrypt && (usesEncryption || rebuild !== undefined))
+    obstacles.push(
+      '--no-encrypt is only for a new swarm. Leave the flag out, and run "skep label skep.encrypt=off" afterwards',
+    )
+  return obstacles
+}
+
+/** Returns why a host cannot be added, and the remedy. */
+function findObstacle(host: HostInventory, situation: Situation): string | undefined {
+  const { hosts, nodes, rebuild, newcomers, halfRestored } = situation
+  if (rebuild && isInDockerSwarm(host)) return 'it is in a swarm of Docker. Run "docker swarm leave" there'
+  if (host !== halfRestored) {
+    const obstacle = hostObstacle(host, nodes)
+    if (obstacle !== undefined) return obstacle
+  }
+  if (!newcomers.includes(host)) return undefined
+  return joinObstacle(host, chooseIp(host, situation), [...nodes, ...hosts])
+}
+
+/** Returns the steps that prepare a host. @param file Skep's package, if the host needs it. */
+function planInstallation(
+  host: HostInventory,
+  file: PackageFile | undefined,
+  situation: Situation,
+): AddStep[] {
+  const { destination, format, user } = host
+  const isNew = situation.newcomers.includes(host)
+  const steps: AddStep[] = []
+  if (isNew && host.engine === 'missing')
+    steps.push({ destination, kind: 'docker', format, text: "install the distribution's Docker" })
+  if (situation.usesEncryption && host.hasWireGuard === '' && format !== '' && !isInDockerSwarm(host))
+    steps.push({ destination, kind: 'wireguard', format, text: 'install WireGuard' })
+  if (file !== undefined)
+    steps.push({ destination, kind: 'skep', file, text: `install ${packageText(file)}` })
+  if (isStuck(host)) steps.push({ destination, kind: 'leave', text: 'give up its unfinished join' })
+  if (isNew && switchesSocket(host))
+    steps.push({ destination, kind: 'socket', text: "let skepd serve Docker's socket" })
+  if (host.isInGroup === '' && !isInDockerSwarm(host)) {
+    const text = `add ${user} to the groups skep and docker, which have root's power`
+    steps.push({ destination, kind: 'groups', user, text })
+  }
+  return steps
+}
+
+function planFirstNode(founder: HostInventory, situation: Situation): AddStep {
+  const { destination } = founder
+  const ip = chooseIp(founder, situation)
+  if (situation.rebuild !== undefined) {
+    const { source } = situation.rebuild
+    return {
+      destination,
+      kind: 'restore',
+      ip,
+      source,
+      text: `restore the swarm from ${source.url}, at ${ip}`,
+    }
+  }
+  const remark = situation.usesEncryption ? '' : ', without encryption'
+  return { destination, kind: 'init', ip, text: `start a new swarm at ${ip}${remark}` }
+}
+
+/** @param managers the number of managers after this run. */
+function listNotes(situation: Situation, managers: number): string[] {
+  const { hosts, nodes, dataPort, advertiseAddr, rebuild, newcomers, founder, joiners, usesEncryption } =
+    situation
+  const notes: string[] = []
+  if (rebuild !== undefined)
+    notes.push(
+      'The old hosts must be off for good, or two swarms write to the same backups. What they wrote after their last backups is lost.',
+    )
+
+  const addresses = [...nodes.map(({ ip }) => ip), ...newcomers.map((host) => chooseIp(host, situation))]
+  const ips = addresses.filter((ip) => isIP(ip) !== 0)
+  if (newcomers.length > 0 && ips.length > 1) {
+    const unexamined = nodes.filter(({ id, ip }) => ip !== '' && !hosts.some(({ nodeId }) => nodeId === id))
+    const otherNames = unexamined.map(({ id }) => nodeWord(nodes, id))
+    // Only the backup knows whether a lost swarm was encrypted. An unencrypted swarm may have encrypted networks.
+    const needsOnlyTunnel = situation.isEncrypted ?? (usesEncryption && rebuild === undefined)
+    const udpPorts = needsOnlyTunnel ? [tunnelPort] : [dataPort, tunnelPort]
+    notes.push(firewallNote(hosts, otherNames, ips, udpPorts))
+  }
+
+  const nat = usesEncryption ? natNote(joiners, findManagerIp(situation)) : undefined
+  if (nat !== undefined) notes.push(nat)
+
+  if (advertiseAddr !== undefined && founder?.hasManagerIp === '')
+    notes.push(
+      `WARNING: ${founder.hostname} does not have the address ${advertiseAddr}. Other hosts can join only if NAT forwards it there. Otherwise, correct --advertise-addr.`,
+    )
+  if (managers < wantedManagers && nodes.length + newcomers.length >= wantedManagers)
+    notes.push(
+      'The swarm needs three managers to survive the loss of one. To add one, run "docker node promote NODE".',
+    )
+
+  const migrating = hosts.filter(isInDockerSwarm).map(({ hostname }) => hostname)
+  if (migrating.length > 0)
+    notes.push(
+      `Docker's own swarm mode runs on ${migrating.join(', ')}, and continues. When all hosts of that swarm have Skep, open port 2378/tcp between them, and run "skep migrate" on one of its managers.`,
+    )
+  return notes
+}
+
+/** Labels the nodes that have joined without their labels, and applies `--worker` to those that have them. */
+function planLabels({ hosts, nodes, newContext, onlyWorkers }: AddInput): readonly AddStep[] {
+  const steps: AddStep[] = []
+  for (const [index, { destination, nodeId }] of hosts.entries()) {
     const node = nodes.find(({ id }) => id === nodeId)
-    if (node === undefined) return []
-    // A host that poses as a manager would get the unlock key in an upgrade. The first host has listed the nodes itself.
-    const isCredible = node.role === 'worker' || (at === 0 && newContext !== undefined)
-    const isDue = node.promotion === undefined || (onlyWorkers && isSpare(withoutRefusal(node)))
-    return isCredible && isDue
-      ? { destination, kind: 'label', nodeId, text: `label the node ${node.hostname} for later runs` }
-      : []
-  })
+    if (node === undefined) continue
+    // Do not trust a host that claims to be a manager: with the label, it would get the unlock key in an upgrade. The
+    // exception is the first host of a new context, which is the source of the list of nodes anyway.
+    const isTrusted = node.role === 'worker' || (index === 0 && newContext !== undefined)
+    const needsLabel = node.promotion === undefined || (onlyWorkers && isSpare(withoutRefusal(node)))
+    if (isTrusted && needsLabel)
+      steps.push({
+        destination,
+        kind: 'label',
+        nodeId,
+        text: `label the node ${node.hostname} for later runs`,
+      })
+  }
+  return steps
 }
 
 /** Lists the nodes that may become managers, whichever run has added them. The named hosts come before other workers. */
 function listManagerCandidates({ hosts, nodes }: AddInput, joiners: readonly HostInventory[]) {
-  const known = ({ id, destination }: NodeInventory) => ({ destination, nodeId: id })
-  const named = hosts.flatMap((host) => {
+  const named: { destination: string; nodeId: string | undefined }[] = []
+  for (const host of hosts) {
     const node = nodes.find(({ id }) => id === host.nodeId)
-    // The step `label` waits until such a node is up.
-    const labelled = node && node.promotion === undefined ? { ...node, promotion: 'auto', isUp: true } : node
-    return (labelled ? isSpare(withoutRefusal(labelled)) : joiners.includes(host))
-      ? { destination: host.destination, nodeId: node?.id }
-      : []
-  })
+    const isCandidate = node === undefined ? joiners.includes(host) : willBeSpare(node)
+    if (isCandidate) named.push({ destination: host.destination, nodeId: node?.id })
+  }
+
+  const toCandidate = ({ id, destination }: NodeInventory) => ({ destination, nodeId: id })
   const others = nodes.filter((node) => isSpare(node) && !named.some(({ nodeId }) => nodeId === node.id))
-  return [...nodes.filter(isBeingPromoted).map(known), ...named, ...others.map(known)]
+  return [...nodes.filter(isBeingPromoted).map(toCandidate), ...named, ...others.map(toCandidate)]
+}
+
+/** Whether the node of a named host can be promoted once the earlier steps have run. */
+function willBeSpare(node: NodeInventory): boolean {
+  // The step `label` gives a node without labels its default, and waits until it is up.
+  if (node.promotion === undefined) return isSpare({ ...node, promotion: 'auto', isUp: true })
+  return isSpare(withoutRefusal(node))
 }
 
 /** Gives a named host another try, because the cause of a refusal, such as a closed port, may be gone. */
@@ -219,8 +298,8 @@ function withoutRefusal(node: NodeInventory): NodeInventory {
 }
 
 /**
- * Puts the promotions first that the swarm is most likely to refuse: of nodes that it has refused before, and then of
- * hosts behind NAT. After a refusal, the others may no longer be wanted.
+ * Sorts promotions so that the likeliest refusals come first: nodes that the swarm has refused before, then hosts behind
+ * NAT. After a refusal, the remaining promotions may be pointless, because they would leave two managers.
  */
 export function orderPromotions<T extends { readonly destination: string; readonly nodeId: string }>(
   steps: readonly T[],
@@ -263,9 +342,9 @@ function hostObstacle(host: HostInventory, nodes: readonly NodeInventory[]): str
 function joinObstacle(
   host: HostInventory,
   ip: string,
-  all: readonly { readonly hostname: string }[],
+  others: readonly { readonly hostname: string }[],
 ): string | undefined {
-  if (all.some((other) => other !== host && other.hostname === host.hostname))
+  if (others.some((other) => other !== host && other.hostname === host.hostname))
     return `another host or node is also named ${host.hostname}. List each host only once, rename it with "hostnamectl set-hostname", or remove the old node`
   if (isIP(ip) === 0 || /^(127\.|::1$|fe80:)/.test(ip))
     return "it has no address that the other nodes can reach. Check its route to the manager. For a new swarm's first host, add --advertise-addr"
@@ -283,11 +362,11 @@ export function findManagerIp({
 }
 
 /** Explains the firewall for hosts that reach a public manager from a private address. */
-function natNote(joiners: readonly HostInventory[], managerIp = ''): string | false {
+function natNote(joiners: readonly HostInventory[], managerIp = ''): string | undefined {
   const names = joiners
     .filter(({ routeAddress }) => !isPublicAddress(routeAddress))
     .map(({ hostname }) => hostname)
-  if (names.length === 0 || !isPublicAddress(managerIp)) return false
+  if (names.length === 0 || !isPublicAddress(managerIp)) return undefined
   return `${names.join(', ')} will connect through NAT. On the other nodes, open the ports for its public address, or for everyone if that changes. A host that the managers cannot reach stays a worker.`
 }
 
@@ -315,22 +394,24 @@ function firewallNote(
         `firewall-cmd --permanent --add-rich-rule="rule family=${family} source address=$ip port port=${port} accept"`,
     ),
   }
-  const active = [...new Set(hosts.flatMap(({ firewall }) => firewall || []))]
-  const blocks = (active.length === 0 ? (['ufw'] as const) : active).flatMap((tool) => {
-    const names = hosts.filter(({ firewall }) => firewall === tool).map(({ hostname }) => hostname)
-    const elsewhere =
-      others.length === 0
-        ? ''
-        : `, and also on ${others.join(', ')} if ${others.length === 1 ? 'it uses' : 'they use'} ${tool}`
-    return [
-      names.length === 0
-        ? `If you use ${tool}, run this on ${[...others, ...hosts.map(({ hostname }) => hostname)].join(', ')}:`
-        : `${tool} is active on ${names.join(', ')}. Before you continue, run this there${elsewhere}:`,
-      `  for ip in ${ips.join(' ')}; do`,
-      ...commands[tool].map((line) => `    ${line}`),
-      tool === 'ufw' ? '  done' : '  done; firewall-cmd --reload',
-    ]
-  })
   const ports = `2377/tcp and ${udpPorts.map((port) => `${port}/udp`).join(', ')}`
-  return [`Open ${ports} between the nodes only, also in your provider's firewall.`, ...blocks].join('\n')
+  const lines = [`Open ${ports} between the nodes only, also in your provider's firewall.`]
+
+  const tools = new Set(hosts.map(({ firewall }) => firewall).filter((firewall) => firewall !== ''))
+  if (tools.size === 0) tools.add('ufw')
+  for (const tool of tools) {
+    const names = hosts.filter(({ firewall }) => firewall === tool).map(({ hostname }) => hostname)
+    if (names.length === 0) {
+      const allNames = [...others, ...hosts.map(({ hostname }) => hostname)]
+      lines.push(`If you use ${tool}, run this on ${allNames.join(', ')}:`)
+    } else {
+      const theyUse = others.length === 1 ? 'it uses' : 'they use'
+      const elsewhere = others.length === 0 ? '' : `, and also on ${others.join(', ')} if ${theyUse} ${tool}`
+      lines.push(`${tool} is active on ${names.join(', ')}. Before you continue, run this there${elsewhere}:`)
+    }
+    lines.push(`  for ip in ${ips.join(' ')}; do`)
+    for (const command of commands[tool]) lines.push(`    ${command}`)
+    lines.push(tool === 'ufw' ? '  done' : '  done; firewall-cmd --reload')
+  }
+  return lines.join('\n')
 }

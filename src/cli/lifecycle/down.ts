@@ -45,6 +45,7 @@ interface RemovalOptions {
   /** `--timeout`, in seconds. */
   readonly timeout?: number | undefined
   readonly dryRun: boolean
+  /** Asks the user if necessary, and throws if they decline. */
   readonly consent: (question: string) => unknown
 }
 
@@ -65,16 +66,21 @@ terminal, only a full name needs --yes.`,
   .addOption(hostOption())
   .action(async (names, { volumes, removeOrphans, rmi, timeout, dryRun, yes }) => {
     const api = connect()
-    const model = rmi && areOwn(names) ? activeProject(names)?.model : undefined
+    const model = rmi && areInComposeFile(names) ? activeProject(names)?.model : undefined
     if (rmi && model === undefined)
       throw new Error('--rmi needs the Compose file, and its names for services')
     const subjects = await select(api, names, { removeOrphans, find: findEvenIfRemoved })
     // Compose never asks, so a script that names only what Compose knows needs no `--yes`.
-    const isScript = !process.stdin.isTTY && areOwn(names)
+    const isScript = !process.stdin.isTTY && areInComposeFile(names)
     const consent = (question: string) => !yes && !isScript && confirm(question)
-    const own = volumes ? await volumesHere(api, names, subjects, 'all') : undefined
-    const isWhole = own === undefined || (own.isAll && subjects[0]?.kind === 'stack')
-    await remove(api, subjects, { timeout, dryRun, consent, ...(isWhole ? { volumes } : own) })
+
+    const chosen = volumes ? await findComposeVolumes(api, names, subjects, 'all') : undefined
+    // If all volumes of a stack go, its removal deletes them. Otherwise they are deleted one by one.
+    if (chosen === undefined || (chosen.isAll && subjects[0]?.kind === 'stack')) {
+      await remove(api, subjects, { timeout, dryRun, consent, volumes })
+    } else {
+      await remove(api, subjects, { timeout, dryRun, consent, copies: chosen.copies })
+    }
     if (rmi && model && !dryRun) await removeImages(api, model, names, rmi)
   })
 
@@ -97,12 +103,13 @@ export const rmCommand = new Command('rm')
     const subjects = services
       .filter(({ id }) => ended.some(({ serviceId }) => serviceId === id))
       .map(({ name }) => asService(name))
-    const own = volumes ? await volumesHere(api, names, subjects, 'anonymous') : undefined
+    const chosen = volumes ? await findComposeVolumes(api, names, subjects, 'anonymous') : undefined
     const consent = (question: string) => !force && confirm(question, '--force')
-    await remove(api, subjects, { dryRun, consent, ...(own ?? { volumes }) })
+    if (chosen === undefined) await remove(api, subjects, { dryRun, consent, volumes })
+    else await remove(api, subjects, { dryRun, consent, copies: chosen.copies })
   })
 
-const areOwn = (names: readonly string[]) =>
+const areInComposeFile = (names: readonly string[]) =>
   names.every((name) => declarationHere('services', name) !== undefined)
 
 async function remove(
@@ -114,16 +121,18 @@ async function remove(
   const toRemove: (StackOrService & { readonly removal: Removal })[] = []
   for (const subject of subjects) {
     const removal = await preview(api, subject, volumes)
-    if (removal !== undefined) console.log(removalText(chosen ? without(removal, chosen) : removal))
-    if (removal && [...removal.changes, ...removal.volumes].some(({ action }) => action === 'remove'))
-      toRemove.push({ ...subject, removal })
+    if (removal !== undefined) console.log(removalText(chosen ? omitCopies(removal, chosen) : removal))
+    if (removal !== undefined && removesAnything(removal)) toRemove.push({ ...subject, removal })
     else if (copies.length === 0) console.log(`Stack ${subject.name} has nothing to remove.`)
   }
   if (copies.length > 0) console.log(removalText({ changes: [], volumes: [...copies], warnings: [] }))
   if (dryRun || toRemove.length + copies.length === 0) return
+
+  const deletesVolumes = volumes || copies.length > 0
   await consent(
-    `Remove all of this${volumes || copies.length > 0 ? ', and delete the volumes forever' : ''}?`,
+    deletesVolumes ? 'Remove all of this, and delete the volumes forever?' : 'Remove all of this?',
   )
+
   for (const { kind, name: id, removal } of await dependentsFirst(api, toRemove)) {
     console.log(`Waiting for the containers of ${id} to stop.`)
     await stopFirst(api, { kind, name: id }, timeout)
@@ -145,51 +154,74 @@ async function remove(
   }
 }
 
+function removesAnything({ changes, volumes }: Removal): boolean {
+  return [...changes, ...volumes].some(({ action }) => action === 'remove')
+}
+
 /**
- * Finds the volumes that the Compose file gives to the chosen services, and that no other service mounts. Compose spares
- * the others, so people protect a database with its own file or profile.
- * @returns undefined if the names are not those of a Compose file. `isAll`: the stack has no other volume to delete.
+ * Finds the volumes that the Compose file gives to the chosen services, and that no other service mounts. Like Compose,
+ * it spares all other volumes, because people protect a database by putting it into a separate file or profile.
+ * @returns undefined if the names are not those of a Compose file. `isAll` is true if the stack has no other volumes.
  */
-async function volumesHere(
+async function findComposeVolumes(
   api: Api,
   names: readonly string[],
   subjects: readonly StackOrService[],
   kinds: 'all' | 'anonymous',
 ) {
-  const project = areOwn(names) ? activeProject(names) : undefined
+  const project = areInComposeFile(names) ? activeProject(names) : undefined
   if (project === undefined) return undefined
   const { model, inactive } = project
   const getServiceName = (key: string) => toServiceName(model.name, key)
   const keys = names.length > 0 ? names : Object.keys(model.services)
   const isWholeStack = subjects[0]?.kind === 'stack'
-  const [going, deployed, { services: recorded }, { volumes = [] } = {}] = await Promise.all([
+  const [chosenServices, deployed, { services: recorded }, plan] = await Promise.all([
     expandToServices(api, subjects),
     // A service of any stack may mount a volume. The removal of a whole stack checks that itself.
     listServices(api, isWholeStack ? { name: [`${model.name}_`] } : undefined),
     call(api, 'GET /skep/v1/service-data', { query: { stack: model.name } }),
     preview(api, { kind: 'stack', name: model.name }, true),
   ])
-  const removed = going.map(({ name }) => name)
+  const removed = chosenServices.map(({ name }) => name)
   const staying = deployed.filter(({ name }) => !removed.includes(name))
-  const named = keys
-    .flatMap((key) => (kinds === 'all' && model.services[key]?.volumes) || [])
-    .map(({ source = '' }) => model.volumes[source]?.name)
-  const owners = kinds === 'all' ? [...removed, ...keys.map(getServiceName)] : removed
-  const known = [...recorded, ...staying]
-    .map(({ spec }) => spec.Name ?? '')
-    .concat(removed, Object.keys({ ...model.services, ...inactive }).map(getServiceName))
-  // An anonymous volume is named after its service and replica. That of `db_backup` also begins with `db_`.
-  const findOwner = (volume: string) =>
-    known.filter((service) => volume.startsWith(`${service}_`)).sort((a, b) => b.length - a.length)[0] ?? ''
-  const isChosen = ({ name }: StackVolume) =>
-    /-[\da-f]{6}\.\w+$/.test(name) ? owners.includes(findOwner(name)) : named.includes(name)
+
+  const owners = [...removed]
+  const namedVolumes = new Set<string | undefined>()
+  if (kinds === 'all') {
+    for (const key of keys) {
+      owners.push(getServiceName(key))
+      for (const { source = '' } of model.services[key]?.volumes ?? [])
+        namedVolumes.add(model.volumes[source]?.name)
+    }
+  }
+
+  const knownServices = [
+    ...[...recorded, ...staying].map(({ spec }) => spec.Name ?? ''),
+    ...removed,
+    ...Object.keys({ ...model.services, ...inactive }).map(getServiceName),
+  ]
+  const isChosen = ({ name }: StackVolume) => {
+    const isAnonymous = /-[\da-f]{6}\.\w+$/.test(name)
+    return isAnonymous ? owners.includes(findOwner(name, knownServices)) : namedVolumes.has(name)
+  }
   const isInUse = ({ name }: StackVolume) =>
     staying.some(({ spec }) =>
       spec.TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
     )
-  const all = volumes.filter(({ action }) => action === 'remove')
-  const copies = all.filter((service) => isChosen(service) && (isWholeStack || !isInUse(service)))
-  return { copies, isAll: copies.length === all.length }
+
+  const removable = plan?.volumes.filter(({ action }) => action === 'remove') ?? []
+  const copies = removable.filter((volume) => isChosen(volume) && (isWholeStack || !isInUse(volume)))
+  return { copies, isAll: copies.length === removable.length }
+}
+
+/**
+ * Returns the service that an anonymous volume is named after. The longest match wins, because the volumes of a
+ * service `db_backup` also begin with `db_`.
+ */
+function findOwner(volume: string, services: readonly string[]): string {
+  const candidates = services.filter((service) => volume.startsWith(`${service}_`))
+  const [longest = ''] = candidates.sort((a, b) => b.length - a.length)
+  return longest
 }
 
 async function removeStack(api: Api, id: string, volumes: boolean, listed: Removal): Promise<void> {
@@ -200,21 +232,24 @@ async function removeStack(api: Api, id: string, volumes: boolean, listed: Remov
     .filter((name) => !listed.volumes.some((volume) => volume.name === name && volume.action === 'remove'))
   const query = { volumes, keepVolumes, basis: listed.basis }
   const headers = { 'Idempotency-Key': newId(env) }
-  const done = await waiting((wait) =>
+  const result = await sendAndWait((wait) =>
     call(api, 'DELETE /skep/v1/stacks/{id}', { id, headers, query: { ...query, ...wait } }),
   )
-  for (const { action, name, nodeId, hostname, note } of done.volumes)
-    if (
-      action === 'leave' &&
-      !listed.volumes.some(
-        (volume) => volume.action === action && volume.name === name && volume.nodeId === nodeId,
-      )
+
+  for (const { action, name, nodeId, hostname, note } of result.volumes) {
+    if (action !== 'leave') continue
+    const wasAnnounced = listed.volumes.some(
+      (volume) => volume.action === 'leave' && volume.name === name && volume.nodeId === nodeId,
     )
-      console.error(`! ${name} on ${hostname} stays: ${note}`)
+    if (!wasAnnounced) console.error(`! ${name} on ${hostname} stays: ${note}`)
+  }
 }
 
-/** Sends a request that waits. A late error only breaks the connection, so a repeat asks for it. */
-function waiting<T>(
+/**
+ * Sends a request that waits for its result. The daemon can report a late error only by breaking the connection. In that
+ * case, this repeats the request without a wait, to get the error's message.
+ */
+function sendAndWait<T>(
   send: (query: { readonly wait: true; readonly timeoutSeconds?: number }) => Promise<T>,
 ): Promise<T> {
   return send({ wait: true }).catch((error: unknown) => {
@@ -223,12 +258,12 @@ function waiting<T>(
   })
 }
 
-/** Lets a worker finish while its database still runs, as Compose does. A removal alone ends all tasks at once. */
+/** Stops services in dependency order, so that a worker can finish while its database runs. A removal ends all at once. */
 async function stopFirst(api: Api, { kind, name: id }: StackOrService, stopSeconds?: number) {
   const stop = (wait: object) =>
     call(api, `POST /skep/v1/${kind}s/{id}/stop`, { id, query: { ...wait, stopSeconds } })
   try {
-    await tolerating([404], waiting(stop))
+    await tolerating([404], sendAndWait(stop))
   } catch (error) {
     // A manager with a full disk accepts only removals.
     if (!(error instanceof DaemonError)) throw error
@@ -256,23 +291,20 @@ async function awaitCleanup(api: DaemonClient, { kind, name }: StackOrService): 
   }
 }
 
-/** A removed stack has no services to find it by, but may have left volumes. */
+/** Like `findSubject`, but also finds a removed stack, which has no services but may have left volumes. */
 async function findEvenIfRemoved(api: Api, name: string): Promise<StackOrService> {
   try {
     return await findSubject(api, name)
   } catch (error) {
+    if (!(error instanceof UnknownName) || name === '') throw error
     const stack = { kind: 'stack', name } as const
-    if (
-      error instanceof UnknownName &&
-      name !== '' &&
-      (await tolerating([400, 403], preview(api, stack, false)))
-    )
-      return stack
-    throw error
+    const remains = await tolerating([400, 403], preview(api, stack, false))
+    if (remains === undefined) throw error
+    return stack
   }
 }
 
-/** Returns undefined if nothing is left of a stack. */
+/** Plans the removal of a stack or service. Returns undefined if nothing is left of a stack. */
 async function preview(
   api: Api,
   { kind, name }: StackOrService,
@@ -301,8 +333,8 @@ async function preview(
   return { effects, changes: [{ kind, name, action: 'remove', changes: [] }], volumes: [], warnings: [] }
 }
 
-/** Rewords a plan that keeps all volumes, for a command that deletes `copies` afterwards. */
-function without(removal: Removal, copies: readonly StackVolume[]): Removal {
+/** Adjusts a plan that keeps all volumes, for a command that deletes `copies` afterwards and lists them separately. */
+function omitCopies(removal: Removal, copies: readonly StackVolume[]): Removal {
   const volumes = removal.volumes
     .filter(({ name }) => !copies.some((copy) => copy.name === name))
     .map((volume) => ({ ...volume, note: volume.note ?? 'no active service of the Compose file has it' }))

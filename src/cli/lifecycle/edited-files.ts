@@ -29,8 +29,8 @@ interface ProjectFile {
  * Gives services the edited files of this directory's project, as a restart does in Compose. All their settings stay as
  * they are deployed.
  * @param named the names on the command line, whose profiles become active.
- * @param applies false only warns of the files.
- * @returns false if an edit stays unapplied.
+ * @param applies if false, this only warns about the edited files.
+ * @returns false if an edit was not applied.
  */
 export async function applyEditedFiles(
   api: Api,
@@ -39,10 +39,13 @@ export async function applyEditedFiles(
   applies: boolean,
 ): Promise<boolean> {
   const stack = projectHere()?.stack
-  const services = (stack === undefined ? [] : await expandToServices(api, subjects)).filter(
+  if (stack === undefined) return true
+  const candidates = await expandToServices(api, subjects)
+  const services = candidates.filter(
     (service) => getStackName(service) === stack && listConfigsAndSecrets(service.spec).length > 0,
   )
-  const project = services.length === 0 ? undefined : projectIfValid(named)
+  if (services.length === 0) return true
+  const project = loadProjectIfValid(named)
   if (project === undefined) return true
   const { model, directory } = project
   const deployments = await fetchDeployments(api, model.name)
@@ -64,27 +67,31 @@ export async function applyEditedFiles(
   const heldBack = await findHeldBack(api, model.name, deployments)
   let isComplete = true
   for (const { name: id, spec } of services) {
-    const edited = files.filter((file) => {
+    const edited: ProjectFile[] = []
+    for (const file of files) {
       const copy = findDeployedFile(spec, file)
-      if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) return false
-      const hasCopy = (spec: ServiceSpec) => spec.Name === id && findDeployedFile(spec, file) === copy
+      if (copy === undefined || copy === plannedName(changes, file.kind, file.spec.Name)) continue
+      const hasCopy = (other: ServiceSpec) => other.Name === id && findDeployedFile(other, file) === copy
       const isOlder = isUntouched([resolve(directory, file.path)], deployments, hasCopy)
-      if (leftOut !== undefined) {
-        isComplete &&= isOlder
-        return false
-      }
+
       let obstacle = lag
-      if (heldBack.includes(id)) obstacle = 'a failed deployment holds back its new release'
-      if (!applies) obstacle = 'only a restart applies it'
       if (isOlder) obstacle = 'it is older'
-      if (obstacle === undefined) return true
-      console.error(
-        `! ${id} keeps its deployed copy of ${file.path}. Yours differs, but ${obstacle}. To deploy this checkout, run 'skep deploy'`,
-      )
-      isComplete &&= isOlder
-      return false
-    })
+      else if (!applies) obstacle = 'only a restart applies it'
+      else if (heldBack.includes(id)) obstacle = 'a failed deployment holds back its new release'
+      if (obstacle === undefined && leftOut === undefined) {
+        edited.push(file)
+        continue
+      }
+
+      // A file that is older than the deployed copy is not an edit.
+      if (!isOlder) isComplete = false
+      if (leftOut === undefined)
+        console.error(
+          `! ${id} keeps its deployed copy of ${file.path}. Yours differs, but ${obstacle}. To deploy this checkout, run 'skep deploy'`,
+        )
+    }
     if (edited.length === 0) continue
+
     const { Spec, Version } = await call(api, 'GET /services/{id}', { id })
     const json = await withStoredFiles(api, Spec, byKind(edited), changes)
     await call(api, 'POST /services/{id}/update', { id, query: { version: Version.Index }, json })
@@ -93,15 +100,16 @@ export async function applyEditedFiles(
   return isComplete
 }
 
-/** Names the services that wait behind a failed deployment. An update would start their newest release all the same. */
+/** Returns the services whose new release waits behind a failed deployment. Any update would start that release. */
 async function findHeldBack(api: Api, name: string, deployments: Deployments): Promise<readonly string[]> {
-  if (deployments.find(({ status }) => status)?.status !== 'failed') return []
+  const latest = deployments.find(({ status }) => status)
+  if (latest?.status !== 'failed') return []
   const { services } = await call(api, 'GET /skep/v1/status', { query: { name } })
   return services.filter(({ state }) => state === 'updating').map(({ serviceName }) => serviceName)
 }
 
-/** A laptop may lack the variables of CI, and must still be able to restart a service. */
-function projectIfValid(named: readonly string[]): Project | undefined {
+/** Only warns if the project does not load: a laptop that lacks CI's variables must still be able to restart a service. */
+function loadProjectIfValid(named: readonly string[]): Project | undefined {
   try {
     return activeProject(named)
   } catch (error) {
@@ -115,8 +123,9 @@ function findDeployedFile(service: ServiceSpec, { spec }: ProjectFile): string |
 }
 
 function byKind(files: readonly ProjectFile[]) {
-  const specs = (kind: ProjectFile['kind']) => files.flatMap((file) => (file.kind === kind ? file.spec : []))
-  return { configs: specs('config'), secrets: specs('secret') }
+  const listSpecs = (kind: ProjectFile['kind']) =>
+    files.filter((file) => file.kind === kind).map(({ spec }) => spec)
+  return { configs: listSpecs('config'), secrets: listSpecs('secret') }
 }
 
 /** Returns the names of a service's configs and secrets. Those of a deployment have the form `NAME.HASH`. */
@@ -124,7 +133,7 @@ function listConfigsAndSecrets({ TaskTemplate: task }: ServiceSpec): readonly st
   const { Configs = [], Secrets = [] } = task?.ContainerSpec ?? {}
   return [
     ...Configs.map((config) => config.ConfigName ?? ''),
-    ...Secrets.map((config) => config.SecretName ?? ''),
+    ...Secrets.map((secret) => secret.SecretName ?? ''),
   ]
 }
 
@@ -135,16 +144,19 @@ function listProjectFiles(loaded: Project): readonly ProjectFile[] {
   const binds = listBinds(project, stack.services)
     .filter(({ written }) => written['x-origin'] !== undefined)
     .map((bind) => ({ ...bind, content: readPath(bind.source), isOutside: false }))
-  const archives = binds
-    .filter(({ mount, content }) => mount.ReadOnly && content.kind === 'entries')
-    .map((bind) => ({ kind: 'secret', spec: toArchive(model.name, bind, binds), path: bind.name }) as const)
-  const declared = (['config', 'secret'] as const).flatMap((kind) =>
-    stack[`${kind}s`].flatMap((spec) => {
-      const { file } = Object.values(model[`${kind}s`]).find(({ name }) => name === spec.Name) ?? {}
-      return file === undefined ? [] : { kind, spec, path: relative(directory, file) }
-    }),
-  )
-  return [
-    ...new Map([...declared, ...archives].map((file) => [`${file.kind} ${file.spec.Name}`, file])).values(),
-  ]
+
+  const files = new Map<string, ProjectFile>()
+  const add = (file: ProjectFile) => files.set(`${file.kind} ${file.spec.Name}`, file)
+  for (const kind of ['config', 'secret'] as const) {
+    const declarations = Object.values(model[`${kind}s`])
+    for (const spec of stack[`${kind}s`]) {
+      const file = declarations.find(({ name }) => name === spec.Name)?.file
+      if (file !== undefined) add({ kind, spec, path: relative(directory, file) })
+    }
+  }
+  for (const bind of binds) {
+    const isShippable = bind.mount.ReadOnly && bind.content.kind === 'entries'
+    if (isShippable) add({ kind: 'secret', spec: toArchive(model.name, bind, binds), path: bind.name })
+  }
+  return [...files.values()]
 }

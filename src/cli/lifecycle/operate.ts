@@ -29,21 +29,29 @@ Without a name, takes this directory's Compose project. Waits for the services, 
         throw new Error("nothing is deployed to start: run 'skep up'")
       if ('deps' in more && more.deps === false) await mustTouchOnly(api, subjects)
       const stopSeconds = 'timeout' in more ? Number(more.timeout) : undefined
-      const applyFiles = async () =>
-        action === 'stop' ||
-        (await import('./edited-files.js')).applyEditedFiles(api, names, subjects, action === 'restart')
-      // The files come first, so that the restart finds their new tasks and adds none. But their update could stop a
-      // container before it has the time of `--timeout`.
+      const applyFiles = async () => {
+        if (action === 'stop') return true
+        const { applyEditedFiles } = await import('./edited-files.js')
+        return applyEditedFiles(api, names, subjects, action === 'restart')
+      }
+
+      // Apply edited files first: their update replaces the tasks, so the restart need not replace them again. With
+      // `--timeout`, apply them last, because the update would stop the containers without that grace period.
       let isApplied = stopSeconds === undefined ? await applyFiles() : undefined
       const changed = await operate(api, action, subjects, { stopSeconds, isNamed: names.length > 0 })
       isApplied ??= await applyFiles()
+
       if (!detach) process.exitCode = await followReplicas(api, changed)
-      // People restart in order to apply a file. A start has done its job either way.
+      // People often restart in order to apply a file, so an unapplied one is a failure. For a start, it is not.
       if (!isApplied && action === 'restart') process.exitCode ||= exitCodes.troubled
     })
 }
 
-/** @param isNamed whether the user has named the subjects. @returns what `followReplicas` must wait for. */
+/**
+ * Stops, starts or restarts stacks and services.
+ * @param isNamed whether the user has named the subjects.
+ * @returns what `followReplicas` must wait for.
+ */
 export async function operate(
   api: Api,
   action: ServiceAction,
@@ -58,8 +66,9 @@ export async function operate(
       console.error(`! ${kind} ${name} is not deployed`)
       continue
     }
-    const own = services.find(({ serviceName }) => serviceName === name)
-    if (action !== 'stop' && isNamed && kind === 'service' && own?.state === 'stopped')
+    const state = services.find(({ serviceName }) => serviceName === name)?.state
+    const hasNoReplicas = action !== 'stop' && kind === 'service' && state === 'stopped'
+    if (hasNoReplicas && isNamed)
       throw new Error(`${name} has no replicas to ${action}: run ${inline(argv('skep scale', `${name}=1`))}`)
     const affected = services.map(({ serviceName }) => serviceName).sort()
     if (kind === 'stack') changed.push({ name, replicasOf: kind, services: affected })
@@ -68,7 +77,7 @@ export async function operate(
   return changed
 }
 
-/** The restart of a stack skips its jobs, and so does that of the project's part of a stack. */
+/** Drops the jobs from a list of services. For a whole stack, the swarm skips them itself. */
 async function withoutJobs(api: Api, subjects: readonly StackOrService[]) {
   if (subjects[0]?.kind === 'stack') return subjects
   const states = await readStates(api, await expandToServices(api, subjects))
@@ -76,7 +85,7 @@ async function withoutJobs(api: Api, subjects: readonly StackOrService[]) {
   return subjects.filter(({ name }) => !jobs.some(({ serviceName }) => serviceName === name))
 }
 
-/** The swarm restarts a service together with its dependents that have `restart: true`. */
+/** Refuses `--no-deps` if other services would restart too, because they depend on these with `restart: true`. */
 async function mustTouchOnly(api: Api, subjects: readonly StackOrService[]): Promise<void> {
   for (const { name: id } of subjects.filter(({ kind }) => kind === 'service')) {
     const { effects } = await call(api, 'POST /skep/v1/services/{id}/restart/plan', { id })

@@ -44,10 +44,11 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
       selectServices(model, named, withDependencies).map((key) => toServiceName(model.name, key))
     const isAttached = !detach && !waits && !values.dryRun
     const since = env.nowMs() / 1000
-    process.exitCode = await (recreate ? deploy : deployMissing)(api, project, {
+    const run = recreate ? deploy : deployMissing
+    process.exitCode = await run(api, project, {
       ...values,
       services: named,
-      rerun: await completed(api, model.name, named),
+      rerun: await findCompleted(api, model.name, named),
       keepsImages: true,
       prune: values.removeOrphans || removesOrphans(project),
       detach: false,
@@ -59,24 +60,32 @@ Without --detach or --wait, it prints the logs until all containers have ended, 
     console.error(
       'Printing the logs. Ctrl+C stops the services; to leave them running, use --detach next time',
     )
-    const [interrupted, ended] = [new AbortController(), new AbortController()]
+    const interrupted = new AbortController()
+    const ended = new AbortController()
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupted.abort())
     const logs = printLogs(api, selectNames(false), { ...values, since, follow: true }, ended)
     try {
       process.exitCode ||= await awaitEnd(api, selectNames(false), interrupted.signal)
-      if (interrupted.signal.aborted)
-        await followReplicas(api, await operate(api, 'stop', selectNames(values.deps).map(asService)))
+      if (interrupted.signal.aborted) {
+        const stopped = await operate(api, 'stop', selectNames(values.deps).map(asService))
+        await followReplicas(api, stopped)
+      }
     } finally {
       ended.abort()
       await logs
     }
   })
 
-/** Returns the keys of those services that have run to their end. Compose runs such a service again, as in `up setup`. */
-async function completed(api: DaemonClient, id: string, keys: readonly string[]): Promise<readonly string[]> {
+/** Returns the keys of the services that have completed. Compose runs such a service again if the command names it. */
+async function findCompleted(
+  api: DaemonClient,
+  id: string,
+  keys: readonly string[],
+): Promise<readonly string[]> {
   if (keys.length === 0) return []
-  const { services = [] } = (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}', { id }))) ?? {}
-  const names = services.flatMap(({ serviceName, state }) => (state === 'complete' ? serviceName : []))
+  const stack = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}', { id }))
+  const completed = stack?.services.filter(({ state }) => state === 'complete') ?? []
+  const names = completed.map(({ serviceName }) => serviceName)
   return keys.filter((key) => names.includes(toServiceName(id, key)))
 }
 
@@ -86,7 +95,7 @@ async function awaitEnd(
   service: readonly string[],
   interrupted: AbortSignal,
 ): Promise<number> {
-  // A second look sees the task that replaces a crashed one, and lets the last lines of the logs arrive.
+  // Wait for two polls in a row. The second sees a task that replaces a crashed one, and lets the last log lines arrive.
   for (let hadEnded = false; !interrupted.aborted; await pause(pollMs)) {
     const tasks = (await tolerating([404], listTasks(api, { service }))) ?? []
     const hasEnded = tasks.every(({ Status }) => endStates.includes(Status.State))

@@ -1,4 +1,4 @@
-// Prepares a service as the Compose file has it, for one task. The deployed service stays as it is.
+// Prepares one task from a service's definition in the Compose file. The deployed service does not change.
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { tolerating, type DaemonClient } from '../../client/daemon-client.js'
@@ -26,7 +26,7 @@ import { listNamedServices } from '../names/index.js'
 
 type Options = Pick<DeployOptions, 'build' | 'pull' | 'deps' | 'withRegistryAuth' | 'changeFiles'> & {
   readonly yes: boolean
-  /** The mounts of `--volume`, as `SERVICE:PATH`. The task does without the service's data there. */
+  /** The mounts of `--volume`, as `SERVICE:PATH`. They replace the service's data at those paths. */
   readonly replaced: readonly string[]
 }
 
@@ -86,7 +86,7 @@ export async function withFileVersion(
   })
 }
 
-/** Says which version runs. @returns whether its container differs from the deployed one. */
+/** Tells the user which version runs. @returns whether its container differs from the deployed one. */
 function announce(
   key: string,
   spec: ServiceSpec,
@@ -124,7 +124,7 @@ function constrainToDataNodes(spec: ServiceSpec, dataNodes: Stack['dataNodes'] =
   return { ...spec, TaskTemplate: { ...task, Placement: { ...Placement, Constraints } } }
 }
 
-/** The swarm waits for the end of a service only on behalf of a deployed dependent. */
+/** Polls until a job has completed. The swarm does that itself only if a deployed service depends on the job. */
 async function awaitCompletion(api: DaemonClient, name: string): Promise<void> {
   for (const retries = newRetries(); ; await retries.pause()) {
     const { Status } = newestFirst(await listTasks(api, { service: [name] }))[0] ?? {}
@@ -147,17 +147,21 @@ async function mustBeCurrent(
     task?.ContainerSpec?.Image?.replace(/@.*/, ''),
     task?.ContainerSpec?.Env?.toSorted() ?? [],
   ]
-  const isLike = (spec?: ServiceSpec) => (other: ServiceSpec) =>
+  const matchesRelease = (spec?: ServiceSpec) => (other: ServiceSpec) =>
     isDeepStrictEqual(summarizeRelease(spec), summarizeRelease(other))
-  const firstWith = (spec?: ServiceSpec) =>
-    deployments.findLast(({ stack }) => stack.services.some(isLike(spec)))?.number
+  const findFirstDeployment = (spec?: ServiceSpec) =>
+    deployments.findLast(({ stack }) => stack.services.some(matchesRelease(spec)))?.number
+  const wantedSince = findFirstDeployment(wanted)
+  const currentSince = findFirstDeployment(current)
+  const isEarlierRelease =
+    wantedSince !== undefined && currentSince !== undefined && wantedSince < currentSince
+
+  // If the user has edited the files since the last release, they have gone back to the earlier one on purpose.
   const { files, envFiles } = locateHere()
-  // Somebody who has set the tag back since means the older release.
-  const isOlder =
-    (firstWith(wanted) ?? Infinity) < (firstWith(current) ?? 0) &&
-    isUntouched([...files, ...envFiles, join(directory, '.env')], deployments, isLike(current))
-  const lag = isOlder
-    ? `the file has the release of deployment ${firstWith(wanted)}, which a newer one has replaced`
+  const paths = [...files, ...envFiles, join(directory, '.env')]
+  const isOutdated = isEarlierRelease && isUntouched(paths, deployments, matchesRelease(current))
+  const lag = isOutdated
+    ? `the file has the release of deployment ${wantedSince}, which a newer one has replaced`
     : await lagInGit(directory, deployments)
   if (lag === undefined) return
   console.error(
