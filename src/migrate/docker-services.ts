@@ -76,7 +76,7 @@ export class DockerServices {
   /**
    * Restores the previous specs that `pin` could not. Docker may stop one replica of each service for that, so the
    * nodes are paused meanwhile. Calls must not overlap.
-   * @param placements may hold a service with data on several nodes only if it is the only one.
+   * @param placements a service with data on several nodes must be passed alone.
    */
   async restorePrevious(placements: readonly ServicePlacement[]): Promise<void> {
     const { activeIds } = this.#order
@@ -127,11 +127,8 @@ export class DockerServices {
   }
 
   async #scaleUp(placement: ServicePlacement, name: string): Promise<void> {
-    for (
-      let replicas = isSpread(placement) ? 1 : placement.replicas;
-      replicas <= placement.replicas;
-      replicas++
-    ) {
+    const first = isSpread(placement) ? 1 : placement.replicas
+    for (let replicas = first; replicas <= placement.replicas; replicas++) {
       await this.#once(`${name} ${replicas}`, placement, async () => {
         await this.#update(placement, (await this.#pinned(placement, replicas)).Spec)
         await this.#arePlaced(placement, replicas)
@@ -152,15 +149,15 @@ export class DockerServices {
     { serviceId }: ServicePlacement,
     work = (): Promise<unknown> => Promise.resolve(),
   ): Promise<void> {
-    return this.#order.once(`${name} ${serviceId}`, () =>
-      work().then(
-        () => true,
-        async (error: unknown) => {
-          if ((await readServices(this.#dockerd)).some(({ ID }) => ID === serviceId)) throw error
-          return true
-        },
-      ),
-    )
+    return this.#order.once(`${name} ${serviceId}`, async () => {
+      try {
+        await work()
+      } catch (error) {
+        const services = await readServices(this.#dockerd)
+        if (services.some(({ ID }) => ID === serviceId)) throw error
+      }
+      return true
+    })
   }
 
   #hasDone(name: string, { serviceId }: ServicePlacement): boolean {
@@ -177,10 +174,8 @@ export class DockerServices {
       (await this.#waitingTasks(placement)).length > 0 &&
       (Spec.Mode?.Replicated?.Replicas ?? 0) <= placement.replicas
     if (this.#order.saved.isEarly && !hasCrashed) return false
-    return !isDeepStrictEqual(
-      specForRestart(constrainToPlacement(Spec, placement, 0, await this.#nodeIds())),
-      Spec,
-    )
+    const constrained = constrainToPlacement(Spec, placement, 0, await this.#nodeIds())
+    return !isDeepStrictEqual(specForRestart(constrained), Spec)
   }
 
   /** Saves a service's specs in Docker's own store. There they are encrypted, and any manager can continue the undo. */
@@ -203,14 +198,16 @@ export class DockerServices {
   /** Returns the saved specs with their constraints. Without a previous spec to keep, both are the current one. */
   async #pinned(placement: ServicePlacement, replicas: number): Promise<Required<ServiceSpecs>> {
     const saved = await this.#savedSpecs(placement)
-    const previous = (keepsPreviousSpec(placement) ? saved.PreviousSpec : undefined) ?? saved.Spec
+    const previous = keepsPreviousSpec(placement) ? (saved.PreviousSpec ?? saved.Spec) : saved.Spec
     const nodeIds = await this.#nodeIds()
     const pin = (spec: ServiceSpec) =>
       specForRestart(constrainToPlacement(spec, placement, replicas, nodeIds), saved.Spec)
     return { Spec: pin(saved.Spec), PreviousSpec: pin(previous) }
   }
 
-  /** Docker cannot set a previous spec. So the service gets it for a moment, while the nodes are paused. */
+  /**
+   * Docker's API cannot set a previous spec. So this updates the service to it and back, while the nodes are paused.
+   */
   async #restorePrevious(placement: ServicePlacement, isPlaced: boolean): Promise<void> {
     const { Spec, PreviousSpec } = await this.#pinned(placement, placement.replicas)
     if (this.#hasDone('emptied', placement)) return this.#empty(placement, Spec)
@@ -270,9 +267,13 @@ export class DockerServices {
 
   /** Resolves with false after the timeout. */
   async #waitFor(condition: () => Promise<boolean>, timeoutMs = placementTimeoutMs): Promise<boolean> {
-    let holds = false
-    await this.#order.until(limited(this.#env, timeoutMs, async () => (holds = await condition())))
-    return holds
+    let isMet = false
+    async function check(): Promise<boolean> {
+      isMet = await condition()
+      return isMet
+    }
+    await this.#order.until(limited(this.#env, timeoutMs, check))
+    return isMet
   }
 
   #tasks({ serviceId }: ServicePlacement) {

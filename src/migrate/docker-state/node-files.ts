@@ -41,9 +41,10 @@ export function readDockerKeys(
   directory: string,
   unlockKey: Buffer | undefined,
 ): DockerKeys | 'locked' | undefined {
-  const [keyText, certificatePem, rootPem] = ['swarm-node.key', 'swarm-node.crt', 'swarm-root-ca.crt'].map(
-    (name) => files.read(join(directory, 'certificates', name)),
-  )
+  const read = (name: string) => files.read(join(directory, 'certificates', name))
+  const keyText = read('swarm-node.key')
+  const certificatePem = read('swarm-node.crt')
+  const rootPem = read('swarm-root-ca.crt')
   if (keyText === undefined || certificatePem === undefined || rootPem === undefined) return undefined
   const block = parsePem(keyText).find(({ label }) => /^(ENCRYPTED )?PRIVATE KEY$/.test(label))
   if (block === undefined) throw unknownFormat('swarm-node.key has no key in PKCS#8')
@@ -51,9 +52,14 @@ export function readDockerKeys(
   if (isEncrypted && unlockKey === undefined) return 'locked'
   const usedKey = isEncrypted ? unlockKey : undefined
   const key = privateKey(block.der, usedKey)
-  const dataKeys = ['raft-dek', 'raft-dek-pending']
-    .flatMap((name) => block.headers.get(name) ?? [])
-    .map((text) => unseal(Buffer.from(text, 'base64'), usedKey === undefined ? [] : [usedKey]))
+
+  // Docker keeps the keys of the Raft data in the PEM headers, encrypted with the unlock key if there is one.
+  const dataKeys: Uint8Array[] = []
+  for (const header of ['raft-dek', 'raft-dek-pending']) {
+    const text = block.headers.get(header)
+    if (text === undefined) continue
+    dataKeys.push(unseal(Buffer.from(text, 'base64'), usedKey === undefined ? [] : [usedKey]))
+  }
   return { credentials: { key, certificatePem, rootPem }, dataKeys, unlockKey: usedKey }
 }
 

@@ -75,7 +75,9 @@ function readSnapshot(file: Buffer, keys: readonly Uint8Array[]) {
  */
 function* readEntries(file: Buffer) {
   for (let at = 0; at + 8 <= file.length;) {
-    const [start, length, padding] = [at + 8, file.readUInt32LE(at), file.readUInt8(at + 7) & 7]
+    const start = at + 8
+    const length = file.readUInt32LE(at)
+    const padding = file.readUInt8(at + 7) & 7
     if (length === 0 || start + length > file.length) return
     const { type, data } = decodeMessage('WalRecord', file.subarray(start, start + length))
     if (type === entryRecord) yield decodeMessage('Entry', data)
@@ -87,22 +89,19 @@ function pickLatest(versions: readonly StoredObjects[]): HiddenData {
   const cluster = versions.findLast((version) => version.cluster !== undefined)?.cluster
   if (cluster === undefined) throw unknownFormat('the Raft data has no cluster')
   const getLogin = (spec?: StoredServiceSpec) => spec?.task?.container?.pullOptions?.registryAuth ?? ''
-  const secrets = versions.flatMap(({ secret }) => secret ?? [])
-  const services = versions.flatMap(({ service }) => service ?? [])
-  return {
-    secrets: new Map(secrets.map(({ id, spec }) => [id, Buffer.from(spec?.data ?? []).toString('base64')])),
-    logins: new Map(
-      services.map(({ id, spec, previousSpec }) => [
-        id,
-        { current: getLogin(spec), previous: getLogin(previousSpec) },
-      ]),
-    ),
-    rootKeyPem: cluster.rootCa?.key ?? '',
-    removedNodes: new Map(
-      Object.entries(cluster.removedNodes ?? {}).map(([id, { expiry }]) => [
-        id,
-        expiry?.seconds === undefined ? undefined : expiry.seconds * 1000,
-      ]),
-    ),
+
+  // A later version of an object overwrites an earlier one.
+  const secrets = new Map<string, string>()
+  const logins = new Map<string, { current: string; previous: string }>()
+  for (const { secret, service } of versions) {
+    if (secret !== undefined) secrets.set(secret.id, Buffer.from(secret.spec?.data ?? []).toString('base64'))
+    if (service !== undefined)
+      logins.set(service.id, { current: getLogin(service.spec), previous: getLogin(service.previousSpec) })
   }
+
+  const removedNodes = new Map<string, number | undefined>()
+  for (const [id, { expiry }] of Object.entries(cluster.removedNodes ?? {})) {
+    removedNodes.set(id, expiry?.seconds === undefined ? undefined : expiry.seconds * 1000)
+  }
+  return { secrets, logins, rootKeyPem: cluster.rootCa?.key ?? '', removedNodes }
 }

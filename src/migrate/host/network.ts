@@ -50,11 +50,10 @@ export async function faultsBeforeSwitch(
     const perNode = new Map(between.flat().map((probe) => [probe.nodeId, probe]))
     const results = await prober.run([...outward, ...perNode.values(), ...tunnelProbes(tunnelPeers)])
     const faults = results.map(toVerdict).filter(({ result }) => result === 'fail' || result === 'warn')
-    const untried =
-      outward.length === 0
-        ? ['no container is in a swarm network, so none could try to reach the outside']
-        : []
-    return [...faults.map(faultText), ...untried]
+    const texts = faults.map(faultText)
+    if (outward.length === 0)
+      texts.push('no container is in a swarm network, so none could try to reach the outside')
+    return texts
   } catch (error) {
     return [`the network could not be examined: ${errorText(error)}`]
   }
@@ -82,18 +81,14 @@ async function readNetwork(dockerd: DockerApi, ref: string) {
 async function overlayProbes(dockerd: DockerApi, networkId: string): Promise<readonly PathProbe[]> {
   const { Name, Containers = {}, Services = {}, namespace } = await readNetwork(dockerd, networkId)
   if (namespace === undefined) return []
-  const own = Object.values(Containers).map(({ IPv4Address }) => IPv4Address.split('/')[0])
-  const remote = Object.values(Services)
-    .flatMap(({ Tasks = [] }) => Tasks)
-    .filter(({ EndpointIP }) => !own.includes(EndpointIP))
-  return [...groupBy(remote, ({ Info }) => Info?.['Host IP'] ?? '')].flatMap(([nodeId, tasks]) =>
-    nodeProbe(
-      `${nodeId} in network ${Name}`,
-      namespace,
-      tasks.map(({ EndpointIP }) => EndpointIP),
-      { nodeId },
-    ),
-  )
+  const localAddresses = Object.values(Containers).map(({ IPv4Address }) => IPv4Address.split('/')[0])
+  const tasks = Object.values(Services).flatMap(({ Tasks = [] }) => Tasks)
+  const remoteTasks = tasks.filter(({ EndpointIP }) => !localAddresses.includes(EndpointIP))
+  const tasksByNode = groupBy(remoteTasks, ({ Info }) => Info?.['Host IP'] ?? '')
+  return [...tasksByNode].flatMap(([nodeId, nodeTasks]) => {
+    const addresses = nodeTasks.map(({ EndpointIP }) => EndpointIP)
+    return nodeProbe(`${nodeId} in network ${Name}`, namespace, addresses, { nodeId })
+  })
 }
 
 /** Nothing listens on this port yet, so a host refuses the datagram unless a firewall drops it first. */

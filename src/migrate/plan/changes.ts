@@ -52,14 +52,17 @@ export function computeDigests(objects: SwarmObjects): readonly ObjectDigest[] {
 /** Describes each difference, such as `service web was changed`. */
 export function changesSince(before: readonly ObjectDigest[], objects: SwarmObjects): readonly string[] {
   const known = new Map(before.map((object) => [object.id, object]))
-  const changes = computeDigests(objects).flatMap(({ id, title, digest }) => {
+  const changes: string[] = []
+  for (const { id, title, digest } of computeDigests(objects)) {
     const old = known.get(id)
     known.delete(id)
-    if (old === undefined) return `${title} was added`
-    return old.digest === digest ? [] : `${title} was changed`
-  })
-  const unsupported = objects.services
-    .filter(({ Spec }) => secretVariables(Spec.TaskTemplate?.ContainerSpec).length > 0)
-    .map(({ Spec }) => `service ${Spec.Name} has got {{secret}} in a variable, which Docker refuses`)
-  return [...changes, ...[...known.values()].map(({ title }) => `${title} was removed`), ...unsupported]
+    if (old === undefined) changes.push(`${title} was added`)
+    else if (old.digest !== digest) changes.push(`${title} was changed`)
+  }
+  for (const { title } of known.values()) changes.push(`${title} was removed`)
+  for (const { Spec } of objects.services) {
+    if (secretVariables(Spec.TaskTemplate?.ContainerSpec).length > 0)
+      changes.push(`service ${Spec.Name} has got {{secret}} in a variable, which Docker refuses`)
+  }
+  return changes
 }

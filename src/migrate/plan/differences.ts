@@ -77,7 +77,8 @@ const rules: readonly (readonly [text: string, concerns: (service: ServiceFacts)
 
 /** Lists what will behave differently after the migration to Skep, and which services are affected. */
 export function listDifferences(objects: SwarmObjects, inventories: Inventories): readonly string[] {
-  const [tasksOf, volumesOf] = [indexRunningTasks(objects), createVolumeLookup(inventories)]
+  const listRunningTasks = indexRunningTasks(objects)
+  const findVolumes = createVolumeLookup(inventories)
   const services = objects.services.map((service): ServiceFacts => {
     const { ID, Spec } = service
     const targets = joinedNetworks(Spec).map(({ Target }) => Target)
@@ -91,7 +92,7 @@ export function listDifferences(objects: SwarmObjects, inventories: Inventories)
       ),
       networks: objects.networks.filter(({ Id, Driver }) => Driver === 'overlay' && targets.includes(Id)),
       usesMesh: (Spec.EndpointSpec?.Ports ?? []).some(({ PublishMode }) => PublishMode !== 'host'),
-      hasAnonymousVolumes: tasksOf(service).some((task) => volumesOf(task).length > 0),
+      hasAnonymousVolumes: listRunningTasks(service).some((task) => findVolumes(task).length > 0),
       get skipsNodes() {
         return objects.nodes.some(
           (node) => node.Spec.Availability === 'active' && !objects.tasks.some(runsOnNode(node.ID)),
@@ -99,8 +100,11 @@ export function listDifferences(objects: SwarmObjects, inventories: Inventories)
       },
     }
   })
-  return rules.flatMap(([text, concerns]) => {
+
+  const differences: string[] = []
+  for (const [text, concerns] of rules) {
     const names = services.filter(concerns).map(({ Spec }) => Spec.Name ?? '')
-    return names.length === 0 ? [] : `${names.sort().join(', ')}: ${text}`
-  })
+    if (names.length > 0) differences.push(`${names.sort().join(', ')}: ${text}`)
+  }
+  return differences
 }

@@ -6,7 +6,7 @@ import type { Inventories } from '../protocol.js'
 import { getHostname, type SwarmObjects } from '../swarm-objects.js'
 import { declaredSpec } from './placements.js'
 
-/** A volume or path of a replicated service of which no task has had a container. */
+/** A volume or path of an idle service: a replicated service in which no task has had a container. */
 export interface IdleData {
   readonly service: string
   readonly volume: VolumeName
@@ -14,7 +14,10 @@ export interface IdleData {
   readonly nodeIds: readonly string[]
 }
 
-/** Leaves out templates, and a named volume that a task of another service has used. */
+/**
+ * Finds the data of idle services on the hosts. Skips templates, and named volumes that other services' tasks have
+ * used.
+ */
 export function idleData(objects: SwarmObjects, inventories: Inventories): readonly IdleData[] {
   const started = objects.tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID)
   const startedIds = new Set(started.map(({ ServiceID }) => ServiceID))
@@ -25,26 +28,36 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
     [...inventories]
       .filter(([, { paths, volumes }]) => (type === 'bind' ? paths : volumes).includes(source))
       .map(([nodeId]) => nodeId)
-  return objects.services
-    .filter(({ ID, Spec }) => Spec.Mode?.Replicated !== undefined && !startedIds.has(ID))
-    .map((service) => declaredSpec(service, inventories))
-    .flatMap((spec) =>
-      listDataMounts(spec)
-        .filter(
-          (volume) => !isTemplate(volume) && (volume.type === 'bind' || !usedKeys.has(volumeKey(volume))),
-        )
-        .map((volume) => ({ service: spec.Name ?? '', volume, nodeIds: listNodesWithData(volume) })),
-    )
+
+  const idle: IdleData[] = []
+  for (const service of objects.services) {
+    if (service.Spec.Mode?.Replicated === undefined || startedIds.has(service.ID)) continue
+    const spec = declaredSpec(service, inventories)
+    for (const volume of listDataMounts(spec)) {
+      if (isTemplate(volume)) continue
+      if (volume.type !== 'bind' && usedKeys.has(volumeKey(volume))) continue
+      idle.push({ service: spec.Name ?? '', volume, nodeIds: listNodesWithData(volume) })
+    }
+  }
+  return idle
 }
 
-/** Says for the report where the data of each idle service is, or that nobody can know. */
+/**
+ * Returns a line for the report about each volume of an idle service. The line names the hosts that have the volume. If
+ * there are several, it asks the user to choose one.
+ */
 export function idleDataTexts(objects: SwarmObjects, inventories: Inventories): readonly string[] {
-  return idleData(objects, inventories).flatMap(({ service, volume, nodeIds }) => {
-    const names = objects.nodes.filter(({ ID }) => nodeIds.includes(ID)).map(getHostname)
-    if (names.length === 0) return []
-    const found = `${service} runs no task, and its ${volumeKey(volume)} is on ${names.sort().join(', ')}`
-    return names.length === 1
-      ? `${found}. Its first replica will start there`
-      : `${found}. Nothing shows which copy is right. Before you scale it up, run ${inline(argv('skep volume use', volume.source, 'NODE'))}`
-  })
+  const lines: string[] = []
+  for (const { service, volume, nodeIds } of idleData(objects, inventories)) {
+    const hostnames = objects.nodes.filter(({ ID }) => nodeIds.includes(ID)).map(getHostname)
+    if (hostnames.length === 0) continue
+    const location = `${service} runs no task, and its ${volumeKey(volume)} is on ${hostnames.sort().join(', ')}`
+    if (hostnames.length === 1) {
+      lines.push(`${location}. Its first replica will start there`)
+    } else {
+      const command = inline(argv('skep volume use', volume.source, 'NODE'))
+      lines.push(`${location}. Nothing shows which copy is right. Before you scale it up, run ${command}`)
+    }
+  }
+  return lines
 }

@@ -11,18 +11,9 @@ import type { ApiNetwork, SwarmObjects } from '../swarm-objects.js'
  * exchange packets with a host that has not migrated yet.
  */
 export function importNetworks(objects: SwarmObjects): readonly NewObject<Network>[] {
-  const listed = objects.networks.map((network, at) => {
-    const spec = toNetworkSpec(network, objects)
-    const { Driver: name = '', Options: options = {} } = spec
-    if (name !== 'overlay') return { ...pickCommonFields(network), spec, driverState: { name, options } }
-    const configs = (network.IPAM?.Config ?? []).map(({ Subnet = '', IPRange = '', Gateway = '' }) => ({
-      subnet: Subnet,
-      ...(IPRange !== '' && { range: IPRange }),
-      gateway: Gateway,
-    }))
-    const driverState = { name, options: { ...options, [vxlanIdsOption]: String(firstVxlanId + at) } }
-    return { ...pickCommonFields(network), spec, driverState, ipam: { driver: 'default', configs } }
-  })
+  const listed = objects.networks.map((network, index) =>
+    importNetwork(network, objects, firstVxlanId + index),
+  )
   const predefined = objects.predefinedNetworks.map((network) => {
     const { Name = '' } = network
     return {
@@ -33,26 +24,40 @@ export function importNetworks(objects: SwarmObjects): readonly NewObject<Networ
   return [...listed, ...predefined]
 }
 
+function importNetwork(network: ApiNetwork, objects: SwarmObjects, vxlanId: number): NewObject<Network> {
+  const spec = toNetworkSpec(network, objects)
+  const common = { ...pickCommonFields(network), spec }
+  const { Driver: name = '', Options: options = {} } = spec
+  if (name !== 'overlay') return { ...common, driverState: { name, options } }
+
+  const configs = (network.IPAM?.Config ?? []).map(({ Subnet = '', IPRange = '', Gateway = '' }) => ({
+    subnet: Subnet,
+    ...(IPRange !== '' && { range: IPRange }),
+    gateway: Gateway,
+  }))
+  const driverState = { name, options: { ...options, [vxlanIdsOption]: String(vxlanId) } }
+  return { ...common, driverState, ipam: { driver: 'default', configs } }
+}
+
 /**
  * Returns the network's spec as the user wrote it. Docker's network list mixes in values that the allocator or the
  * engine chose, so this prefers the copy of the spec in a task's network attachment.
  */
 export function toNetworkSpec(network: ApiNetwork, { tasks }: SwarmObjects): WithName<NetworkSpec> {
-  const copy = tasks
-    .flatMap(({ NetworksAttachments = [] }) => NetworksAttachments)
-    .find(({ Network }) => Network.ID === network.Id)?.Network.Spec
-  const asked = (copy?.IPAMOptions?.Configs ?? []).map(({ Range = '', ...rest }) => ({
-    ...rest,
-    IPRange: Range,
-  }))
+  const attachments = tasks.flatMap(({ NetworksAttachments = [] }) => NetworksAttachments)
+  const original = attachments.find(({ Network }) => Network.ID === network.Id)?.Network.Spec
   const isOverlay = network.Driver === 'overlay'
   const { [vxlanIdsOption]: _docker, ...listedOptions } = network.Options ?? {}
-  const spec = normaliseNetworkSpec({
-    ...network,
-    ...(isOverlay && { EnableIPv4: true, EnableIPv6: hasIpv6(network) }),
-    IPAM: { ...network.IPAM, ...(copy !== undefined && { Config: asked }) },
-    Options: copy === undefined || isOverlay ? listedOptions : (copy.DriverConfiguration?.Options ?? {}),
-  })
+
+  let IPAM = { ...network.IPAM }
+  let Options = listedOptions
+  if (original !== undefined) {
+    const configs = original.IPAMOptions?.Configs ?? []
+    IPAM = { ...IPAM, Config: configs.map(({ Range = '', ...rest }) => ({ ...rest, IPRange: Range })) }
+    if (!isOverlay) Options = original.DriverConfiguration?.Options ?? {}
+  }
+  const families = isOverlay ? { EnableIPv4: true, EnableIPv6: hasIpv6(network) } : {}
+  const spec = normaliseNetworkSpec({ ...network, ...families, IPAM, Options })
   return { Name: network.Name ?? '', ...spec }
 }
 

@@ -35,7 +35,7 @@ export type ImportedObjects = {
   readonly [K in (typeof importedTables)[number]]: readonly NewObject<Tables[K]>[]
 }
 
-/** Converts Docker's swarm to the objects of Skep's store. Call it only if `obstaclesOf` has found no obstacles. */
+/** Converts Docker's swarm to the objects of Skep's store. Call it only if `findObstacles` has found none. */
 export function importObjects({ objects, hidden, inventories }: DockerSwarm, nowMs: number): ImportedObjects {
   const services = objects.services.map((service) =>
     importService({ ...service, Spec: declaredSpec(service, inventories) }, hidden),

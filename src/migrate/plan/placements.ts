@@ -26,21 +26,20 @@ const hadContainer = (task: ApiTask) => !isDesired(task) && Boolean(task.Status.
  * compromised worker cannot choose the image and volumes of a task on a manager.
  */
 export function createContainerLookup(inventories: Inventories): (task: ApiTask) => FormerContainer {
-  const containers = new Map(
-    [...inventories].flatMap(([nodeId, { taskContainers }]) =>
-      taskContainers.map(({ taskId, ...container }) => [`${nodeId} ${taskId}`, container]),
-    ),
-  )
+  const containers = new Map<string, FormerContainer>()
+  for (const [nodeId, { taskContainers }] of inventories) {
+    for (const { taskId, ...container } of taskContainers) containers.set(`${nodeId} ${taskId}`, container)
+  }
   return ({ NodeID, ID }) => containers.get(`${NodeID} ${ID}`) ?? { volumes: [] }
 }
 
 /** Returns a function that finds the anonymous volumes of a task's container. */
 export function createVolumeLookup(inventories: Inventories): (task: ApiTask) => ServicePlacement['volumes'] {
-  const containerOf = createContainerLookup(inventories)
-  return (task) =>
-    containerOf(task).volumes.filter(
-      ({ name }) => !task.Spec.ContainerSpec?.Mounts?.some(({ Source }) => Source === name),
-    )
+  const findContainer = createContainerLookup(inventories)
+  return (task) => {
+    const mounts = task.Spec.ContainerSpec?.Mounts ?? []
+    return findContainer(task).volumes.filter(({ name }) => !mounts.some(({ Source }) => Source === name))
+  }
 }
 
 /** Returns the running tasks of each service, lowest slot first. */
@@ -54,46 +53,59 @@ export function indexRunningTasks({ tasks }: SwarmObjects): (service: ApiService
  * to restart, the list has its last task that had a container instead, because that task's node holds the data.
  */
 export function indexPlacedTasks(objects: SwarmObjects): (service: ApiService) => readonly ApiTask[] {
-  const runningOf = indexRunningTasks(objects)
+  const listRunning = indexRunningTasks(objects)
   const byService = groupBy(byAge(objects.tasks), ({ ServiceID }) => ServiceID)
   return (service) => {
     const { Mode } = service.Spec
-    if (Mode?.Replicated === undefined || listSpecMounts(service.Spec).length === 0) return runningOf(service)
-    return [...groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()]
-      .filter((slot) => slot.some(isDesired))
-      .flatMap((slot) => slot.find(isRunning) ?? slot.findLast(hadContainer) ?? [])
-      .sort(bySlot)
+    if (Mode?.Replicated === undefined || listSpecMounts(service.Spec).length === 0)
+      return listRunning(service)
+    const placed: ApiTask[] = []
+    for (const slotTasks of groupBy(byService.get(service.ID) ?? [], ({ Slot }) => Slot).values()) {
+      if (!slotTasks.some(isDesired)) continue
+      const task = slotTasks.find(isRunning) ?? slotTasks.findLast(hadContainer)
+      if (task !== undefined) placed.push(task)
+    }
+    return placed.sort(bySlot)
   }
 }
 
 /**
- * Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `tasksOf`,
+ * Finds the nodes and volumes that hold each service's data. Skips jobs, and services with no task in `listTasks`,
  * unless they have data and are scaled to zero.
  */
 export function findPlacements(
   objects: SwarmObjects,
   inventories: Inventories,
-  tasksOf: (service: ApiService) => readonly ApiTask[],
+  listTasks: (service: ApiService) => readonly ApiTask[],
 ): readonly ServicePlacement[] {
-  const volumesOf = createVolumeLookup(inventories)
-  return objects.services.flatMap((service) => {
+  const findVolumes = createVolumeLookup(inventories)
+  const placements: ServicePlacement[] = []
+  for (const service of objects.services) {
+    if (service.JobStatus !== undefined) continue
     const { Name: name = '', Mode, TaskTemplate } = service.Spec
-    const tasks = tasksOf(service)
-    const isIdle = Mode?.Replicated?.Replicas === 0 && listSpecMounts(service.Spec).length > 0
-    if ((tasks.length === 0 && !isIdle) || service.JobStatus !== undefined) return []
-    const volumes =
-      tasks.length === 1 && Mode?.Replicated !== undefined ? tasks.filter(isRunning).flatMap(volumesOf) : []
-    const hasData = Mode?.Replicated !== undefined && listSpecMounts(service.Spec).length + volumes.length > 0
+    const tasks = listTasks(service)
+    const hasLocalMounts = listSpecMounts(service.Spec).length > 0
+    const isIdle = Mode?.Replicated?.Replicas === 0 && hasLocalMounts
+    if (tasks.length === 0 && !isIdle) continue
+
+    // Only a single replica can keep its anonymous volumes, because an undo must name them in the service's spec.
+    const isReplicated = Mode?.Replicated !== undefined
+    const volumes = isReplicated && tasks.length === 1 ? tasks.filter(isRunning).flatMap(findVolumes) : []
+    const hasData = isReplicated && (hasLocalMounts || volumes.length > 0)
     const nodeIds = hasData ? tasks.map(({ NodeID = '' }) => NodeID) : []
-    const isBySlot = TaskTemplate?.ContainerSpec?.Mounts?.some(({ Source = '' }) =>
-      Source.includes('.Task.Slot'),
-    )
-    const slots = hasData && isBySlot === true ? tasks.map(({ Slot = 0 }) => Slot) : []
-    const isUpdated = hasData || specForRestart(service.Spec) !== service.Spec
-    const keepsPrevious = isUpdated ? previousSpecRule(service) : 'always'
+
+    // The slot numbers matter only if a mount is named after them.
+    const mounts = TaskTemplate?.ContainerSpec?.Mounts ?? []
+    const mountsBySlot = mounts.some(({ Source = '' }) => Source.includes('.Task.Slot'))
+    const slots = hasData && mountsBySlot ? tasks.map(({ Slot = 0 }) => Slot) : []
+
+    // If an undo does not update the service, its previous spec is safe.
+    const undoUpdatesIt = hasData || specForRestart(service.Spec) !== service.Spec
+    const keepsPrevious = undoUpdatesIt ? previousSpecRule(service) : 'always'
     const replicas = Mode?.Replicated?.Replicas ?? 0
-    return { serviceId: service.ID, name, replicas, nodeIds, slots, volumes, keepsPrevious }
-  })
+    placements.push({ serviceId: service.ID, name, replicas, nodeIds, slots, volumes, keepsPrevious })
+  }
+  return placements
 }
 
 /**
@@ -113,13 +125,14 @@ export function updatePlacements(
     )
     const { nodeIds, slots, volumes } = current ?? former
     const placement = { ...former, nodeIds, slots, volumes: former.replicas === 1 ? volumes : [] }
-    const all = replicaData.filter(({ service }) => service === placement.name)
+    const records = replicaData.filter(({ service }) => service === placement.name)
     if (placement.replicas === 0) {
       // No constraint can give each future replica its own node.
-      const nodesWithData = [...new Set([...nodeIds, ...all.map(({ nodeId }) => nodeId)])]
+      const nodesWithData = [...new Set([...nodeIds, ...records.map(({ nodeId }) => nodeId)])]
       return { ...placement, nodeIds: nodesWithData.length === 1 ? nodesWithData : [] }
     }
-    const recorded = all.slice(0, placement.replicas)
+    // Use the records only if they know more replicas than are running.
+    const recorded = records.slice(0, placement.replicas)
     if (recorded.length <= (current?.nodeIds.length ?? 0)) return placement
     return {
       ...placement,
@@ -218,15 +231,19 @@ export function unconverged(
   tasks: readonly ApiTask[],
 ): readonly string[] {
   const live = tasks.filter(isDesired)
-  return placements.flatMap(({ serviceId, name }) => {
+  const warnings: string[] = []
+  for (const { serviceId, name } of placements) {
     const service = services.find(({ ID }) => ID === serviceId)
-    const own = live.filter(({ ServiceID }) => ServiceID === serviceId)
-    const isUpdating = updateTraits(service?.UpdateStatus?.State).phase === 'running'
-    const hasTasks = own.length > 0 || service?.Spec.Mode?.Replicated?.Replicas === 0
-    const runs = !isUpdating && hasTasks && own.every(isRunning)
-    if (service === undefined || runs) return []
-    return `Service ${name} does not run all its tasks yet: see "docker service ps --no-trunc ${name}"`
-  })
+    if (service === undefined) continue
+    const serviceTasks = live.filter(({ ServiceID }) => ServiceID === serviceId)
+    const isUpdating = updateTraits(service.UpdateStatus?.State).phase === 'running'
+    const hasTasks = serviceTasks.length > 0 || service.Spec.Mode?.Replicated?.Replicas === 0
+    if (!isUpdating && hasTasks && serviceTasks.every(isRunning)) continue
+    warnings.push(
+      `Service ${name} does not run all its tasks yet: see "docker service ps --no-trunc ${name}"`,
+    )
+  }
+  return warnings
 }
 
 /**
@@ -238,40 +255,52 @@ export function misplaced(
   tasks: readonly ApiTask[],
 ): readonly string[] {
   const getHostName = (id = '') => hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
-  return tasks.filter(isRunning).flatMap(({ ServiceID, Slot = 0, NodeID }) => {
+  const warnings: string[] = []
+  for (const { ServiceID, Slot = 0, NodeID } of tasks.filter(isRunning)) {
     const placement = placements.find(
       ({ serviceId, nodeIds }) => serviceId === ServiceID && nodeIds.length > 0,
     )
-    if (placement === undefined) return []
-    // Without slots in its mounts, a replica can use the volumes of any other. But no node's volumes may stay unused.
-    const isUnused = (id: string) =>
-      !tasks.some((task) => task.ServiceID === ServiceID && task.NodeID === id && isDesired(task))
-    const nodeId =
-      placement.nodeIds[
-        placement.slots.length > 0 ? placement.slots.indexOf(Slot) : isSpread(placement) ? Slot - 1 : 0
-      ]
-    if (nodeId === NodeID || (placement.slots.length === 0 && (nodeId === undefined || !isUnused(nodeId))))
-      return []
+    if (placement === undefined) continue
+    const dataNodeId = findDataNode(placement, Slot)
+    if (dataNodeId === NodeID) continue
+    // Unless mounts are named after slots, replicas may swap their nodes, as long as every node's volumes are used.
+    if (placement.slots.length === 0) {
+      const usesDataNode = (task: ApiTask) =>
+        task.ServiceID === ServiceID && task.NodeID === dataNodeId && isDesired(task)
+      if (dataNodeId === undefined || tasks.some(usesDataNode)) continue
+    }
     const reason =
-      nodeId === undefined ? 'this slot did not run before' : `its volumes are on ${getHostName(nodeId)}`
-    return `Replica ${placement.name}.${Slot} runs on ${getHostName(NodeID)}, but ${reason}`
-  })
+      dataNodeId === undefined
+        ? 'this slot did not run before'
+        : `its volumes are on ${getHostName(dataNodeId)}`
+    warnings.push(`Replica ${placement.name}.${Slot} runs on ${getHostName(NodeID)}, but ${reason}`)
+  }
+  return warnings
+}
+
+/** Returns the ID of the node that has a slot's data, if the slot has any. */
+function findDataNode(placement: ServicePlacement, slot: number): string | undefined {
+  const { nodeIds, slots } = placement
+  if (slots.length > 0) return nodeIds[slots.indexOf(slot)]
+  return isSpread(placement) ? nodeIds[slot - 1] : nodeIds[0]
 }
 
 /** Returns the writable bind mounts of a replicated service that no label declares. */
-function openBinds(spec: ServiceSpec) {
+function listUndeclaredBinds(spec: ServiceSpec) {
   const mounts = spec.Mode?.Replicated === undefined ? [] : listSpecMounts(spec)
   return mounts.filter(({ type, target }) => type === 'bind' && declaredKind(spec, target) === undefined)
 }
 
 /** Returns the host paths in which the hosts must look for files. */
 export function pathsToExamine({ services }: SwarmObjects): readonly string[] {
-  const mounts = services.flatMap(({ Spec }) =>
-    Spec.Mode?.Replicated === undefined ? [] : listSpecMounts(Spec),
-  )
-  return [
-    ...new Set(mounts.flatMap((mount) => (mount.type === 'bind' && !isTemplate(mount) ? mount.source : []))),
-  ]
+  const paths = new Set<string>()
+  for (const { Spec } of services) {
+    if (Spec.Mode?.Replicated === undefined) continue
+    for (const mount of listSpecMounts(Spec)) {
+      if (mount.type === 'bind' && !isTemplate(mount)) paths.add(mount.source)
+    }
+  }
+  return [...paths]
 }
 
 /**
@@ -280,10 +309,7 @@ export function pathsToExamine({ services }: SwarmObjects): readonly string[] {
  */
 export function declaredSpec({ Spec }: ApiService, inventories: Inventories): ServiceSpec {
   const hasFiles = (source: string) => [...inventories.values()].some(({ paths }) => paths.includes(source))
-  const found = openBinds(Spec).filter((mount) => isTemplate(mount) || hasFiles(mount.source))
-  return withDeclared(
-    Spec,
-    'data',
-    found.map(({ target }) => target),
-  )
+  const dataMounts = listUndeclaredBinds(Spec).filter((mount) => isTemplate(mount) || hasFiles(mount.source))
+  const targets = dataMounts.map(({ target }) => target)
+  return withDeclared(Spec, 'data', targets)
 }

@@ -1,5 +1,5 @@
-// An undo must update Docker's services, which overwrites their previous specs. It restores one by two more updates:
-// to the previous spec, and back. This file decides when that cannot harm the service.
+// An undo must update Docker's services, which overwrites their previous specs. To restore a previous spec, it updates
+// the service to that spec and back again. This file decides when that cannot harm the service.
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { ServicePlacement } from '../protocol.js'
@@ -10,7 +10,8 @@ export interface ServiceSpecs {
 }
 
 /**
- * Whether an update with these settings leaves no way for a task with the old spec to start. `start-first` keeps that
+ * Whether an update with these settings discards the old spec's tasks for good. It does not in two cases: `start-first`
+ * keeps that
  * task until its successor runs, and an automatic rollback creates it again.
  */
 export const dropsOldTasks = (config: ServiceSpec['UpdateConfig']): boolean =>

@@ -72,7 +72,8 @@ function convertUpdateStatus({
   CompletedAt,
   Message,
 }: NonNullable<ApiService['UpdateStatus']>) {
-  const [startedAtMs, completedAtMs] = [parseTime(StartedAt ?? ''), parseTime(CompletedAt ?? '')]
+  const startedAtMs = parseTime(StartedAt ?? '')
+  const completedAtMs = parseTime(CompletedAt ?? '')
   return {
     state: State as UpdateState,
     ...(startedAtMs !== undefined && { startedAtMs }),
@@ -100,7 +101,7 @@ export function importTasks(
   inventories: Inventories,
 ): readonly NewObject<Task>[] {
   const serviceById = new Map(services.map((service) => [service.id, service]))
-  const containerOf = createContainerLookup(inventories)
+  const findContainer = createContainerLookup(inventories)
   const dualStack = new Set(objects.networks.filter(hasIpv6).map(({ Id }) => Id))
   const kept = objects.tasks.filter(({ DesiredState }) => DesiredState !== 'remove')
   // Global services and global jobs have one slot on each node.
@@ -108,41 +109,53 @@ export function importTasks(
     const { Global, GlobalJob } = serviceById.get(ServiceID)?.spec.Mode ?? {}
     return `${ServiceID}.${(Global ?? GlobalJob) === undefined ? Slot : NodeID}`
   }
-  return [...groupBy(byAge(kept), getSlot).values()].flatMap((slot) =>
-    slot.flatMap((found) => {
-      const service = serviceById.get(found.ServiceID ?? '')
-      if (service === undefined) return []
-      const task = convertTask(found, service, objects)
-      const { state } = task.status
-      if (state > TaskState.Running) return found === slot.at(-1) ? withoutAttempts(task) : task
-      if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
-      if (state < TaskState.Assigned) return task
-      // Docker has chosen this node without regard to the slot's data, and the task has not written anything there yet.
-      if (state < TaskState.Starting && service.spec.Mode?.Replicated !== undefined && hasLocalMounts(task)) {
-        const { nodeId: _chosen, assignment: _reserved, ...unplaced } = task
-        return withState({ ...unplaced, networks: [] }, TaskState.New, 'created')
-      }
-      // Docker gives a task only one address per network. In a dual-stack network, the task goes back to NEW, so that
-      // Skep's allocator adds an address of the other IP family.
-      const lacksAddress = task.networks.some(({ networkId }) => dualStack.has(networkId))
-      return {
-        ...withState(task, lacksAddress ? TaskState.New : TaskState.Assigned, 'moves from Docker to Skep'),
-        migrated: containerOf(found),
-      }
-    }),
-  )
+
+  function importTask(
+    dockerTask: ApiTask,
+    service: NewObject<Service>,
+    isLastInSlot: boolean,
+  ): NewObject<Task> {
+    const task = convertTask(dockerTask, service, objects)
+    const { state } = task.status
+    // The task has ended.
+    if (state > TaskState.Running) return isLastInSlot ? withoutAttempts(task) : task
+    // Docker is stopping the task, and the migration completes that.
+    if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
+    if (state < TaskState.Assigned) return task
+    // Docker has chosen this node without regard to the slot's data, and the task has not written anything there yet.
+    if (state < TaskState.Starting && service.spec.Mode?.Replicated !== undefined && hasLocalMounts(task)) {
+      const { nodeId: _chosen, assignment: _reserved, ...unplaced } = task
+      return withState({ ...unplaced, networks: [] }, TaskState.New, 'created')
+    }
+    // Docker gives a task only one address per network. In a dual-stack network, the task goes back to NEW, so that
+    // Skep's allocator adds an address of the other IP family.
+    const lacksAddress = task.networks.some(({ networkId }) => dualStack.has(networkId))
+    return {
+      ...withState(task, lacksAddress ? TaskState.New : TaskState.Assigned, 'moves from Docker to Skep'),
+      migrated: findContainer(dockerTask),
+    }
+  }
+
+  const imported: NewObject<Task>[] = []
+  for (const slotTasks of groupBy(byAge(kept), getSlot).values()) {
+    for (const task of slotTasks) {
+      const service = serviceById.get(task.ServiceID ?? '')
+      if (service !== undefined) imported.push(importTask(task, service, task === slotTasks.at(-1)))
+    }
+  }
+  return imported
 }
 
 function convertTask(task: ApiTask, service: NewObject<Service>, { swarm }: SwarmObjects): NewObject<Task> {
   const template = service.spec.TaskTemplate ?? {}
-  const own = normaliseServiceSpec({ TaskTemplate: task.Spec }).TaskTemplate ?? {}
-  const isCurrent = isDeepStrictEqual(own, template)
-  const joined = joinedNetworks({ ...service.spec, TaskTemplate: own })
-  const logDriver = own.LogDriver ?? swarm.Spec.TaskDefaults?.LogDriver
+  const spec = normaliseServiceSpec({ TaskTemplate: task.Spec }).TaskTemplate ?? {}
+  const isCurrent = isDeepStrictEqual(spec, template)
+  const joined = joinedNetworks({ ...service.spec, TaskTemplate: spec })
+  const logDriver = spec.LogDriver ?? swarm.Spec.TaskDefaults?.LogDriver
   return {
     ...convertMeta(task),
     serviceId: service.id,
-    ...(isCurrent ? { spec: template, specVersion: service.specVersion } : { spec: own }),
+    ...(isCurrent ? { spec: template, specVersion: service.specVersion } : { spec }),
     slot: task.Slot ?? 0,
     ...(task.NodeID !== undefined && { nodeId: task.NodeID }),
     serviceAnnotations: { name: service.spec.Name, labels: service.spec.Labels ?? {} },

@@ -5,10 +5,11 @@ import {
   migrationPort,
   type Goal,
   type Inventories,
-  type Inventory,
+  type MigrationObstacle,
   type MigrationPlan,
   type MigrationReport,
   type PlannedHost,
+  type ServicePlacement,
 } from '../protocol.js'
 import { getHostname, isRunning, type SkepSwarm, type SwarmObjects } from '../swarm-objects.js'
 import { changesSince, computeDigests } from './changes.js'
@@ -25,7 +26,7 @@ import {
 } from './placements.js'
 import { idleDataTexts } from './idle-data.js'
 import { getNodeAddress, type DockerSwarm } from './objects.js'
-import { obstacleIf, findObstacles } from './obstacles.js'
+import { findObstacles } from './obstacles.js'
 
 /** The reports of the hosts in the migration, and the errors of those that did not respond. */
 export interface HostResponses {
@@ -62,9 +63,9 @@ export function withCurrentAddresses(plan: MigrationPlan, now: SwarmObjects | un
 
 export const isManager = ({ managerAddr }: PlannedHost): boolean => managerAddr !== undefined
 
-/** Whether the hosts in `some` include a majority of the managers in `all`. */
-export const hasMajority = (some: readonly PlannedHost[], all: readonly PlannedHost[]): boolean =>
-  2 * some.filter(isManager).length > all.filter(isManager).length
+/** Whether the hosts in `subset` include a majority of the managers in `hosts`. */
+export const hasMajority = (subset: readonly PlannedHost[], hosts: readonly PlannedHost[]): boolean =>
+  2 * subset.filter(isManager).length > hosts.filter(isManager).length
 
 export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs: number): MigrationReport {
   const { objects, hidden, inventories } = swarm
@@ -114,59 +115,72 @@ export function reportUndo(
   responses: HostResponses,
 ): MigrationReport {
   const now = skep?.objects
-  const { placements } = planUndo(plan, skep, responses.inventories)
-  const getHostName = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
-  const added = (now?.nodes ?? []).filter(({ ID }) => !plan.hosts.some(({ nodeId }) => nodeId === ID))
-  const hasSkep = [...responses.inventories.values()].some(({ phase }) => phase === 'skep')
+  const { hosts, inventories } = responses
+  const { placements } = planUndo(plan, skep, inventories)
+  const constrained = placements.filter(({ nodeIds }) => nodeIds.length > 0)
+
+  const lostChanges: string[] = []
+  if (now !== undefined) {
+    lostChanges.push(...changesSince(plan.digests, now), ...lostVolumes(now, placements, inventories))
+  } else if ([...inventories.values()].some(({ phase }) => phase === 'skep')) {
+    lostChanges.push(unknownChanges)
+  }
+  for (const placement of placements) {
+    if (keepsPreviousSpec(placement)) continue
+    lostChanges.push(
+      `the previous spec of ${placement.name}, so "docker service rollback" will change nothing`,
+    )
+  }
+
   const ofHosts = reportHosts('undo', responses)
   return {
     ...ofHosts,
-    summary: [
-      `${counted(responses.hosts.length, 'node')}, with the services and settings from before the switch`,
-    ],
+    summary: [`${counted(hosts.length, 'node')}, with the services and settings from before the switch`],
     differences: [
-      ...placements
-        .filter(({ nodeIds }) => nodeIds.length > 0)
-        .map((placement) => {
-          const { name, nodeIds, slots, volumes } = placement
-          const mounts = volumes.length > 0 ? ', and mounts its anonymous volumes by name' : ''
-          const numbers =
-            isSpread(placement) && isRenumbered(placement)
-              ? `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
-              : ''
-          return `${name} gets a constraint for ${[...new Set(nodeIds)].map(getHostName).join(', ')}${mounts}${numbers}`
-        }),
-      ...inactiveHosts(responses.hosts, now),
+      ...constrained.map((placement) => describeConstraint(plan, placement)),
+      ...inactiveHosts(hosts, now),
     ],
-    lostChanges: [
-      ...(now === undefined
-        ? [unknownChanges].filter(() => hasSkep)
-        : [...changesSince(plan.digests, now), ...lostVolumes(now, placements, responses.inventories)]),
-      ...placements
-        .filter((placement) => !keepsPreviousSpec(placement))
-        .map(({ name }) => `the previous spec of ${name}, so "docker service rollback" will change nothing`),
-    ],
+    lostChanges,
     lostContainers: [...ofHosts.lostContainers, ...strandedContainers(plan, responses)],
-    obstacles: [
-      ...added.map((node) => ({
-        problem: `Node ${getHostname(node)} joined after the switch, so Docker does not know it`,
-        remedy: 'Move its volumes away, let it leave the swarm, and remove it with "docker node rm"',
-      })),
-      ...plan.hosts.filter(isManager).flatMap(({ nodeId, hostname, addr }) =>
-        obstacleIf(
-          responses.hosts.some((host) => host.nodeId === nodeId && host.addr !== addr),
-          `Manager ${hostname} has a new address, and Docker knows it only at ${addr}`,
-          'Give it that address again',
-        ),
-      ),
-      ...obstacleIf(
-        !hasMajority(responses.hosts, plan.hosts),
-        "Docker's swarm needs most of its managers",
-        'Skip fewer of them',
-      ),
-      ...ofHosts.obstacles,
-    ],
+    obstacles: [...findUndoObstacles(plan, now, hosts), ...ofHosts.obstacles],
   }
+}
+
+/** Says how an undo ties a service to the nodes that have its data. */
+function describeConstraint(plan: MigrationPlan, placement: ServicePlacement): string {
+  const { name, nodeIds, slots, volumes } = placement
+  const getHostName = (id: string) => plan.hosts.find(({ nodeId }) => nodeId === id)?.hostname ?? id
+  let text = `${name} gets a constraint for ${[...new Set(nodeIds)].map(getHostName).join(', ')}`
+  if (volumes.length > 0) text += ', and mounts its anonymous volumes by name'
+  if (isSpread(placement) && isRenumbered(placement))
+    text += `. Its slots (${slots.join(', ')}) start at 1 again, and so mount other volumes`
+  return text
+}
+
+/** @param hosts the hosts that take part in the undo, with their current addresses. */
+function findUndoObstacles(
+  plan: MigrationPlan,
+  now: SwarmObjects | undefined,
+  hosts: readonly PlannedHost[],
+): readonly MigrationObstacle[] {
+  const obstacles: MigrationObstacle[] = []
+  for (const node of now?.nodes ?? []) {
+    if (plan.hosts.some(({ nodeId }) => nodeId === node.ID)) continue
+    obstacles.push({
+      problem: `Node ${getHostname(node)} joined after the switch, so Docker does not know it`,
+      remedy: 'Move its volumes away, let it leave the swarm, and remove it with "docker node rm"',
+    })
+  }
+  for (const { nodeId, hostname, addr } of plan.hosts.filter(isManager)) {
+    if (!hosts.some((host) => host.nodeId === nodeId && host.addr !== addr)) continue
+    obstacles.push({
+      problem: `Manager ${hostname} has a new address, and Docker knows it only at ${addr}`,
+      remedy: 'Give it that address again',
+    })
+  }
+  if (!hasMajority(hosts, plan.hosts))
+    obstacles.push({ problem: "Docker's swarm needs most of its managers", remedy: 'Skip fewer of them' })
+  return obstacles
 }
 
 export function planUndo(
@@ -200,35 +214,32 @@ export function reportFinish(responses: HostResponses): MigrationReport {
 }
 
 function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses): MigrationReport {
-  const each = <T>(items: (inventory: Inventory, hostname: string) => readonly T[]) =>
-    hosts.flatMap(({ nodeId, hostname }) => {
-      const inventory = inventories.get(nodeId)
-      return inventory === undefined ? [] : items(inventory, hostname)
-    })
-  const unreachable = hosts.flatMap(({ nodeId, hostname }) => {
+  const differences: string[] = []
+  const networkFaults: string[] = []
+  const lostContainers: string[] = []
+  const obstacles: MigrationObstacle[] = []
+
+  for (const { nodeId, hostname } of hosts) {
     const failure = failures.get(nodeId)
+    if (failure === undefined) continue
     const remedy =
       goal === 'switch'
         ? `Install Skep there, restart skepd, and open port ${migrationPort}/tcp for this manager`
         : `Start it. If it is locked, run this command there first. If it is gone for good, add --skip ${hostname}`
-    return failure === undefined ? [] : { problem: `Host ${hostname} does not respond: ${failure}`, remedy }
-  })
-  return {
-    goal,
-    summary: [],
-    differences: each(({ warnings }, name) => warnings.map((text) => `${name}: ${text}`)),
-    networkFaults: each(({ networkFaults }, name) => networkFaults.map((text) => `On ${name}, ${text}`)),
-    lostChanges: [],
-    lostContainers: each(({ lostContainers }, hostname) =>
-      lostContainers.map(({ name, reason }) => `${name} on ${hostname}: ${reason}`),
-    ),
-    obstacles: [
-      ...unreachable,
-      ...each(({ obstacles }, name) =>
-        obstacles.map(({ problem, remedy }) => ({ problem: `On ${name}, ${problem}`, remedy })),
-      ),
-    ],
+    obstacles.push({ problem: `Host ${hostname} does not respond: ${failure}`, remedy })
   }
+
+  for (const { nodeId, hostname } of hosts) {
+    const inventory = inventories.get(nodeId)
+    if (inventory === undefined) continue
+    for (const text of inventory.warnings) differences.push(`${hostname}: ${text}`)
+    for (const text of inventory.networkFaults) networkFaults.push(`On ${hostname}, ${text}`)
+    for (const { name, reason } of inventory.lostContainers)
+      lostContainers.push(`${name} on ${hostname}: ${reason}`)
+    for (const { problem, remedy } of inventory.obstacles)
+      obstacles.push({ problem: `On ${hostname}, ${problem}`, remedy })
+  }
+  return { goal, summary: [], differences, networkFaults, lostChanges: [], lostContainers, obstacles }
 }
 
 /**
@@ -248,16 +259,19 @@ function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefi
 /** Names the standalone containers that Docker will not connect to their swarm networks after an undo. */
 function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: HostResponses) {
   const isNew = (network: string) => !digests.some(({ title }) => title === `network ${network}`)
-  return hosts.flatMap(({ nodeId, hostname, wasActive }) =>
-    (inventories.get(nodeId)?.attachedContainers ?? []).flatMap(({ name, networks }) => {
+  const stranded: string[] = []
+  for (const { nodeId, hostname, wasActive } of hosts) {
+    for (const { name, networks } of inventories.get(nodeId)?.attachedContainers ?? []) {
       const network = networks.find(isNew)
       if (network !== undefined)
-        return `${name} on ${hostname}: Docker has no network ${network}. Create it, and start the container`
-      return wasActive
-        ? []
-        : `${name} on ${hostname}: Docker connects no container on a paused or drained node`
-    }),
-  )
+        stranded.push(
+          `${name} on ${hostname}: Docker has no network ${network}. Create it, and start the container`,
+        )
+      else if (!wasActive)
+        stranded.push(`${name} on ${hostname}: Docker connects no container on a paused or drained node`)
+    }
+  }
+  return stranded
 }
 
 /**
@@ -265,10 +279,11 @@ function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: 
  * only by naming it in the service spec, and then all replicas would share it.
  */
 function lostVolumes(now: SwarmObjects, placements: MigrationPlan['placements'], inventories: Inventories) {
-  const [tasksOf, volumesOf] = [indexRunningTasks(now), createVolumeLookup(inventories)]
+  const listRunningTasks = indexRunningTasks(now)
+  const findVolumes = createVolumeLookup(inventories)
   return now.services
     .filter(({ ID }) => placements.some(({ serviceId, volumes }) => serviceId === ID && volumes.length === 0))
-    .filter((service) => tasksOf(service).some((task) => volumesOf(task).length > 0))
+    .filter((service) => listRunningTasks(service).some((task) => findVolumes(task).length > 0))
     .map(
       ({ Spec }) => `the tasks of ${Spec.Name} get empty anonymous volumes. The old ones stay on the hosts`,
     )
