@@ -110,10 +110,9 @@ export class Attachments {
 
   /** The attachments of a node, or of one of its containers. */
   list(nodeId: string, containerId?: string): readonly Task[] {
-    const all = this.#store.view.tasks.by('node', nodeId).filter(isAttachment)
-    return containerId === undefined
-      ? all
-      : all.filter(({ spec }) => spec.NetworkAttachmentSpec?.ContainerID === containerId)
+    const attachments = this.#store.view.tasks.by('node', nodeId).filter(isAttachment)
+    if (containerId === undefined) return attachments
+    return attachments.filter(({ spec }) => spec.NetworkAttachmentSpec?.ContainerID === containerId)
   }
 
   /** Waits until the allocator has assigned the task's addresses or reported an error, or until the timeout expires. */
@@ -139,10 +138,10 @@ const estimateBytes = (names: readonly string[]) => names.reduce((sum, name) => 
  */
 function checkedNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {
   const usable = names.filter((name) => /^[^\p{C}\p{Z}]+$/u.test(name))
-  const bytes = view.tasks
-    .by('node', nodeId)
-    .filter((task) => isAttachment(task) && task.id !== id)
-    .reduce((sum, { networks }) => sum + estimateBytes(networks[0]?.aliases ?? []), estimateBytes(usable))
+  let bytes = estimateBytes(usable)
+  for (const task of view.tasks.by('node', nodeId)) {
+    if (isAttachment(task) && task.id !== id) bytes += estimateBytes(task.networks[0]?.aliases ?? [])
+  }
   if (bytes <= maxBytesPerNode) return usable
   throw clusterError(
     'FailedPrecondition',

@@ -41,10 +41,14 @@ export function createControl(
     members: options.members ?? membersInStore(store),
     parts: options.parts ?? [],
   }
-  const inTransaction =
-    <Args, Result>(write: (tx: Tx, args: Args, context: ControlContext) => NotPromise<Result>) =>
-    (args: Args) =>
-      store.update<Result>((tx) => write(tx, args, context))
+
+  /** Turns a function that changes a transaction into a method of `Control`. */
+  function inTransaction<Args, Result>(
+    write: (tx: Tx, args: Args, context: ControlContext) => NotPromise<Result>,
+  ) {
+    return (args: Args) => store.update<Result>((tx) => write(tx, args, context))
+  }
+
   const core: Control = {
     createService: (args) => createService(context, args),
     updateService: (args) => updateService(context, args),
@@ -86,6 +90,7 @@ export function createControl(
     noteRequest: () => Promise.resolve(),
     updateSwarm: (args) => updateSwarm(context, args),
   }
+  // Features add their writes, in place of `lacksFeature`.
   for (const part of context.parts) Object.assign(core, part.writes?.(context))
   return core
 }

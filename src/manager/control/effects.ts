@@ -1,4 +1,4 @@
-// Reads from a dry run what its write would do to the services, their clients and their data.
+// Predicts from a dry run how a write would affect the services, their clients and their data.
 import type { Env } from '../../env/env.js'
 import { byText } from '../../env/order.js'
 import { isDisruptive, isDown, type ServiceEffect } from '../../model/stacks/effects.js'
@@ -9,6 +9,7 @@ import { dataTargets } from '../../model/volumes/service-data.js'
 import { isJob } from '../../model/services/service-mode.js'
 import { parseRoutes, formatSiteUrl } from '../../model/services/sites.js'
 import type { Mount } from '../../model/spec/index.js'
+import type { Attempt } from '../../model/stacks/deployment.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
@@ -33,24 +34,22 @@ const idle: Forecast = { started: 0, restarted: 0, stopped: 0, downtime: 'none' 
 /** Returns the effects of all that `tx` has written. A new service has none, because nothing relies on it yet. */
 export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
   const transitions = findTransitions(tx)
-  const getFinalTransition = (service: Service) => (transitions.get(service.id) ?? { after: service }).after
   // A site or a port may move to another service.
-  const served = new Set(
-    [...transitions.values()].flatMap(({ after }) => (runs(after) ? listAddresses(after) : [])),
-  )
+  const served = new Set<string>()
+  for (const { after } of transitions.values()) {
+    if (!runs(after)) continue
+    for (const address of listAddresses(after)) served.add(address)
+  }
 
+  /** Names the running services that depend on this one, and that keep running. */
   function listDependents(service: Service): readonly string[] {
-    return tx.services
-      .by('stack', getStackName(service))
-      .filter(({ dependsOn = [] }) =>
-        dependsOn.some((dependency) => dependency.dependsOn === service.spec.Name),
-      )
-      .filter(
-        (dependent) =>
-          runs(getFinalTransition(dependent)) && tx.tasks.by('service', dependent.id).some(runsAsDesired),
-      )
-      .map(({ spec }) => spec.Name)
-      .sort()
+    const names: string[] = []
+    for (const other of tx.services.by('stack', getStackName(service))) {
+      if (!other.dependsOn?.some(({ dependsOn }) => dependsOn === service.spec.Name)) continue
+      const { after } = transitions.get(other.id) ?? { after: other }
+      if (runs(after) && tx.tasks.by('service', other.id).some(runsAsDesired)) names.push(other.spec.Name)
+    }
+    return names.sort()
   }
 
   function compareServices(before: Service, after: Service | undefined): ServiceEffect {
@@ -63,17 +62,18 @@ export function computeEffects(env: Env, tx: Tx): readonly ServiceEffect[] {
       interruptedAddresses: addresses.filter((address) => goesDown && served.has(address)),
       closedAddresses: addresses.filter((address) => !served.has(address)),
       dependents: goesDown ? listDependents(before) : [],
-      ...dataEffect(tx, before, after, forecast),
+      ...predictDataEffect(tx, before, after, forecast),
     }
   }
 
-  return [...transitions.values()]
-    .flatMap(({ before, after }) => (before ? compareServices(before, after) : []))
-    .filter(
-      (effect) =>
-        effect.started + effect.restarted + effect.stopped > 0 || effect.runsAgain || isDisruptive(effect),
-    )
-    .sort(byText(({ serviceName }) => serviceName))
+  const effects: ServiceEffect[] = []
+  for (const { before, after } of transitions.values()) {
+    if (before === undefined) continue
+    const effect = compareServices(before, after)
+    const changesTasks = effect.started + effect.restarted + effect.stopped > 0
+    if (changesTasks || effect.runsAgain || isDisruptive(effect)) effects.push(effect)
+  }
+  return effects.sort(byText(({ serviceName }) => serviceName))
 }
 
 /** Finds the services that a transaction has changed, or whose tasks it has, by their IDs. */
@@ -81,9 +81,7 @@ function findTransitions(tx: Tx): ReadonlyMap<string, Transition> {
   const former = new Map<string, Service | undefined>()
   for (const { table, id, before } of tx.changes)
     if (table === 'services' && !former.has(id)) former.set(id, before)
-  const attempt = tx.changes
-    .flatMap(({ table, after }) => (table === 'deployments' ? (after?.attempt ?? []) : []))
-    .findLast(({ state }) => state === 'running')
+  const attempt = findBegunAttempt(tx)
   const pruned = attempt?.pruned.map(({ id }) => id) ?? []
   const owners = tx.changes.flatMap(({ table, after }) => (table === 'tasks' ? (after?.serviceId ?? []) : []))
   for (const id of [...pruned, ...owners]) if (!former.has(id)) former.set(id, tx.services.get(id))
@@ -96,6 +94,15 @@ function findTransitions(tx: Tx): ReadonlyMap<string, Transition> {
     return released
   }
   return new Map([...former].map(([id, before]) => [id, { before, after: finalState(id) }]))
+}
+
+/** Returns the run of a deployment that the transaction has begun, if any. */
+export function findBegunAttempt(tx: Tx): Attempt | undefined {
+  let begun: Attempt | undefined
+  for (const { table, after } of tx.changes) {
+    if (table === 'deployments' && after?.attempt?.state === 'running') begun = after.attempt
+  }
+  return begun
 }
 
 const runs = (service: Service | undefined): service is Service =>
@@ -139,46 +146,56 @@ function buildSuccessor(env: Env, service: Service, old: Task): Task {
 }
 
 function listAddresses({ spec: { Labels, EndpointSpec } }: Service): readonly string[] {
-  return [
-    ...parseRoutes(Labels).map((route) => formatSiteUrl(route, Labels)),
-    ...(EndpointSpec?.Ports ?? []).flatMap((port) =>
-      port.PublishedPort ? `port ${publishedText(port)}` : [],
-    ),
-  ]
+  const addresses = parseRoutes(Labels).map((route) => formatSiteUrl(route, Labels))
+  for (const port of EndpointSpec?.Ports ?? []) {
+    if (port.PublishedPort) addresses.push(`port ${publishedText(port)}`)
+  }
+  return addresses
 }
 
-function dataEffect(tx: Tx, before: Service, after: Service | undefined, { restarted, stopped }: Forecast) {
-  const getMounts = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
-  const listTargets = (isWanted: (mount: Mount) => boolean) =>
-    getMounts(before)
-      .filter(isWanted)
-      .map(({ Target = '' }) => Target)
-  const data = dataTargets(before.spec)
-  const isData = ({ Target = '', ReadOnly }: Mount) => !ReadOnly && data.includes(Target)
-  const idOf = (mount: Mount) => getDataId(mount, buildReplicaIdentity(before, 1))
-  const staysMounted = (mount: Mount) =>
-    getMounts(after ?? before).some((other) => isSameData(idOf(mount), idOf(other)))
-  const isCommon = (mount: Mount) =>
-    isSameData(idOf(mount), getDataId(mount, buildReplicaIdentity(before, 2)))
-  const multiplies =
+const getMounts = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+
+/** Sorts the container paths of a service's data by what the change does to them. */
+function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, forecast: Forecast) {
+  const endsTasks = forecast.restarted + forecast.stopped > 0
+  const keptData: string[] = []
+  const leftData: string[] = []
+  const lostData: string[] = []
+  const sharedData: string[] = []
+
+  const targets = dataTargets(before.spec)
+  const identify = (mount: Mount, slot = 1) => getDataId(mount, buildReplicaIdentity(before, slot))
+  const getsMoreReplicas =
     after !== undefined && getReplicaCount(before.spec) <= 1 && getReplicaCount(after.spec) > 1
-  const endsTasks = restarted + stopped > 0
-  const tasks = tx.tasks.by('service', before.id)
-  // A stopped service has no task to end, but its next ones may still lose the files.
-  const isAffected = endsTasks || (before.isStopped && !mustComplete(tx, before))
-  const anonymous = isAffected ? anonymousTargets(before.spec, tasks) : []
-  const outlasts = (target: string) => {
-    if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate))
-      return false
-    const [from, to] = [getReplicaCount(before.spec), getReplicaCount(after.spec)]
-    return to >= from || (from === 1 && isKnownData(after, target))
+  for (const mount of getMounts(before)) {
+    const { Target = '', ReadOnly } = mount
+    if (ReadOnly || !targets.includes(Target)) continue
+    const staysMounted = getMounts(after ?? before).some((other) =>
+      isSameData(identify(mount), identify(other)),
+    )
+    if (!staysMounted) {
+      leftData.push(Target)
+      continue
+    }
+    if (endsTasks) keptData.push(Target)
+    // The second replica would write to the same files as the first.
+    if (getsMoreReplicas && isSameData(identify(mount, 1), identify(mount, 2))) sharedData.push(Target)
   }
-  return {
-    keptData: endsTasks
-      ? [...listTargets((mount) => isData(mount) && staysMounted(mount)), ...anonymous.filter(outlasts)]
-      : [],
-    leftData: listTargets((mount) => isData(mount) && !staysMounted(mount)),
-    lostData: anonymous.filter((target) => !outlasts(target)),
-    sharedData: listTargets((mount) => multiplies && isData(mount) && staysMounted(mount) && isCommon(mount)),
+
+  // A stopped service has no task to end, but its next ones may still lose the anonymous volumes.
+  if (endsTasks || (before.isStopped && !mustComplete(tx, before))) {
+    for (const target of anonymousTargets(before.spec, tx.tasks.by('service', before.id))) {
+      if (!keepsAnonymousVolume(before, after, target)) lostData.push(target)
+      else if (endsTasks) keptData.push(target)
+    }
   }
+  return { keptData, leftData, lostData, sharedData }
+}
+
+function keepsAnonymousVolume(before: Service, after: Service | undefined, target: string): boolean {
+  if (after === undefined || !isSameContainer(before.spec.TaskTemplate, after.spec.TaskTemplate)) return false
+  const replicas = getReplicaCount(before.spec)
+  if (getReplicaCount(after.spec) >= replicas) return true
+  // Scaling down removes the volumes, except the known data of a single replica.
+  return replicas === 1 && isKnownData(after, target)
 }

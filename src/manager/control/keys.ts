@@ -26,7 +26,7 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
   const { step } = request
   if (step !== 'root' && !isDue({ view: tx, parts }, step, tx.nowMs)) return
   for (const part of parts) part.replaceKeys?.(env, tx, request)
-  if (step === 'root') return start(env, tx)
+  if (step === 'root') return startRotation(env, tx)
   const { id, keyRotation: rotation } = existingCluster(tx)
   if (rotation === undefined) return
   if (step === 'swarm') replaceSwarmKeys(env, tx)
@@ -35,7 +35,10 @@ export function rotateKeys(tx: Tx, request: WriteArgs<'rotateKeys'>, { env, part
   })
 }
 
-/** @returns false if the step is done already. @throws {SwarmError} FailedPrecondition if it is too early for it. */
+/**
+ * Whether a step of the rotation can run now. False if it is already done.
+ * @throws {SwarmError} FailedPrecondition if it is too early for the step.
+ */
 export function isDue(source: KeySource, step: RotationStep, nowMs: number): boolean {
   const { view } = source
   if (hasReached(existingCluster(view).keyRotation, step)) return false
@@ -45,7 +48,7 @@ export function isDue(source: KeySource, step: RotationStep, nowMs: number): boo
   return true
 }
 
-function start(env: Env, tx: Tx): void {
+function startRotation(env: Env, tx: Tx): void {
   const cluster = existingCluster(tx)
   const { id, rootCa } = cluster
   const absent = listNodesWithState(tx).find(({ status }) => status.state === 'down')
@@ -75,7 +78,7 @@ function start(env: Env, tx: Tx): void {
   })
 }
 
-/** Drops the target of an earlier rotation, because an attacker may have its key too. */
+/** Starts the rotation to a new root CA. Discards an unfinished rotation, because an attacker may have its key too. */
 function rotatingRoot(env: Env, rootCa: RootCa, keyPem: string): RootCa {
   const next = createRootCa(env)
   const crossSignedPem = crossSign(createSigner(rootCa.certPem, keyPem), parseCertificate(next.certPem))

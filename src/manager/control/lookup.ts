@@ -15,8 +15,8 @@ function find<T extends Meta>(
   ref: string,
   byName: readonly T[],
 ): T {
-  const whole = table.get(ref)
-  if (whole !== undefined) return whole
+  const exact = table.get(ref)
+  if (exact !== undefined) return exact
   const matches = byName.length > 0 || ref === '' ? byName : table.byIdPrefix(ref)
   const [first] = matches
   if (first === undefined) throw notFound(kind, ref)
@@ -45,9 +45,11 @@ export function findNode(view: View, ref: string): Node {
 
 /** @throws like `findService`. */
 export function findTask(view: View, ref: string): Task {
+  // A task's name, such as `web.1.ID`, ends with its ID.
   const id = ref.slice(ref.lastIndexOf('.') + 1)
   const task = id === ref ? undefined : view.tasks.get(id)
-  return find('task', view.tasks, ref, task !== undefined && taskName(task) === ref ? [task] : [])
+  const named = task !== undefined && taskName(task) === ref ? [task] : []
+  return find('task', view.tasks, ref, named)
 }
 
 /** Matches names case-insensitively. @throws like `findService`. */

@@ -122,8 +122,9 @@ function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {
 }
 
 /** Returns the certificate blacklist without its expired entries. */
-export function unexpired(nowMs: number, { blacklistedCertificates: all }: Cluster): typeof all {
-  return Object.fromEntries(Object.entries(all).filter(([, untilMs]) => untilMs > nowMs))
+export function unexpired(nowMs: number, cluster: Cluster): Cluster['blacklistedCertificates'] {
+  const entries = Object.entries(cluster.blacklistedCertificates)
+  return Object.fromEntries(entries.filter(([, untilMs]) => untilMs > nowMs))
 }
 
 function blacklist(tx: Tx, cluster: Cluster, node: Node): void {

@@ -85,7 +85,8 @@ export function changeGrants(
   const { grants: before, images } = getStackAccess(tx, stack)
   const missing = remove.find((grant) => !before.includes(grant))
   if (missing !== undefined) throw notFound('grant', missing, `stack ${stack} has no grant ${missing}`)
-  const isReplaced = (grant: string) => [[grant], add].every((list) => list.some(isTaskLimit))
+  // A stack has one limit of tasks, so a new one replaces the old.
+  const isReplaced = (grant: string) => isTaskLimit(grant) && add.some(isTaskLimit)
   const kept = before.filter((grant) => !remove.includes(grant) && !isReplaced(grant))
   const grants = [...new Set([...kept, ...add])].sort()
   if (grants.length + images.length === 0) tx.remove('stacks', stack)
@@ -100,14 +101,16 @@ export function uploadImage(tx: Tx, { stack, digest }: WriteArgs<'uploadImage'>)
 
 /** Returns the CA of the port for users, and creates it if the swarm has none. */
 export function ensureAccessCa(env: Env, tx: Tx): NonNullable<Cluster['accessCa']> {
-  const { id, accessCa: known } = existingCluster(tx)
-  const accessCa = known ?? createRootCa(env, { commonName: 'skep-access-ca' })
-  if (known === undefined) tx.update('clusters', id, { accessCa })
+  const cluster = existingCluster(tx)
+  if (cluster.accessCa !== undefined) return cluster.accessCa
+  const accessCa = createRootCa(env, { commonName: 'skep-access-ca' })
+  tx.update('clusters', cluster.id, { accessCa })
   return accessCa
 }
 
 /**
- * Only their names tell whose volumes and events are whose. So the users of `shop` could reach those of `shop_eu`.
+ * Refuses stacks such as `shop` and `shop_eu`. Only its name says which stack a volume or an event belongs to, so the
+ * users of `shop` could reach the volumes of `shop_eu`.
  * @throws {SwarmError} FailedPrecondition if `stack` could share a name with one of `others`.
  */
 export function checkNoOverlap(stack: string, others: readonly string[]): void {

@@ -52,6 +52,7 @@ export function moveVolume(
   const target = findNode(tx, to)
   const running = findActiveMove(tx, name)
   const chosen = from === undefined ? undefined : findNode(tx, from)
+  // A repeated request gets the move that is already running.
   if (running?.to.nodeId === target.id && (chosen === undefined || chosen.id === running.from.nodeId)) {
     return { id: running.id }
   }
@@ -107,11 +108,10 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
 /** Refuses to move a directory in which another task has scratch. That task would go on writing to the old copy. */
 function mustLeaveNoWriter(view: View, volumes: readonly string[], source: Node): void {
   const paths = volumes.filter((name) => name.startsWith('/'))
-  for (const task of paths.length === 0 ? [] : view.tasks.by('node', source.id).filter(mayRun)) {
-    const mount = listTaskMounts(task).find(
-      (mount) =>
-        mount.type === 'bind' && !mount.isReadOnly && paths.some((path) => isWithin(mount.source, path)),
-    )
+  if (paths.length === 0) return
+  for (const task of view.tasks.by('node', source.id).filter(mayRun)) {
+    const writable = listTaskMounts(task).filter(({ type, isReadOnly }) => type === 'bind' && !isReadOnly)
+    const mount = writable.find((bind) => paths.some((path) => isWithin(bind.source, path)))
     const follows = (name: string) =>
       findCopy(view, parseVolumeName(name), source.id)?.users.includes(replicaName(task)) === true ||
       listTaskDataMounts(view, task).some((mount) => mount.source === name)
@@ -225,6 +225,8 @@ function nestedPaths(view: View, path: string, node: Node): readonly string[] {
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
   const volume = parseVolumeName(name)
   const arriving = findCopy(view, volume, source.id)?.users ?? []
+  // A copy that no replica has used may replace the target's files, because the user has named both nodes.
+  if (arriving.length === 0) return
   const residents = [
     ...(findCopy(view, volume, target.id)?.users ?? []),
     ...tasksUsing(view, volume, target.id).map(replicaName),
@@ -232,13 +234,9 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   const isMerged = (replica: string) =>
     getPlacement(serviceOfReplica(view, replica)?.spec?.Labels).volumeCopies === 'one' &&
     arriving.some((other) => parseServiceName(other) === parseServiceName(replica))
-  // A copy that no replica has used replaces the target's files only because the user has named both.
+  const hasSlot = (replica: string) => (parseSlot(replica) ?? 0) > 0
   const resident = residents.find(
-    (replica) =>
-      arriving.length > 0 &&
-      (parseSlot(replica) ?? 0) > 0 &&
-      !arriving.includes(replica) &&
-      !isMerged(replica),
+    (replica) => hasSlot(replica) && !arriving.includes(replica) && !isMerged(replica),
   )
   if (resident === undefined) return
   throw errorWithRemedies(

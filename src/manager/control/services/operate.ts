@@ -56,26 +56,22 @@ const actions: Readonly<Record<ServiceAction, Action>> = {
     for (const service of services) if (!service.isStopped) stopService(tx, service)
   },
   start(tx, services) {
-    const all = distinct([
-      ...services,
-      ...relatedServices(tx, services, 'dependencies', (dependency) => dependency.required),
-    ])
-    const stopped = all.filter(({ isStopped }) => isStopped)
+    const dependencies = relatedServices(tx, services, 'dependencies', (dependency) => dependency.required)
+    const needed = distinct([...services, ...dependencies])
+    const stopped = needed.filter(({ isStopped }) => isStopped)
     for (const service of stopped) {
       mustReachFiles(tx, service)
       resumeService(tx, service)
     }
-    for (const service of all) {
+    for (const service of needed) {
       forgetResumed(tx, service)
       retry(tx, service, (task) => !hasDoneItsWork(tx, service, task))
     }
     startInOrder(tx, stopped)
   },
   restart(tx, services, stopSeconds) {
-    actions.start(
-      tx,
-      services.filter(({ isStopped }) => isStopped),
-    )
+    const stopped = services.filter(({ isStopped }) => isStopped)
+    actions.start(tx, stopped)
     const servers = restartedWith(tx, services)
     for (const service of servers) {
       retry(tx, service, () => true)
@@ -94,13 +90,16 @@ export function restartedWith(view: View, services: readonly Service[]): readonl
   )
 }
 
-/** A stop promises that data stays, but no task waits for the node of an anonymous volume (`deployments/operate`). */
+/**
+ * Refuses to start a service while the node with its anonymous volumes takes no tasks. The task would not wait for that
+ * node, and would start without the data that a stop promises to keep (`deployments/operate`).
+ */
 function mustReachFiles(view: View, service: Service): void {
   const tasks = view.tasks.by('service', service.id)
   const owner = findLastOwner(tasks)
   const { spec } = (owner && releaseAfter(view, owner)) ?? service
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
-  // Named data decides the node by itself, also after a move or a failover.
+  // A service with named data follows that data instead, also after a move or a failover.
   if (dataTargets(spec).length > 0) return
   const paths = anonymousTargets(spec, tasks)
   const node = view.nodes.get(owner?.nodeId)
@@ -117,7 +116,10 @@ export function resumeService(tx: Tx, service: Service): void {
   setStopSeconds(tx, service, undefined)
 }
 
-/** A task that stays must not keep the time, because a later update would then stop it with that. */
+/**
+ * Overrides the grace period of the tasks that are about to end. Other tasks must not get it, because a later update
+ * would then use it.
+ */
 function setStopSeconds(
   tx: Tx,
   { id }: Service,
@@ -164,9 +166,9 @@ export async function requestRebalance(
   { store }: ControlContext,
   { ids }: WriteArgs<'requestRebalance'>,
 ): Promise<void> {
-  for (const some of splitIntoChunks(ids, servicesPerTransaction)) {
+  for (const chunk of splitIntoChunks(ids, servicesPerTransaction)) {
     await store.update((tx) => {
-      for (const id of some) {
+      for (const id of chunk) {
         if (tx.services.get(id) === undefined) continue
         tx.update('services', id, { rebalanceRequestedMs: tx.clusterMs })
       }

@@ -23,50 +23,78 @@ import { findCurrentTask, releaseOfSlot } from '../../policy/current-task.js'
 import { isUnproven } from '../../../model/services/releases.js'
 import { isUnstable } from '../../orchestrator/restart-policy.js'
 
+/** The release that a write gives a service. */
 type Written = Pick<Release, 'spec' | 'specVersion'> & { readonly registryAuth: string | undefined }
 
-/** Returns the changes for an update. A write that leaves an unfinished release as it is does not start it again. */
+/** Returns the service's changes for an update. A write that keeps an unfinished release does not start it again. */
 export function updateTo(tx: Tx, service: Service, next: Written): Patch<Service> {
-  const { spec, registryAuth } = next
-  const { previousSpec, previousSpecVersion, previousRegistryAuth } = service
-  const { Mode = {} } = spec
-  const scaled = (other: WithName<ServiceSpec>) =>
-    sameValue(Mode, service.spec.Mode) ? other : { ...other, Mode }
-  // The tasks that stay have yet to prove their release, so its update goes on.
-  if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, spec))
+  // The tasks that stay on their nodes have yet to prove their release, so its update goes on.
+  if (isUpdating(service) && !isReturning(tx, service) && changesOnlyPlacement(service.spec, next.spec))
     return switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
-  if (!sameRelease(spec, service.spec) || !isUnfinished(tx, service, tx.clusterMs))
-    return {
-      ...switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs, true)),
-      ...(previousSpec &&
-        isOnTrial(tx, service, spec) && {
-          previousSpec: scaled(previousSpec),
-          previousSpecVersion,
-          previousRegistryAuth,
-        }),
-      // A failure must not bring back the release that a user is rolling back.
-      ...(!sameRelease(spec, service.spec) && isReturning(tx, service) && asPrevious(service)),
-      updateStatus: undefined,
-    }
-  const good = lastGoodRelease(tx, service, tx.clusterMs)
-  const resumes = asksForRetry(service.spec, spec)
-    ? isPaused(service) || isRollback(service)
-    : hasFaultPassed(tx, service, tx.clusterMs)
-  const isScaling = isPaused(service) && !resumes && !sameValue(Mode, service.spec.Mode)
-  if (isScaling) replaceFailedReplicas(tx, service, good)
-  return {
-    spec,
-    ...(isPaused(service) && noteScaling(tx, service, isScaling)),
-    // A task that has yet to pull its image needs the new login.
-    ...(registryAuth !== service.registryAuth && {
-      ...next,
-      slotReleases: findSlotReleases(tx, service, good, next.specVersion),
-      updateStatus: undefined,
-    }),
-    good: good && { ...good, spec: scaled(good.spec) },
-    previousSpec: previousSpec && scaled(previousSpec),
-    ...(resumes && resumeUpdate(tx, service)),
+  if (sameRelease(next.spec, service.spec) && isUnfinished(tx, service, tx.clusterMs))
+    return amendUnfinishedRelease(tx, service, next)
+  return beginUpdate(tx, service, next)
+}
+
+function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
+  const { previousSpec, previousSpecVersion, previousRegistryAuth } = service
+  const good = lastGoodRelease(tx, service, tx.clusterMs, true)
+  const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
+  // If this update fails, it must not bring back the release that a user is rolling back.
+  if (!sameRelease(next.spec, service.spec) && isReturning(tx, service))
+    return { ...patch, ...asPrevious(service) }
+  // The current release is not known to work yet, so a rollback still goes to the one before it.
+  if (previousSpec !== undefined && isOnTrial(tx, service, next.spec)) {
+    const scaled = applyScaling(previousSpec, service, next)
+    return { ...patch, previousSpec: scaled, previousSpecVersion, previousRegistryAuth }
   }
+  return patch
+}
+
+/**
+ * Handles a write that keeps the tasks of an unfinished release. It may scale, change the login, or resume the update.
+ */
+function amendUnfinishedRelease(tx: Tx, service: Service, next: Written): Patch<Service> {
+  const { spec } = next
+  const good = lastGoodRelease(tx, service, tx.clusterMs)
+  const resumes = shouldResume(tx, service, spec)
+  let patch: Patch<Service> = {
+    spec,
+    good: good && { ...good, spec: applyScaling(good.spec, service, next) },
+    previousSpec: service.previousSpec && applyScaling(service.previousSpec, service, next),
+  }
+  if (isPaused(service)) {
+    const isScaling = !resumes && changesMode(service, next)
+    if (isScaling) replaceFailedReplicas(tx, service, good)
+    patch = { ...patch, ...noteScaling(tx, service, isScaling) }
+  }
+  // A task that has yet to pull its image needs the new login.
+  if (next.registryAuth !== service.registryAuth) {
+    const slotReleases = findSlotReleases(tx, service, good, next.specVersion)
+    patch = { ...patch, ...next, slotReleases, updateStatus: undefined }
+  }
+  if (resumes) patch = { ...patch, ...resumeUpdate(tx, service) }
+  return patch
+}
+
+/** Whether a write resumes a failed update: the user asks for that, or the cause of the failure has passed. */
+function shouldResume(tx: Tx, service: Service, spec: ServiceSpec): boolean {
+  if (asksForRetry(service.spec, spec)) return isPaused(service) || isRollback(service)
+  return hasFaultPassed(tx, service, tx.clusterMs)
+}
+
+function changesMode(service: Service, next: Written): boolean {
+  return !sameValue(next.spec.Mode ?? {}, service.spec.Mode)
+}
+
+/** Gives an earlier spec the new number of replicas if the write scales the service, so that a rollback keeps it. */
+function applyScaling(
+  earlier: WithName<ServiceSpec>,
+  service: Service,
+  next: Written,
+): WithName<ServiceSpec> {
+  if (!changesMode(service, next)) return earlier
+  return { ...earlier, Mode: next.spec.Mode ?? {} }
 }
 
 function changesOnlyPlacement(before: ServiceSpec, after: ServiceSpec): boolean {
@@ -103,15 +131,17 @@ function noteScaling(tx: Tx, service: Service, isScaling: boolean): Patch<Servic
   const canRun = (task: Task | undefined) =>
     releaseOfSlot(service, task) !== service ||
     (task !== undefined && isServing(task) && !isUnstable(task, tx.clusterMs))
-  // An added slot has no current task.
+  if (!isScaling) return { updateStatus: status }
+  // `undefined` stands for an added slot, which has no current task.
   const currentTasks = [undefined, ...listSlots(tx, service).map(findCurrentTask)]
-  const isScaled = isScaling && currentTasks.every(canRun)
-  return { updateStatus: { ...status, ...(isScaled && { isScaled }) } }
+  if (!currentTasks.every(canRun)) return { updateStatus: status }
+  return { updateStatus: { ...status, isScaled: true } }
 }
 
 /**
- * Whether a release with stable tasks is still no target for a return, because its deployment has no verdict. If another
- * release follows, it counts as working unless its site answers with errors (`deployments/undo.test.ts`).
+ * Whether a rollback must skip the current release although its tasks are stable, because its deployment has no verdict
+ * yet. If `next` is a new release, the current one counts as working unless its site responds with errors
+ * (`deployments/undo.test.ts`).
  */
 function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
   const { spec } = service
@@ -123,10 +153,12 @@ function isOnTrial(tx: Tx, service: Service, next: ServiceSpec): boolean {
 
 /** Returns the changes for a rollback that a user has asked for. As in Docker, a second one undoes it. */
 export function rollBackTo(tx: Tx, service: Service, next: Written, message: string): Patch<Service> {
-  const patch = switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
+  let patch = switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
+  // A second rollback undoes this one, unless another release is the last good one.
+  const hasOtherGoodRelease = patch.good !== undefined && patch.good.specVersion !== patch.specVersion
+  if (!hasOtherGoodRelease) patch = { ...patch, ...asPrevious(service) }
   return {
     ...patch,
-    ...((patch.good === undefined || patch.good.specVersion === patch.specVersion) && asPrevious(service)),
     updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
     // Only the release of a deployment waits for the services that it depends on.
     waitsFor: undefined,
@@ -151,22 +183,22 @@ export function keepComplete(tx: Tx, service: Service): boolean {
   return true
 }
 
+/** Returns the changes that make `next` the service's release. @param good the last release that has worked. */
 function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']): Patch<Service> {
-  // A failed release is no target for a rollback, even if none has worked yet.
-  const keepsPrevious =
-    good === undefined && service.previousSpec && isPaused(service) && !isRollback(service)
-  const isGood = good !== undefined && sameRelease(next.spec, good.spec)
-  const slotReleases = isGood ? undefined : findSlotReleases(tx, service, good, next.specVersion)
-  const patch = {
-    ...next,
-    good,
-    slotReleases,
-    ...(!keepsPrevious && asPrevious(good ?? slotReleases?.[0] ?? service)),
+  if (good !== undefined && sameRelease(next.spec, good.spec)) {
+    const patch = { ...next, slotReleases: undefined, ...asPrevious(good) }
+    // The service already runs the good release, so it needs no other to return to.
+    if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
+    // The service returns to the good release, which has met its dependencies before.
+    return { ...patch, good, specVersion: good.specVersion, waitsFor: undefined }
   }
-  if (!isGood) return patch
-  if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
-  // The good release has met its dependencies before.
-  return { ...patch, specVersion: good.specVersion, waitsFor: undefined }
+
+  const slotReleases = findSlotReleases(tx, service, good, next.specVersion)
+  const patch = { ...next, good, slotReleases }
+  // A failed release must not become the target of a rollback, even if none has worked yet.
+  const isFailedRelease = isPaused(service) && !isRollback(service)
+  if (good === undefined && isFailedRelease && service.previousSpec !== undefined) return patch
+  return { ...patch, ...asPrevious(good ?? slotReleases?.[0] ?? service) }
 }
 
 function asPrevious({ spec, specVersion, registryAuth }: Release): Patch<Service> {

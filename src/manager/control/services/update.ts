@@ -46,9 +46,10 @@ type RollbackArgs = WriteArgs<'rollbackService'>
 export async function updateService(context: ControlContext, args: Args): Promise<Preview> {
   const { store, parts } = context
   // As in Docker, a spec without a name gets a random one. The update then fails, because services cannot be renamed.
-  const named = (args.spec.Name ?? '') === '' ? { ...args.spec, Name: randomName(context.env) } : args.spec
+  const named = args.spec.Name ? args.spec : { ...args.spec, Name: randomName(context.env) }
   const spec = normaliseServiceSpec(await resolveNetworks(context, named))
   const { id } = findService(store.view, args.id)
+  // Called here only for its error, which Docker reports before those of the spec.
   chooseRegistryAuth(findService(store.view, id), args)
   validateServiceSpec(spec)
   return changeOrPreview(context, args.dryRun, (tx) => {
@@ -119,12 +120,10 @@ export function rollbackService(
     }
     const { spec, specVersion } = revision
     // A repeat must neither run a job again, nor make this spec the previous one.
-    if (
+    const isRepeat =
       kept.at(-1)?.replacedBy === 'rollback' &&
-      isDeepStrictEqual(withCommonAccessRules(tx, service.spec, spec), service.spec) &&
-      !isPaused(service)
-    )
-      return { spec: service.spec }
+      isDeepStrictEqual(withCommonAccessRules(tx, service.spec, spec), service.spec)
+    if (isRepeat && !isPaused(service)) return { spec: service.spec }
     checkCanReturn(tx, service, spec)
     checkIngressPresent(tx, spec)
     mustAllowOptions(tx, spec, service.spec)
@@ -226,7 +225,9 @@ function checkCanReturn(tx: Tx, { id, spec }: Service, earlier: ServiceSpec): vo
   )
 }
 
-/** Rolls a service back, and keeps a site as protected as both specs have it. */
+/**
+ * Rolls a service back. Its site keeps the access rules of both specs, so that a rollback never admits more clients.
+ */
 const rollBackProtected: typeof rollBackTo = (tx, service, next, message) => {
   checkKeepsProtection(tx, service.spec, next.spec)
   const spec = withCommonAccessRules(tx, service.spec, next.spec)

@@ -61,10 +61,13 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack, prune, leaveData = [] } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  const left = tx.services.by('stack', name).flatMap(({ spec }) => (isOffLimits(tx, spec) ? spec.Name : []))
+  const stackServices = tx.services.by('stack', name)
+  const offLimits = stackServices.filter(({ spec }) => isOffLimits(tx, spec)).map(({ spec }) => spec.Name)
   const isTouched = ({ spec }: { readonly spec: ServiceSpec }) => !stack.untouched?.includes(spec.Name ?? '')
   const { before, ...wanted } = stackChange(tx, name, stack.services)
-  checkDataIsKept(tx, { ...wanted, before: before.filter(isTouched), prune, offLimits: left, leaveData })
+  checkDataIsKept(tx, { ...wanted, before: before.filter(isTouched), prune, offLimits, leaveData })
+
+  // Networks, configs and secrets come first, because the services refer to them by ID.
   const lastGood = closeDeployment(tx, name)
   recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
@@ -72,23 +75,34 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
   yield* configs.changes
   yield* secrets.changes
+
   const isRollback = args.rollbackTo !== undefined
-  const sent = stack.services.map((spec) => withIds(tx, spec, configs, secrets, isRollback))
+  const sent = stack.services.map((spec) => resolveReferences(tx, spec, configs, secrets, isRollback))
   const specs = isRollback ? keepProtections(tx, name, sent) : sent
   const switchedOff = tx.services.by('stack', name).filter(isSwitchedOff)
   const staysStopped = isRollback ? findStoppedByUser(tx, name, specs, lastGood) : []
   const dropped = [...dropServices(tx, tx.services.by('stack', name).filter(isTouched), specs, prune)]
-  const listed = applyServices(context, tx, args, specs, staysStopped).map((change, at) =>
-    specs[at] === sent[at]
-      ? change
-      : { ...change, note: `stays protected by ${describeAccessRules(specs[at] ?? {})}` },
-  )
-  const resumed = switchedOff
-    .flatMap(({ id }) => tx.services.get(id) ?? [])
-    .filter((now) => !isSwitchedOff(now))
-  for (const { id } of resumed) tx.update('services', id, withoutEarlierReleases)
+  const listed = applyServices(context, tx, args, specs, staysStopped).map((change, index) => {
+    if (specs[index] === sent[index]) return change
+    // `keepProtections` has changed this spec.
+    return { ...change, note: `stays protected by ${describeAccessRules(specs[index] ?? {})}` }
+  })
+
+  // Find the services that were switched off, and that this deployment has started or removed.
+  const resumed: string[] = []
+  const removed: string[] = []
+  for (const { id, spec } of switchedOff) {
+    const service = tx.services.get(id)
+    if (service === undefined) {
+      removed.push(spec.Name)
+    } else if (!isSwitchedOff(service)) {
+      resumed.push(spec.Name)
+      tx.update('services', id, withoutEarlierReleases)
+    }
+  }
+
   leaveDroppedData(tx, leaveData)
-  const managed = tx.services.by('stack', name).filter(({ spec }) => !left.includes(spec.Name))
+  const managed = tx.services.by('stack', name).filter(({ spec }) => !offLimits.includes(spec.Name))
   recordDataNodes(tx, managed, stack.dataNodes ?? [])
   dropped.push(...dropNetworks(tx, args))
   beginDeployment(tx, name, {
@@ -101,9 +115,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
     isRollback,
     listed: listed.filter((change) => !staysStopped.includes(change.name)),
     dropped,
-    resumed: [...resumed, ...switchedOff.filter(({ id }) => !tx.services.get(id))].map(
-      ({ spec }) => spec.Name,
-    ),
+    resumed: [...resumed, ...removed],
   })
   yield* [...listed, ...dropped]
   yield* dropUnusedFiles(tx, 'config', name, configs)
@@ -137,15 +149,16 @@ function findStoppedByUser(
 /** Makes the specs of a rollback as strict as their services are now. @throws as `checkKeepsProtection`. */
 function keepProtections(tx: Tx, stack: string, earlier: readonly ServiceSpec[]): readonly ServiceSpec[] {
   const current = tx.services.by('stack', stack).map(({ spec }) => spec)
-  const twin = (spec: ServiceSpec, all: readonly ServiceSpec[]) =>
-    all.find(({ Name }) => Name === spec.Name) ?? {}
-  const specs = earlier.map((spec) => withCommonAccessRules(tx, twin(spec, current), spec))
+  const findNamesake = (spec: ServiceSpec, others: readonly ServiceSpec[]) =>
+    others.find(({ Name }) => Name === spec.Name) ?? {}
+  const specs = earlier.map((spec) => withCommonAccessRules(tx, findNamesake(spec, current), spec))
   const sites = [...specs, ...listSiteSpecs(tx).filter(({ Labels }) => Labels?.[stackLabel] !== stack)]
-  for (const spec of current) checkKeepsProtection(tx, spec, twin(spec, earlier), sites)
+  for (const spec of current) checkKeepsProtection(tx, spec, findNamesake(spec, earlier), sites)
   return specs
 }
 
-function withIds(
+/** Makes a spec refer to its networks, configs and secrets by their IDs and stored names. */
+function resolveReferences(
   tx: Tx,
   spec: ServiceSpec,
   configs: PlacedFiles,
@@ -198,13 +211,16 @@ interface DeclaredVolume {
 function checkVolumes(tx: Tx, stack: string, services: readonly ServiceSpec[]): void {
   const existing = tx.services.list().flatMap(({ spec }) => declaredVolumes(spec))
   for (const { name, settings } of services.flatMap(declaredVolumes)) {
-    const same = existing.filter((volume) => volume.name === name)
-    const own = same.filter((volume) => volume.stack === stack)
-    const rival = same.find((volume) => isNamedAfter(volume.stack, name))
-    if (own.length === 0 && rival !== undefined && isNamedAfter(stack, name)) {
-      throw nameConflict(tx.visibility, 'volume', name, rival.stack)
+    const namesakes = existing.filter((volume) => volume.name === name)
+    const deployed = namesakes.filter((volume) => volume.stack === stack)
+    if (deployed.length === 0) {
+      // For example, volume `eu_db` of stack `shop` and volume `db` of stack `shop_eu` are both `shop_eu_db`.
+      const rival = namesakes.find((volume) => isNamedAfter(volume.stack, name))
+      if (rival !== undefined && isNamedAfter(stack, name))
+        throw nameConflict(tx.visibility, 'volume', name, rival.stack)
+      continue
     }
-    if (own.length === 0 || own.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
+    if (deployed.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
     // The options may hold a password, so the text does not show them.
     throw wrongState(
       `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run ${inline(argv('skep volume rm', name))}`,
@@ -213,10 +229,12 @@ function checkVolumes(tx: Tx, stack: string, services: readonly ServiceSpec[]): 
 }
 
 function declaredVolumes({ TaskTemplate: task }: ServiceSpec): readonly DeclaredVolume[] {
-  return (task?.ContainerSpec?.Mounts ?? []).flatMap(({ Source: name = '', VolumeOptions: options }) => {
+  const volumes: DeclaredVolume[] = []
+  for (const { Source: name = '', VolumeOptions: options } of task?.ContainerSpec?.Mounts ?? []) {
     const stack = options?.Labels?.[stackLabel]
-    if (name === '' || stack === undefined) return []
+    if (name === '' || stack === undefined) continue
     const { Name: driver, Options = {} } = options?.DriverConfig ?? {}
-    return [{ name, stack, settings: { driver: driver || 'local', driver_opts: { ...Options } } }]
-  })
+    volumes.push({ name, stack, settings: { driver: driver || 'local', driver_opts: { ...Options } } })
+  }
+  return volumes
 }

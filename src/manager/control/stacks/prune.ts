@@ -52,22 +52,25 @@ export function* dropServices(
       continue
     }
     const change = { kind: 'service', name, before, action: 'remove' } as const
-    const [note] = specs.flatMap((spec) => {
-      const needed = findNeededResource(
-        tx,
-        service,
-        spec,
-        tx.services.by('name', spec.Name?.toLowerCase())[0],
-      )
-      return needed === undefined ? [] : `removed first, because ${spec.Name} needs its ${needed}`
-    })
+    const note = describeConflict(tx, service, specs)
     const hasRun = cron !== undefined || tx.tasks.by('service', id).some(({ nodeId }) => nodeId !== undefined)
-    if (note === undefined && hasRun && specs.length > 0) yield { ...change, isDeferred: true }
-    else {
-      deleteService(tx, id)
-      yield { ...change, ...(note !== undefined && { note }) }
+    if (note === undefined && hasRun && specs.length > 0) {
+      yield { ...change, isDeferred: true }
+      continue
     }
+    deleteService(tx, id)
+    yield note === undefined ? change : { ...change, note }
   }
+}
+
+/** Returns a note for the plan if one of the new specs needs a route, port or data of the old service. */
+function describeConflict(view: View, old: Service, specs: readonly ServiceSpec[]): string | undefined {
+  for (const spec of specs) {
+    const [existing] = view.services.by('name', spec.Name?.toLowerCase())
+    const needed = findNeededResource(view, old, spec, existing)
+    if (needed !== undefined) return `removed first, because ${spec.Name} needs its ${needed}`
+  }
+  return undefined
 }
 
 /**
@@ -85,8 +88,9 @@ export function findNeededResource(
     routes.some((other) => isSamePrefix(prefix, other)),
   )
   if (route !== undefined) return `route ${route.host}${route.path}`
-  const [held, shared] = [listClaims(view, old), existing ? listClaims(view, existing) : []]
-  return listClaims(view, { spec }).find((claim) => held.includes(claim) && !shared.includes(claim))
+  const taken = listClaims(view, old)
+  const shared = existing === undefined ? [] : listClaims(view, existing)
+  return listClaims(view, { spec }).find((claim) => taken.includes(claim) && !shared.includes(claim))
 }
 
 function listClaims(
@@ -95,11 +99,12 @@ function listClaims(
 ): readonly string[] {
   const ports = [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
   const isOnHost = joinedNetworks(spec).some(({ Target }) => view.networks.get(Target)?.spec.Name === 'host')
-  return [
-    ...ports.flatMap((port) => (port.PublishedPort ? `port ${publishedText(port)}` : [])),
-    ...(isOnHost ? ["ports in the host's network"] : []),
-    ...writableMounts(spec).map(({ Source }) => `data in ${Source}`),
-  ]
+  const claims = ports
+    .filter(({ PublishedPort }) => PublishedPort)
+    .map((port) => `port ${publishedText(port)}`)
+  if (isOnHost) claims.push("ports in the host's network")
+  for (const { Source } of writableMounts(spec)) claims.push(`data in ${Source}`)
+  return claims
 }
 
 /** Removes the old services from a node if a new task waits only for what they reserve there. */
@@ -109,21 +114,22 @@ export function pruneToFreeResources(tx: Tx, deployment: Attempted): void {
     .filter(({ id }) => obstacleToPruning(tx, deployment, id) === undefined)
     .flatMap(activeTasks)
   for (const service of deployedServices(tx, deployment)) {
-    const task = service.waitsFor === undefined ? activeTasks(service).find(hasPlacementError) : undefined
-    for (const { serviceId = '' } of task === undefined ? [] : tasksInTheWay(createTimedView(tx), task, old))
+    if (service.waitsFor !== undefined) continue
+    const task = activeTasks(service).find(hasPlacementError)
+    if (task === undefined) continue
+    for (const { serviceId = '' } of tasksInTheWay(createTimedView(tx), task, old)) {
       if (tx.services.get(serviceId) !== undefined) deleteService(tx, serviceId)
+    }
   }
 }
 
 /** Removes the deferred objects of a deployment that is done. @returns all of them, with the reasons why some stay. */
 export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
   const { stack, attempt } = deployment
-  for (const { id } of tx.services.by('stack', stack))
-    if (
-      attempt.pruned.some((pruned) => pruned.id === id) &&
-      obstacleToPruning(tx, deployment, id) === undefined
-    )
-      deleteService(tx, id)
+  for (const { id } of tx.services.by('stack', stack)) {
+    const isPruned = attempt.pruned.some((pruned) => pruned.id === id)
+    if (isPruned && obstacleToPruning(tx, deployment, id) === undefined) deleteService(tx, id)
+  }
   return attempt.pruned.map((object) => {
     const network = tx.networks.get(object.id)
     const obstacle =
@@ -172,29 +178,44 @@ function hashObjects(view: View, stack: string): string {
 }
 
 function* removeObjects({ parts }: ControlContext, tx: Tx, stack: string): Generator<StackChange> {
-  for (const { id, spec } of tx.services
-    .by('stack', stack)
-    .toSorted(byText((service) => service.spec.Name))) {
+  const services = tx.services.by('stack', stack).toSorted(byText((service) => service.spec.Name))
+  for (const { id, spec } of services) {
     deleteService(tx, id)
     yield { kind: 'service', name: spec.Name, action: 'remove' }
   }
   forgetRemovedStack(tx, stack)
-  const others = [
-    ...tx.networks
-      .by('stack', stack)
-      .map((network) => ['network', network, obstacleToRemoval(tx, network)] as const),
-    ...(['secret', 'config'] as const).flatMap((kind) =>
-      tx[`${kind}s`]
-        .by('stack', stack)
-        .map((file) => [kind, file, obstacleToFileRemoval(parts, tx, kind, file)] as const),
-    ),
-  ]
-  for (const [kind, { id, spec }, note] of others) {
-    if (note === undefined) tx.remove(`${kind}s`, id)
-    yield {
-      kind,
-      name: spec.Name,
-      ...(note === undefined ? { action: 'remove' } : { action: 'leave', note }),
+
+  // Find all obstacles before the first of these objects is removed.
+  const others: {
+    kind: 'network' | 'secret' | 'config'
+    id: string
+    name: string
+    note: string | undefined
+  }[] = []
+  for (const network of tx.networks.by('stack', stack)) {
+    others.push({
+      kind: 'network',
+      id: network.id,
+      name: network.spec.Name,
+      note: obstacleToRemoval(tx, network),
+    })
+  }
+  for (const kind of ['secret', 'config'] as const) {
+    for (const file of tx[`${kind}s`].by('stack', stack)) {
+      others.push({
+        kind,
+        id: file.id,
+        name: file.spec.Name,
+        note: obstacleToFileRemoval(parts, tx, kind, file),
+      })
+    }
+  }
+  for (const { kind, id, name, note } of others) {
+    if (note === undefined) {
+      tx.remove(`${kind}s`, id)
+      yield { kind, name, action: 'remove' }
+    } else {
+      yield { kind, name, action: 'leave', note }
     }
   }
 }

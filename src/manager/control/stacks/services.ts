@@ -51,53 +51,59 @@ interface PlannedService {
 export function applyServices(
   context: ControlContext,
   tx: Tx,
-  {
-    name: stack,
-    stack: { dependencies, composeServices, untouched = [] },
-    registryAuths = {},
-    rollbackTo,
-  }: WriteArgs<'deployStack'>,
+  args: WriteArgs<'deployStack'>,
   specs: readonly ServiceSpec[],
   staysStopped: readonly string[],
 ): readonly StackChange[] {
+  const { name: stack, registryAuths = {}, rollbackTo } = args
+  const { dependencies, composeServices, untouched = [] } = args.stack
   const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
   const renewed = renewedServices(tx, planned, dependencies)
   // An administrator's service gets neither the deployer's login nor a retry. Access control refuses any other change.
-  const kept = new Set(
-    planned.flatMap(({ name, existing }) => (existing && isOffLimits(tx, existing.spec) ? name : [])),
-  )
-  const changes = planned.map((service) => {
-    const dependsOn = dependencies.filter(({ serviceName }) => serviceName === service.name)
+  const offLimits = new Set<string>()
+  for (const { name, existing } of planned) {
+    if (existing !== undefined && isOffLimits(tx, existing.spec)) offLimits.add(name)
+  }
+
+  function writeService(service: PlannedService): StackChange {
+    const { name } = service
+    const dependsOn = dependencies.filter(({ serviceName }) => serviceName === name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && !replacesAllTasks(tx, service)
     const desired = isForced ? { ...service, spec: forced(service.spec) } : service
-    const registryAuth = kept.has(service.name)
-      ? undefined
-      : ownValue(registryAuths, getRegistry(service.spec))
-    const change = naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
-    const compose = composeServices?.find(({ serviceName }) => serviceName === service.name)
+    const registryAuth = offLimits.has(name) ? undefined : ownValue(registryAuths, getRegistry(service.spec))
+    const change = naming(name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
+    const compose = composeServices?.find(({ serviceName }) => serviceName === name)
     if (!isDeepStrictEqual(compose, service.existing?.compose))
-      tx.update('services', findService(tx, service.name).id, { compose })
+      tx.update('services', findService(tx, name).id, { compose })
     return change
-  })
-  // Check ports and routes only after all services are updated, because they may move from one service to another.
-  // Retries come last too, because they depend on which services are awaited.
-  return changes.map((change) => {
-    const service = findService(tx, change.name)
+  }
+
+  function finishService(change: StackChange): StackChange {
+    const { name } = change
+    const service = findService(tx, name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
-      naming(change.name, () => checkPortConflicts(tx, service.spec, service.id))
-    naming(change.name, () =>
-      admitService(context.parts, tx, service.id, change.action === 'keep' ? service.spec : change.before),
-    )
-    const isLeft = kept.has(change.name) || (rollbackTo !== undefined && keepComplete(tx, service))
-    const settle = staysStopped.includes(change.name) ? keepStopped : retrySlots
-    const retried = isLeft ? {} : settle(tx, service)
+      naming(name, () => checkPortConflicts(tx, service.spec, service.id))
+    const before = change.action === 'keep' ? service.spec : change.before
+    naming(name, () => admitService(context.parts, tx, service.id, before))
+
+    let retried: Partial<StackChange> = {}
+    const isLeftAlone = offLimits.has(name) || (rollbackTo !== undefined && keepComplete(tx, service))
+    if (!isLeftAlone)
+      retried = staysStopped.includes(name) ? keepStopped(tx, service) : retrySlots(tx, service)
+
     // As with Compose's `--no-deps`, a service does not wait for those that the deployment leaves out.
-    if (service.dependsOn?.every(({ dependsOn }) => [...untouched, ...staysStopped].includes(dependsOn)))
+    const leftOut = [...untouched, ...staysStopped]
+    if (service.dependsOn?.every(({ dependsOn }) => leftOut.includes(dependsOn)))
       tx.update('services', service.id, { waitsFor: undefined })
     return { ...change, ...retried, revision: currentRevision(tx, service).number }
-  })
+  }
+
+  const changes = planned.map(writeService)
+  // Check ports and routes only after all services are updated, because they may move from one service to another.
+  // Retries come last too, because they depend on which services are awaited.
+  return changes.map(finishService)
 }
 
 /** Ends the failure of a service's last update, and leaves the start to the user. */
@@ -134,7 +140,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   }
   if (existing !== undefined) checkKeepsNodes(tx, existing, spec)
   const planned = { name: spec.Name, existing, spec }
-  // Open connections pass the new rules, and end only with their task.
+  // An open connection to a withdrawn address survives the new firewall rules, and ends only with its task.
   const needsNewTasks = losesAddress(planned) || migratesAgain(tx, planned)
   return needsNewTasks && !replacesAllTasks(tx, planned) ? { ...planned, spec: forced(spec) } : planned
 }
@@ -163,7 +169,8 @@ function losesAddress({ existing, spec }: PlannedService): boolean {
 function checkKeepsNodes(tx: Tx, existing: Service, spec: WithName<ServiceSpec>): void {
   const hasNode = (service: Service) =>
     tx.nodes.list().some((node) => node.witness !== true && meetsConstraints(service, node))
-  if (!isGlobal(spec) || isJob(spec) || hasNode({ ...existing, spec }) || !hasNode(existing)) return
+  if (!isGlobal(spec) || isJob(spec)) return
+  if (hasNode({ ...existing, spec }) || !hasNode(existing)) return
   const constraints = spec.TaskTemplate?.Placement?.Constraints?.join(', ')
   throw new SwarmError(
     'InvalidArgument',
@@ -214,20 +221,18 @@ function checkDependencies(
       tx.services.by('name', dependsOn.toLowerCase())[0]?.spec
     if (spec === undefined) {
       throw badRequest(`service ${serviceName} depends on ${dependsOn}, which does not exist`)
-    } else if (
-      condition === 'completed' &&
-      !isJob(spec) &&
-      restartRules(spec.TaskTemplate?.RestartPolicy).condition === 'any'
-    ) {
+    }
+    if (condition !== 'completed' || isJob(spec)) continue
+    if (restartRules(spec.TaskTemplate?.RestartPolicy).condition === 'any') {
       throw badRequest(
         `service ${serviceName} waits for ${dependsOn} to complete, but ${dependsOn} restarts whenever it ends: set its restart policy to "no" or "on-failure"`,
       )
     }
   }
-  const cycle = findCycle(
-    planned.map(({ name }) => name),
-    (name) => dependencies.flatMap(({ serviceName, dependsOn }) => (serviceName === name ? [dependsOn] : [])),
-  )
+  const names = planned.map(({ name }) => name)
+  const listDependencies = (name: string) =>
+    dependencies.filter(({ serviceName }) => serviceName === name).map(({ dependsOn }) => dependsOn)
+  const cycle = findCycle(names, listDependencies)
   if (cycle !== undefined) throw badRequest(`services depend on each other: ${cycle.join(' -> ')}`)
 }
 
@@ -273,11 +278,8 @@ function applyService(
   changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' }, checkedLater)
   const keepsTasks = replaced === 0 && kept > 0
   // If the tasks are unchanged, do not wait for dependencies. That would only block their restarts.
-  tx.update(
-    'services',
-    id,
-    keepsTasks && existing.cron === undefined ? { dependsOn: waits.dependsOn } : waits,
-  )
+  const skipsWait = keepsTasks && existing.cron === undefined
+  tx.update('services', id, skipsWait ? { dependsOn: waits.dependsOn } : waits)
   return {
     kind: 'service',
     name,
@@ -321,10 +323,10 @@ function retrySlots(tx: Tx, service: Service): Partial<StackChange> {
   if (service.isComplete && !mustComplete(tx, service))
     return retrySlots(tx, tx.update('services', service.id, { isComplete: undefined }))
   const tasks = planRetry(tx, service)
-  // Each deployment gives a slot all its tries.
+  // Each deployment resets a slot's count of failures.
   for (const { id, restart } of tx.tasks.by('service', service.id).filter(isActiveTask))
     if (restart?.failures) tx.update('tasks', id, { restart: { ...restart, failures: 0 } })
-  const isUnfinished = isPaused(service) || listSlots(tx, service).some((own) => isLeftBehind(service, own))
+  const isUnfinished = isPaused(service) || listSlots(tx, service).some((slot) => isLeftBehind(service, slot))
   if (isUnfinished || isRollback(service)) tx.update('services', service.id, resumeUpdate(tx, service))
   if (service.isStopped) resumeService(tx, service)
   else if (tasks.length === 0)
