@@ -10,12 +10,13 @@ import { checkChanges, checkNewStacks } from './changes.js'
 import { describeWrite } from './describe.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RequestKey } from '../../model/access/request-key.js'
+import { findBegunAttempt } from '../control/effects.js'
 import { getUserVisibility } from './restricted-view.js'
 
-/** The arguments that matter here, in the writes that have them. */
+/** The arguments of a write that access control reads. Not every write has them. */
 interface CommonArgs {
   readonly dryRun?: boolean
-  /** The routes add it to any write. */
+  /** Identifies a request with an `Idempotency-Key`. The routes can add it to any write. */
   readonly request?: RequestKey
   readonly registryAuth?: string
   readonly registryAuths?: Readonly<Record<string, string>>
@@ -37,9 +38,8 @@ export function authorizingControl(
     let entry: AuditEntry | undefined
     let isRecorded = false
     const record = (tx: Tx) => {
-      const begun = tx.changes
-        .flatMap(({ table, after }) => (table === 'deployments' ? (after?.attempt ?? []) : []))
-        .findLast(({ state }) => state === 'running')
+      const begun = findBegunAttempt(tx)
+      // The receipt lets a repeated request find the result of the first one.
       const receipt = request && { request: { ...request, ...(begun && { deploymentId: begun.id }) } }
       if (entry !== undefined) addAuditRecord(env, tx, caller, { ...entry, ...receipt })
       isRecorded = true
@@ -52,7 +52,7 @@ export function authorizingControl(
           tx.visibility = getUserVisibility(user)
           tx.byDeployer = true
         }
-        // This catches a request that has raced with the first one. Its route then answers it as a repeat.
+        // This catches a request that has raced with the first one. Sent again, it is handled as a repeat.
         if (request !== undefined && tx.audit.get(request.id) !== undefined)
           throw new SwarmError(
             'Unavailable',

@@ -50,10 +50,10 @@ function checkTasks({ tx, user }: UserWrite, stack: string, changes: readonly Ch
   // A transaction may change one service several times.
   const ofServices = changes.filter((change) => change.table === 'services')
   const byId = [...groupBy(ofServices, ({ id }) => id).values()]
-  const listSpecs = (services: readonly (Service | undefined)[]) =>
-    services.flatMap((service) =>
-      service !== undefined && getStackName(service) === stack ? service.spec : [],
-    )
+  function listSpecs(services: readonly (Service | undefined)[]) {
+    const existing = services.filter((service) => service !== undefined)
+    return existing.filter((service) => getStackName(service) === stack).map(({ spec }) => spec)
+  }
   const before = listSpecs(byId.map((ofService) => ofService[0]?.before))
   const after = listSpecs(byId.map((ofService) => ofService.at(-1)?.after))
   const violation = tooManyTasks({ view: tx, stack }, before, after)
@@ -81,8 +81,10 @@ function isAllowed(write: UserWrite, change: Change): boolean {
     case 'stacks':
       return deploys(change.id) && String(change.before?.grants ?? '') === String(change.after?.grants)
     case 'localVolumes': {
-      const left = change.before?.users.filter((name) => change.after?.users.includes(name) !== true)
-      return left?.every((name) => user.stacks.some((stack) => isNamedAfter(stack, name))) === true
+      // A deployer may change only an existing record, and remove only its own replicas from it.
+      if (change.before === undefined) return false
+      const removed = change.before.users.filter((name) => !change.after?.users.includes(name))
+      return removed.every((name) => user.stacks.some((stack) => isNamedAfter(stack, name)))
     }
     // These only record what has happened to services.
     case 'revisions':
@@ -135,8 +137,10 @@ function checkService(write: UserWrite, before?: Service, after?: Service): void
   const { tx, user } = write
   if (before !== undefined) mustOwnService(user, tx, before.spec)
   if (after === undefined || after.spec === before?.spec) return
-  // Slots heal with earlier releases, and an update that fails returns to the previous spec.
-  for (const spec of before === undefined ? [] : storedSpecs(after)) mustOwnService(user, tx, spec)
+  // Check the stored specs too: a slot may restart with an earlier release, and a failed update returns to one.
+  if (before !== undefined) {
+    for (const spec of storedSpecs(after)) mustOwnService(user, tx, spec)
+  }
   checkObject(write, 'service', before, after)
   // A one-off task gets the registry login and the grants of its service.
   const origin = findOriginService(tx, after.spec)
@@ -162,7 +166,8 @@ export function checkNewStacks(tx: Tx): void {
   if (tx.users.size === 0) return
   for (const change of tx.changes) {
     if (change.table !== 'services') continue
-    const [before, after] = [change.before, change.after].map((service) => service && getStackName(service))
+    const before = change.before && getStackName(change.before)
+    const after = change.after && getStackName(change.after)
     if (after !== undefined && after !== before) checkNoOverlap(after, stacksOfUsers(tx))
   }
 }

@@ -48,36 +48,65 @@ const finders: Readonly<Record<string, (view: View, ref: string) => Labelled>> =
  */
 export function describeWrite(view: View, write: keyof Control, args: unknown): AuditAttempt {
   const given = args as Names
-  const { id, name, stack, replica, rollbackTo, role, step } = given
+  const { id, name } = given
   if (write === 'setBackupTarget' && given.takesOver === true) return { action: 'take over backups' }
   if (write === 'startBackup' && !name)
     return {
       action: `${given.check ? 'check the backups' : 'start backup'} of everything`,
       concernsAllStacks: true,
     }
+
+  // For example, `updateService` becomes the verb `update` and the noun `service`.
   const [verb, ...nouns] = write.split(/(?=[A-Z])/).map((word) => word.toLowerCase())
-  const object =
-    (id === undefined ? undefined : tryFind(view, nouns.join(), id)) ?? given.spec ?? given.options
-  const named = typeof stack === 'string' ? stack : undefined
-  const data = write === 'startBackup' ? name : replica && parseServiceName(replica)
-  const owned = data ? tryFind(view, 'service', data) : object
-  const namesStack =
-    write.endsWith('Stack') || (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0)
-  const owner = namesStack ? name : (named ?? (owned && getStackName({ spec: owned })))
-  const words = [
-    given.rollback === 'previous' || rollbackTo !== undefined ? 'rollback' : (given.action ?? verb),
-    ...nouns,
-    write === 'updateSwarm' ? undefined : (object?.Name ?? name ?? named ?? id ?? given.ref),
-    ...(given.names ?? []),
-    rollbackTo && `to deployment ${rollbackTo}`,
-    given.withVolumes && 'with its volumes',
-    role && `as ${role}`,
-    given.digest,
-    step && `(${step})`,
-    ...(given.add ?? []).map((grant) => `+${grant}`),
-    ...(given.remove ?? []).map((grant) => `-${grant}`),
-  ]
-  return { action: words.filter(Boolean).join(' '), ...(owner !== undefined && { stack: owner }) }
+  const stored = id === undefined ? undefined : tryFind(view, nouns.join(), id)
+  const object = stored ?? given.spec ?? given.options
+
+  const isRollback = given.rollback === 'previous' || given.rollbackTo !== undefined
+  const words = [isRollback ? 'rollback' : (given.action ?? verb), ...nouns]
+  if (write !== 'updateSwarm') words.push(object?.Name ?? name ?? getStackArgument(given) ?? id ?? given.ref)
+  words.push(...listDetails(given))
+  const action = words.filter(Boolean).join(' ')
+
+  const stack = findOwningStack(view, write, given, object)
+  return stack === undefined ? { action } : { action, stack }
+}
+
+function listDetails(given: Names): readonly string[] {
+  const details = [...(given.names ?? [])]
+  if (given.rollbackTo) details.push(`to deployment ${given.rollbackTo}`)
+  if (given.withVolumes) details.push('with its volumes')
+  if (given.role) details.push(`as ${given.role}`)
+  if (given.digest) details.push(given.digest)
+  if (given.step) details.push(`(${given.step})`)
+  for (const grant of given.add ?? []) details.push(`+${grant}`)
+  for (const grant of given.remove ?? []) details.push(`-${grant}`)
+  return details
+}
+
+/** In a deployment, `stack` is the stack's content. In other writes, it is its name. */
+function getStackArgument({ stack }: Names): string | undefined {
+  return typeof stack === 'string' ? stack : undefined
+}
+
+/**
+ * Returns the stack whose users may read the audit record. @param object the spec of the object that the write names.
+ */
+function findOwningStack(
+  view: View,
+  write: keyof Control,
+  given: Names,
+  object: Labelled | undefined,
+): string | undefined {
+  const { name, replica } = given
+  if (write.endsWith('Stack')) return name
+  // The name of a backup is that of a stack or of a service.
+  if (write === 'startBackup' && view.services.countBy('stack', name ?? '') > 0) return name
+  const stack = getStackArgument(given)
+  if (stack !== undefined) return stack
+
+  const serviceName = write === 'startBackup' ? name : replica && parseServiceName(replica)
+  const spec = serviceName ? tryFind(view, 'service', serviceName) : object
+  return spec && getStackName({ spec })
 }
 
 function tryFind(view: View, kind: string, ref: string): Labelled | undefined {

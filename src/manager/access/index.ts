@@ -53,7 +53,7 @@ export class AccessControl {
     this.#controlOf = memoize(controlAs)
   }
 
-  /** Answers from this manager's copy of the store, which may be behind. False for a credential that was removed. */
+  /** Reads this manager's copy of the store, which may be behind. False for a credential that was removed. */
   isAdministrator({ name, fingerprint }: ApiCaller): boolean {
     const user = this.#view.users.get(name)
     return fingerprint === undefined || (user?.fingerprint === fingerprint && user.role === 'admin')
@@ -115,17 +115,25 @@ export class AccessControl {
 
   /** Records that an attempt has ended with `error`. Never rejects. */
   noteFailure(caller: ApiCaller, attempt: AuditAttempt, error: unknown): Promise<void> {
-    // The attempt may name any stack. Its record belongs to the user's own, because their users can read it.
-    const { role, stacks = [] } =
-      caller.fingerprint === undefined ? { role: 'admin' } : (this.#view.users.get(caller.name) ?? {})
-    const stack =
-      role === 'admin' ? attempt.stack : stacks.find((own) => own === attempt.stack || stacks.length === 1)
+    const stack = this.#chooseAuditStack(caller, attempt)
     return this.tryToNote(caller, {
       // A revoked credential shares the audit log of its replacement. One fixed action keeps it from flooding that log.
       action: hasCode(error, 'Unauthenticated') ? 'any request' : auditText(attempt.action),
       ...(stack !== undefined && { stack: auditText(stack) }),
       ...toAuditOutcome(error),
     })
+  }
+
+  /**
+   * A failed attempt may name any stack. But a stack's users can read its records, so only the caller's own count.
+   */
+  #chooseAuditStack(caller: ApiCaller, attempt: AuditAttempt): string | undefined {
+    if (caller.fingerprint === undefined) return attempt.stack
+    const user = this.#view.users.get(caller.name)
+    if (user === undefined) return undefined
+    if (user.role === 'admin') return attempt.stack
+    if (user.stacks.length === 1) return user.stacks[0]
+    return user.stacks.find((stack) => stack === attempt.stack)
   }
 }
 

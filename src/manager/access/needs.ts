@@ -8,7 +8,7 @@ import {
   locateViolation,
 } from '../deployer-rules/admission.js'
 
-/** Only an administrator can know what any other path holds on each node, so it must grant that by name. */
+/** The host paths that Skep offers to grant. Only an administrator can know what other paths contain on each node. */
 const harmlessPath = /^\/(etc\/(localtime|timezone|ssl\/certs)|usr\/share\/zoneinfo)(\/|$)/
 
 const isOffered = (grant: string) =>

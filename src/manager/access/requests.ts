@@ -25,7 +25,7 @@ type Confiners = { readonly [Name in keyof Control]?: (args: WriteArgs<Name>) =>
 /**
  * Prepares a deployer's write on the manager that receives it. It resolves names among the objects that the user sees,
  * and refuses a spec before anything looks up what the spec names. So no error tells what other stacks have. The leader
- * has the last word, in `changes.ts`.
+ * checks the result again, in `changes.ts`.
  * @throws {SwarmError} PermissionDenied, also for a write that is not listed here; NotFound.
  */
 export function confineRequest(user: User, whole: View, name: keyof Control, args: unknown): unknown {
@@ -43,13 +43,14 @@ function createConfiners(user: User, whole: View): Confiners {
     declared,
   })
   const isNew = (kind: SpecKind, { Name = '' }) => view[`${kind}s`].countBy('name', Name.toLowerCase()) === 0
-  const checked = <S extends NetworkSpec | SecretSpec | ServiceSpec>(kind: SpecKind, spec: S) => {
+  const checkSpec = <S extends NetworkSpec | SecretSpec | ServiceSpec>(kind: SpecKind, spec: S) => {
     mustAllowSpec(user, buildScope(kind, spec), kind, spec, isNew(kind, spec))
     return spec
   }
-  const prepared = (sent: ServiceSpec, declared?: Set<string>) =>
+  const confineSpec = (sent: ServiceSpec, declared?: Set<string>) =>
     withoutAutomaticNames(confined(sent), buildScope('service', sent, declared))
-  const service = (sent: ServiceSpec) => checked('service', prepared(sent))
+  const admitService = (sent: ServiceSpec) => checkSpec('service', confineSpec(sent))
+  /** Returns the ID of a service, or throws if the user may not change it. */
   const ownServiceId = (ref: string) => {
     const { id, spec } = findService(view, ref)
     mustOwnService(user, view, spec)
@@ -66,8 +67,8 @@ function createConfiners(user: User, whole: View): Confiners {
       })
   }
   return {
-    createService: (args) => ({ ...args, spec: service(args.spec) }),
-    updateService: (args) => ({ ...args, id: ownServiceId(args.id), spec: service(args.spec) }),
+    createService: (args) => ({ ...args, spec: admitService(args.spec) }),
+    updateService: (args) => ({ ...args, id: ownServiceId(args.id), spec: admitService(args.spec) }),
     rollbackService(args) {
       mustBeNamed(user.stacks, 'leaveData', args.leaveData)
       return { ...args, id: ownServiceId(args.id) }
@@ -76,18 +77,18 @@ function createConfiners(user: User, whole: View): Confiners {
     operateService: (args) => ({ ...args, id: ownServiceId(args.id) }),
     operateStack(args) {
       // A restart changes only tasks, so the leader's check would not see whose services they are.
-      for (const { id } of view.services.by('stack', mustDeploy(user, 'stack', args.name, args.name)))
-        ownServiceId(id)
+      const stack = mustDeploy(user, 'stack', args.name, args.name)
+      for (const { spec } of view.services.by('stack', stack)) mustOwnService(user, view, spec)
       return args
     },
     removeStack: (args) => ({ ...args, name: mustDeploy(user, 'stack', args.name, args.name) }),
     removeService: ({ id }) => ({ id: ownServiceId(id) }),
-    createNetwork: ({ spec }) => ({ spec: checked('network', spec) }),
+    createNetwork: ({ spec }) => ({ spec: checkSpec('network', spec) }),
     removeNetwork: ({ id }) => ({ id: findNetwork(view, id).id }),
-    createSecret: ({ spec }) => ({ spec: checked('secret', spec) }),
+    createSecret: ({ spec }) => ({ spec: checkSpec('secret', spec) }),
     updateSecret: (args) => ({ ...args, id: findSecret(view, args.id).id }),
     removeSecret: ({ id }) => ({ id: findSecret(view, id).id }),
-    createConfig: ({ spec }) => ({ spec: checked('config', spec) }),
+    createConfig: ({ spec }) => ({ spec: checkSpec('config', spec) }),
     updateConfig: (args) => ({ ...args, id: findConfig(view, args.id).id }),
     removeConfig: ({ id }) => ({ id: findConfig(view, id).id }),
     uploadImage: (args) => ({ ...args, stack: mustDeploy(user, 'stack', args.stack, args.stack) }),
@@ -98,20 +99,26 @@ function createConfiners(user: User, whole: View): Confiners {
       mustBeNamed([name], 'leaveData', leaveData)
       const related = stack.dependencies.flatMap(({ serviceName, dependsOn }) => [serviceName, dependsOn])
       mustBeNamed([name], 'dependencies', related)
+
+      // A service may refer to the objects that the same deployment creates.
       const kinds = ['network', 'secret', 'config'] as const
       const declared = new Set(
         kinds.flatMap((kind) => stack[`${kind}s`].map(({ Name }) => `${kind} ${Name}`)),
       )
       const services = stack.services.map((sent) => {
-        const kept = administratorsService(whole, name, sent)
-        const spec = kept === undefined || kept.isConfined ? prepared(sent, declared) : sent
-        return { spec, tolerated: kept?.reasons ?? [] }
+        const existing = administratorsService(whole, name, sent)
+        if (existing === undefined) return { spec: confineSpec(sent, declared), tolerated: [] }
+        const spec = existing.isConfined ? confineSpec(sent, declared) : sent
+        return { spec, tolerated: existing.reasons }
       })
+
       const violations: SpecViolation[] = []
       const judge = (kind: SpecKind, spec: SecretSpec | ServiceSpec, tolerated: readonly string[] = []) => {
         if (violations.length >= maxViolations) return
-        const found = findViolations(buildScope(kind, spec, declared), kind, spec, isNew(kind, spec))
-        violations.push(...found.filter(({ reason }) => !tolerated.includes(reason)))
+        const scope = buildScope(kind, spec, declared)
+        for (const violation of findViolations(scope, kind, spec, isNew(kind, spec))) {
+          if (!tolerated.includes(violation.reason)) violations.push(violation)
+        }
       }
       for (const kind of kinds) for (const spec of stack[`${kind}s`]) judge(kind, spec)
       // An administrator's service keeps its automatic names, which `findStoredViolations` ignores too.
@@ -138,7 +145,7 @@ function administratorsService(view: View, stack: string, { Name }: ServiceSpec)
 }
 
 /**
- * One transaction validates a whole stack, and compares its objects in pairs.
+ * Limits the size of a deployer's stack, because one transaction validates all of it and compares its objects in pairs.
  * @throws {SwarmError} InvalidArgument if that could block the leader.
  */
 function checkSize({ services, networks, secrets, configs, dependencies, dataNodes = [] }: StackSpec): void {

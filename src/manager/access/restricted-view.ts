@@ -11,13 +11,15 @@ import type { SwarmEvent } from '../events/event.js'
 /** Returns an object as a user may see it, or undefined to hide it. */
 type Show<T> = (object: T) => T | undefined
 
-/** Says which stacks a user sees. A viewer without stacks sees all, and the objects of none. */
+/** Says which stacks a user sees. A viewer without stacks sees all of them, and the objects outside any stack. */
 export function getUserVisibility({ role, stacks }: User): Visibility {
   if (stacks.length === 0) return { includes: () => role !== 'deploy' }
   return { includes: (stack) => stack !== undefined && stacks.includes(stack) }
 }
 
-/** Whether a user sees what has only a name: a local volume, or an object that has been removed. */
+/**
+ * Whether a user sees an object that has no labels, by its name: a local volume, or an object that has been removed.
+ */
 export function seesName(view: View, user: User, kind: GrantKind | undefined, name: string): boolean {
   return (
     getUserVisibility(user).includes(undefined) ||
@@ -30,11 +32,11 @@ export function seesName(view: View, user: User, kind: GrantKind | undefined, na
 export function seesEvent(view: View, user: User, { type, id, attributes }: SwarmEvent): boolean {
   if (type === 'node') return true
   if (!seesName(view, user, undefined, attributes['service.name'] ?? attributes['name'] ?? '')) return false
-  const [table, objectId] =
-    type === 'task' ? (['services', attributes['service'] ?? ''] as const) : ([`${type}s`, id] as const)
-  return (
-    view[table].get(objectId) === undefined || restrictedView(user, view)[table].get(objectId) !== undefined
-  )
+  // If the object still exists, its labels decide. A task's event goes by its service.
+  const table = type === 'task' ? 'services' : (`${type}s` as const)
+  const objectId = type === 'task' ? (attributes['service'] ?? '') : id
+  if (view[table].get(objectId) === undefined) return true
+  return restrictedView(user, view)[table].get(objectId) !== undefined
 }
 
 function isGranted(view: View, { stacks }: User, kind: GrantKind, name = ''): boolean {

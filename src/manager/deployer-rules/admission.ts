@@ -20,7 +20,7 @@ import {
 import { fileRule, networkRule, serviceRule, withoutAutomaticNames } from './spec-rules.js'
 import { nameField } from '../../model/stacks/compose-keys.js'
 
-/** Decides who a caller is, and which objects a deployer may have. All functions are pure. */
+// Decides who a caller is, and which objects a deployer may have. All functions are pure.
 
 interface Specs {
   readonly service: ServiceSpec
@@ -82,9 +82,10 @@ export function findViolations<K extends SpecKind>(
   isNew: boolean,
 ): readonly SpecViolation[] {
   const { Name: name = '' } = spec
-  // A name without the stack's could take the place of another object's name or short ID.
-  const violation = (isNew ? below('.Name', ownName(name, scope)) : undefined) ?? rules[kind](spec, scope)
-  // Each violation repeats the name, which is not validated yet.
+  // A new name must start with the stack's, or it could shadow another object's name or short ID.
+  const badName = isNew ? below('.Name', ownName(name, scope)) : undefined
+  const violation = badName ?? rules[kind](spec, scope)
+  // Shorten the name, because each violation repeats it, and nothing has validated it yet.
   return listed(violation).map((entry) => ({
     ...entry,
     kind,
@@ -111,11 +112,9 @@ export function mustHaveNoViolation(user: User, stack: string, violations: reado
   const grants = further.length === 0 ? [] : listGrants(shown)
   const formatViolation = ({ reason, remedy, grant = '' }: Violation) =>
     grants.includes(grant) ? reason : `${reason}. ${remedy}`
-  const lines = [
-    formatViolation(first),
-    ...further.map((violation) => `${locateViolation(violation)}: ${formatViolation(violation)}`),
-    ...(grants.length === 0 ? [] : [describeGrantRemedy(stack, grants)]),
-  ]
+  const lines = [formatViolation(first)]
+  for (const violation of further) lines.push(`${locateViolation(violation)}: ${formatViolation(violation)}`)
+  if (grants.length > 0) lines.push(describeGrantRemedy(stack, grants))
   throw refusalError(user.id, { ...first, text: lines.join('\n') })
 }
 
@@ -137,8 +136,8 @@ export function findStoredViolations(ofStack: StackScope, spec: ServiceSpec): re
 }
 
 /**
- * Checks a spec that a service has or had. If it has more than the deployer could give it, a new image, a rollback or
- * a command in its container would hand that to the deployer.
+ * Checks that a deployer could have written a service's current or former spec. If an administrator has added more,
+ * such as a bind mount, the deployer would gain that through a new image, a rollback or a command in the container.
  * @returns the stack.
  * @throws {SwarmError} PermissionDenied.
  */

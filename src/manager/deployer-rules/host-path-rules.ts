@@ -5,7 +5,7 @@ import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { askAdministrator, granted, howToGrant, refuse, type Rule, type StackScope } from './rule.js'
 
-/** The rules by which a deployer keeps the read-only host paths that an administrator has given a service. */
+// The rules by which a deployer keeps the read-only host paths that an administrator has given a service.
 
 /** A one-off task has the mounts of its service. */
 const serviceName = ({ service }: StackScope) => service?.Labels?.[oneOffLabel] ?? service?.Name ?? ''
@@ -26,7 +26,8 @@ function deployedSpec(scope: StackScope): ServiceSpec | undefined {
 const useVolume = 'Use a named volume, or a read-only file of the project'
 
 export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scope) => {
-  const [name, path] = [serviceName(scope), Source.replace(/(?<=.)\/$/, '')]
+  const name = serviceName(scope)
+  const path = Source.replace(/(?<=.)\/$/, '')
   const reason = `it mounts ${Source} of the host`
   if (!ReadOnly) return refuse(`${reason} for writing`, useVolume)
   if (granted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined

@@ -8,7 +8,6 @@ import { stackImageLabel, stackLabel } from '../../model/stacks/stack.js'
 import { certificateInSecret } from '../policy/certificate-secret.js'
 import { keptProjectPaths } from './host-path-rules.js'
 import {
-  all,
   byGrant,
   entries,
   free,
@@ -30,14 +29,16 @@ type SpecLabel = {
   [Name in LabelName]: (typeof labelTable)[Name]['of'][number] extends 'swarm' ? never : Name
 }[LabelName]
 
-const ownServices: Rule<string> = (text, scope) =>
-  all<void>(
-    ...(affinityTerms.parse(text) ?? []).map(({ selector }) =>
-      'name' in selector
-        ? () => ownName(selector.name, scope)
-        : never('selects services by a label', 'Name the services of the stack instead'),
-    ),
-  )(undefined, scope)
+/** Allows an affinity that names only services of the stack. */
+const ownServices: Rule<string> = (text, scope) => {
+  for (const { selector } of affinityTerms.parse(text) ?? []) {
+    if (!('name' in selector))
+      return refuse('it selects services by a label', 'Name the services of the stack instead')
+    const violation = ownName(selector.name, scope)
+    if (violation !== undefined) return violation
+  }
+  return undefined
+}
 
 /** Allows a host name that `skep user grant` has opened to the stack. */
 const grantedHost = byGrant('host')
@@ -55,18 +56,17 @@ const ownPasswords: Rule<string> = (text, scope) =>
 const ownCertificate: Rule<string> = (text, scope) => {
   const value = tls.parse(text)
   if (value?.mode !== 'secret' || granted(scope, 'secret').includes(value.secret)) return undefined
+  const violation = ownOrGranted('secret')(value.secret, scope)
+  if (violation !== undefined) return violation
+
   const certificate = certificateInSecret(scope.view, value.secret)
+  if (typeof certificate === 'string') return undefined
   const hosts = granted(scope, 'host')
-  const other =
-    typeof certificate === 'string' ? undefined : certificate.names.find((name) => !hosts.includes(name))
-  return (
-    ownOrGranted('secret')(value.secret, scope) ??
-    (other === undefined
-      ? undefined
-      : refuse(
-          `its certificate is also for ${JSON.stringify(other)}, which is not a host of the stack`,
-          howToGrant(scope, 'secret', value.secret),
-        ))
+  const foreign = certificate.names.find((name) => !hosts.includes(name))
+  if (foreign === undefined) return undefined
+  return refuse(
+    `its certificate is also for ${JSON.stringify(foreign)}, which is not a host of the stack`,
+    howToGrant(scope, 'secret', value.secret),
   )
 }
 
@@ -76,12 +76,16 @@ const reachesHost = never('gives the container a part of the host')
 const backsUp: Rule<string> = (_value, scope) => byGrant('label')(backupLabel, scope)
 
 /** The simulated engine writes these lines within skepd. The label has the form `TEXT@1s`. */
-const simulatedLog: Rule<string> = (text) =>
-  text.split(',').some((part) => (durationMs(part.slice(part.lastIndexOf('@') + 1).trim()) ?? Infinity) < 100)
-    ? refuse('it writes more often than every 100ms', 'Choose a longer interval')
-    : undefined
+const simulatedLog: Rule<string> = (text) => {
+  for (const part of text.split(',')) {
+    const intervalMs = durationMs(part.slice(part.lastIndexOf('@') + 1).trim())
+    if (intervalMs !== undefined && intervalMs < 100)
+      return refuse('it writes more often than every 100ms', 'Choose a longer interval')
+  }
+  return undefined
+}
 
-/** A deployer's rights for each `skep.*` label. The compiler demands a verdict for a new label. */
+/** A deployer's rights for each `skep.*` label. The compiler demands a rule for each new label. */
 const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
   'skep.affinity': ownServices,
   'skep.anti-affinity': ownServices,
@@ -142,15 +146,18 @@ const skepLabelRules: Readonly<Record<SpecLabel, Rule<string>>> = {
 const skepRules = new Map<string, Rule<string>>(Object.entries(skepLabelRules))
 
 /** Allows a rule of Traefik that matches only granted hosts. */
-const traefikRule: Rule<string> = (rule, scope) =>
-  all<void>(
-    ...rule.split('||').map((term) => {
-      const host = /^Host\(`([^`]*)`\)( *&& *Path(Prefix)?\(`[^`]*`\))?$/.exec(term.trim())?.[1]
-      return host === undefined
-        ? never('may match any host', `Write Host(\`NAME\`). ${howToGrant(scope, 'label', 'traefik').remedy}`)
-        : () => grantedHost(host, scope)
-    }),
-  )(undefined, scope)
+const traefikRule: Rule<string> = (rule, scope) => {
+  for (const term of rule.split('||')) {
+    const host = /^Host\(`([^`]*)`\)( *&& *Path(Prefix)?\(`[^`]*`\))?$/.exec(term.trim())?.[1]
+    if (host === undefined) {
+      const { remedy } = howToGrant(scope, 'label', 'traefik')
+      return refuse('it may match any host', `Write Host(\`NAME\`). ${remedy}`)
+    }
+    const violation = grantedHost(host, scope)
+    if (violation !== undefined) return violation
+  }
+  return undefined
+}
 
 const traefikSwitch = /^traefik\.(enable|(docker|swarm)\.network)$/
 const traefikRouter = /^traefik\.http\.routers\.([\w-]+)\.(rule|entrypoints|tls|tls\.certresolver)$/

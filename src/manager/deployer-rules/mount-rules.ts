@@ -44,9 +44,12 @@ const source: Rule<Mount> = (mount, scope) => {
   if (type === 'tmpfs') return undefined
   if (type === 'volume') return Source === '' ? undefined : volumeName(Source, scope)
   if (type === 'cluster') return byGrant('volume')(Source, scope)
-  return type === 'image'
-    ? refuse(`it mounts the image ${Source} from the node's cache`, `Copy the files into the service's image`)
-    : grantedPath(mount, scope)
+  if (type === 'image')
+    return refuse(
+      `it mounts the image ${Source} from the node's cache`,
+      `Copy the files into the service's image`,
+    )
+  return grantedPath(mount, scope)
 }
 
 const tmpfsOption: Rule<readonly string[]> = (option) =>
@@ -54,10 +57,11 @@ const tmpfsOption: Rule<readonly string[]> = (option) =>
     ? undefined
     : refuse(`${option.join('=')} is not a harmless option of tmpfs`, 'Remove it')
 
-const bindOptions: Rule<Mount> = ({ Type, BindOptions = {} }, scope) =>
-  (Type?.toLowerCase() || 'bind') === 'bind' || Object.keys(BindOptions).length === 0
-    ? undefined
-    : below('.BindOptions', never('belongs to a mount of the host')(BindOptions, scope))
+const bindOptions: Rule<Mount> = ({ Type, BindOptions = {} }, scope) => {
+  const type = Type?.toLowerCase() || 'bind'
+  if (type === 'bind' || Object.keys(BindOptions).length === 0) return undefined
+  return below('.BindOptions', never('belongs to a mount of the host')(BindOptions, scope))
+}
 
 export const mountRule = all<Mount>(
   source,

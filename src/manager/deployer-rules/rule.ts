@@ -121,7 +121,10 @@ export function parsed(parse: (text: string) => number | undefined, rule: Rule<n
   }
 }
 
-/** The leader tries a template only for a dummy task. A condition could hide what it does on real nodes. */
+/**
+ * Refuses a template with logic. The leader tests a template only on a dummy task, so an `if` could hide what it does
+ * on real nodes.
+ */
 export const placeholdersOnly: Rule<string> = (text) =>
   hasOnlyPlaceholders(text)
     ? undefined
@@ -160,13 +163,14 @@ export function fields<T extends object>(
   enough = maxViolations,
 ): Rule<T> {
   const known = new Map(Object.entries(rules as Readonly<Record<string, Rule<unknown>>>))
-  return (object, scope) =>
-    judgeAll(
-      Object.entries(object),
-      ([name, value]) =>
-        isUnset(value) ? undefined : below(`.${name}`, judge(known.get(name) ?? noVerdict, value, scope)),
-      enough,
-    )
+  return (object, scope) => {
+    function judgeField([name, value]: [string, unknown]): Violation | undefined {
+      if (isUnset(value)) return undefined
+      const rule = known.get(name) ?? noVerdict
+      return below(`.${name}`, judge(rule, value, scope))
+    }
+    return judgeAll(Object.entries(object), judgeField, enough)
+  }
 }
 
 export function each<T>(rule: Rule<T>, maxItems = most.items): Rule<readonly T[]> {
@@ -180,14 +184,14 @@ export function entries(
   ruleOf: (key: string) => Rule<string>,
   maxItems = most.items,
 ): Rule<Readonly<Record<string, string>>> {
-  return (map, scope) =>
-    tooMany(Object.keys(map).length, maxItems, 'entries') ??
-    judgeAll(
-      Object.entries(map),
-      ([key, value]) =>
-        tooMany(key.length, most.characters, 'characters in one name') ??
-        below(`[${key}]`, judge(ruleOf(key), value, scope)),
-    )
+  return (map, scope) => {
+    function judgeEntry([key, value]: [string, string]): Violation | undefined {
+      const longName = tooMany(key.length, most.characters, 'characters in one name')
+      return longName ?? below(`[${key}]`, judge(ruleOf(key), value, scope))
+    }
+    const pairs = Object.entries(map)
+    return tooMany(pairs.length, maxItems, 'entries') ?? judgeAll(pairs, judgeEntry)
+  }
 }
 
 /** Judges a map that may have only these keys. */
@@ -196,7 +200,7 @@ export function keys(rules: Readonly<Record<string, Rule<string>>>): Rule<Readon
   return entries((key) => known.get(key) ?? never(`is not one of ${[...known.keys()].join(', ')}`))
 }
 
-/** Stops at the first rule that objects, so a rule can rely on those before it. */
+/** Combines rules. Stops at the first violation, so a rule can rely on those before it. */
 export function all<T>(...rules: readonly Rule<T>[]): Rule<T> {
   return (value, scope) => judgeAll(rules, (rule) => rule(value, scope), 1)
 }
@@ -242,26 +246,25 @@ export function isOwn(
   ref: string,
 ): boolean {
   const object = findNamed(view, kind, ref)
-  return object === undefined
-    ? (isStored ?? declared?.has(`${kind} ${ref}`) === true)
-    : getStackName(object) === stack
+  if (object !== undefined) return getStackName(object) === stack
+  // A stored spec may name an object that is gone. A new spec may name one that its deployment creates.
+  return isStored === true || declared?.has(`${kind} ${ref}`) === true
 }
 
 /** Allows an object of the stack, or a granted one. A foreign object gets the same text as a missing one. */
 export function ownOrGranted(kind: NamedKind): Rule<string> {
   return (ref, scope) => {
     const name = findNamed(scope.view, kind, ref)?.spec.Name ?? ref
+    if (isOwn(scope, kind, ref) || granted(scope, kind).includes(name)) return undefined
     // A stored spec has IDs, but a grant needs the name.
-    return isOwn(scope, kind, ref) || granted(scope, kind).includes(name)
-      ? undefined
-      : byGrant(kind)(scope.isStored ? name : ref, scope)
+    return byGrant(kind)(scope.isStored ? name : ref, scope)
   }
 }
 
+/** Prefixes the field of a violation, and those of its further ones, with a step of the path, such as `.Mounts`. */
 export function below(step: string, violation: Violation | undefined): Violation | undefined {
-  return (
-    violation && judgeAll(listed(violation), (violation) => ({ ...violation, field: step + violation.field }))
-  )
+  if (violation === undefined) return undefined
+  return judgeAll(listed(violation), (entry) => ({ ...entry, field: step + entry.field }))
 }
 
 /** Joins the violations of several items. @param enough no further item is judged after this many violations. */
@@ -270,9 +273,12 @@ export function judgeAll<T>(
   judge: (item: T) => Violation | undefined,
   enough = maxViolations,
 ): Violation | undefined {
-  const found: Violation[] = []
-  for (const item of items) if (found.push(...listed(judge(item))) >= enough) break
-  const [first, ...further] = found
+  const violations: Violation[] = []
+  for (const item of items) {
+    violations.push(...listed(judge(item)))
+    if (violations.length >= enough) break
+  }
+  const [first, ...further] = violations
   return first && { ...first, further }
 }
 

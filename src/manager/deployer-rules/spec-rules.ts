@@ -53,7 +53,7 @@ import {
   type StackScope,
 } from './rule.js'
 
-/** The fields that a deployer may set. docs/reference/users.md explains them to users. */
+// The fields that a deployer may set. docs/reference/users.md explains them to users.
 
 type Part<T, K extends keyof T> = NonNullable<T[K]>
 type Item<T, K extends keyof T> = Part<T, K> extends readonly (infer One)[] ? One : never
@@ -289,7 +289,7 @@ function joinsUnlistedNetwork(spec: ServiceSpec, scope: StackScope): boolean {
 }
 
 /**
- * Restricts host names in shared networks. DNS also answers with a container's host name, which could pose as another
+ * Restricts host names in shared networks. DNS also resolves a container's host name, which could pose as another
  * service or as any domain.
  */
 const hostName: Rule<ServiceSpec> = (spec, scope) => {
@@ -318,16 +318,11 @@ const builtImage: Rule<ServiceSpec> = (spec, scope) => {
   const { committed: view = scope.view, stack, isStored } = scope
   if (!usesLocalImage(spec.Labels) || isStored) return undefined
   const digest = getLocalDigest(spec) ?? ''
-  const isUploaded = view.stacks.get(stack)?.images.includes(digest) === true
-  const isUsed = () =>
-    view.services
-      .by('stack', stack)
-      .some((service) =>
-        [service, ...listRevisions(view, service.id)].some(
-          (revision) => getLocalDigest(revision.spec) === digest,
-        ),
-      )
-  if (isUploaded || isUsed()) return undefined
+  if (view.stacks.get(stack)?.images.includes(digest)) return undefined
+  for (const service of view.services.by('stack', stack)) {
+    const revisions = [service, ...listRevisions(view, service.id)]
+    if (revisions.some((revision) => getLocalDigest(revision.spec) === digest)) return undefined
+  }
   return below(
     '.TaskTemplate.ContainerSpec.Image',
     refuse(`it is not a built image of stack ${stack}`, 'Give the service a build, and run skep deploy'),

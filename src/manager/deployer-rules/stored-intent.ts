@@ -4,12 +4,13 @@ import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/store.js'
 import { findStoredViolations } from './admission.js'
 import { workloadLabels } from './label-rules.js'
-import { maxViolations } from './rule.js'
+import { maxViolations, type StackScope } from './rule.js'
 import { tooManyTasks } from './task-quota.js'
 
 /**
- * Says why a deployer may not have a service replaced or removed now. The leader asks before each write that a deployer
- * has ordered earlier: an automatic rollback, a prune, or the return of a removed service. Grants may have been revoked
+ * Returns the reason why a service cannot be replaced or removed for a deployer now. The leader checks this before
+ * each write that a deployer has ordered earlier: an automatic rollback, a prune, or the return of a removed service.
+ * Grants may have been revoked
  * since then, and an administrator may have changed the service.
  * @param before undefined for a new service.
  * @param after undefined for a removal. It may keep what `before` has, because that gives the deployer nothing.
@@ -20,19 +21,41 @@ export function obstacleToDeployer(
   after?: ServiceSpec,
 ): string | undefined {
   const scope = { view, stack: getStackName({ spec: before ?? after ?? {} }) ?? '' }
-  const listReasons = (spec?: ServiceSpec) =>
-    spec === undefined ? [] : findStoredViolations(scope, spec).map(({ reason }) => reason)
-  const present = listReasons(before)
-  if (after === undefined) return present[0] && `only an administrator can change it (${present[0]})`
-  const wanted = listReasons(after)
-  // A full list may lack further violations. And many labels share one reason, so a label must keep its value.
-  const gained =
-    wanted.find((reason) => wanted.length >= maxViolations || !present.includes(reason)) ??
-    changedLabels(before, after)
-      .map((labels) => workloadLabels(labels, { ...scope, isStored: true, service: after })?.reason)
-      .find(Boolean) ??
-    tooManyTasks(scope, before === undefined ? [] : [before], [after])?.reason
-  return gained && `a deployer may not restore that spec (${gained})`
+  const present = before === undefined ? [] : listReasons(scope, before)
+  if (after !== undefined) {
+    const gain = findGain(scope, before, after, present)
+    return gain && `a deployer may not restore that spec (${gain})`
+  }
+  const [reason] = present
+  return reason && `only an administrator can change it (${reason})`
+}
+
+function listReasons(scope: StackScope, spec: ServiceSpec): readonly string[] {
+  return findStoredViolations(scope, spec).map(({ reason }) => reason)
+}
+
+/**
+ * Returns the reason of a violation that `after` has, and `before` does not.
+ * @param present the reasons of the violations in `before`.
+ */
+function findGain(
+  scope: StackScope,
+  before: ServiceSpec | undefined,
+  after: ServiceSpec,
+  present: readonly string[],
+): string | undefined {
+  const wanted = listReasons(scope, after)
+  // The list was cut off, so it cannot prove that `after` adds nothing.
+  if (wanted.length >= maxViolations) return wanted[0]
+  const added = wanted.find((reason) => !present.includes(reason))
+  if (added !== undefined) return added
+
+  // Many labels share one reason, so check each label whose value has changed.
+  for (const labels of changedLabels(before, after)) {
+    const violation = workloadLabels(labels, { ...scope, isStored: true, service: after })
+    if (violation !== undefined) return violation.reason
+  }
+  return tooManyTasks(scope, before === undefined ? [] : [before], [after])?.reason
 }
 
 /** Returns the labels that only `after` has with that value: those of the service, and those of its containers. */

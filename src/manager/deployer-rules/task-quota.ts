@@ -7,16 +7,18 @@ const defaultTasks = 100
 
 /** Returns the most tasks that these specs ask for together. */
 function countRequestedTasks(view: View, specs: readonly ServiceSpec[]): number {
-  const counts = specs.map(({ Mode: { Replicated, ReplicatedJob: job } = {} }) =>
-    job === undefined
-      ? (Replicated?.Replicas ?? view.nodes.size)
-      : Math.max(job.MaxConcurrent ?? 1, job.TotalCompletions ?? 1),
-  )
-  return counts.reduce((sum, count) => sum + count, 0)
+  let total = 0
+  for (const { Mode } of specs) {
+    const job = Mode?.ReplicatedJob
+    if (job !== undefined) total += Math.max(job.MaxConcurrent ?? 1, job.TotalCompletions ?? 1)
+    // A global service has a task on each node.
+    else total += Mode?.Replicated?.Replicas ?? view.nodes.size
+  }
+  return total
 }
 
 /**
- * Objects if replacing some of a stack's specs gives it too many tasks. A stack that is above its limit, because of an
+ * Returns a violation if the new specs give a stack too many tasks. A stack that is above its limit, because of an
  * administrator or a lower grant, may still make the changes that add none.
  * @param scope its view may have either the old or the new specs.
  */
@@ -28,7 +30,8 @@ export function tooManyTasks(
   const { view, stack } = scope
   if (countRequestedTasks(view, after) <= countRequestedTasks(view, before)) return undefined
   const replaced = new Set([...before, ...after].map(({ Name }) => Name))
-  const others = view.services.by('stack', stack).flatMap(({ spec }) => (replaced.has(spec.Name) ? [] : spec))
+  const specs = view.services.by('stack', stack).map(({ spec }) => spec)
+  const others = specs.filter(({ Name }) => !replaced.has(Name))
   const total = countRequestedTasks(view, [...others, ...after])
   const limit = Number(granted(scope, 'tasks')[0] ?? defaultTasks)
   if (total <= limit) return undefined
