@@ -19,7 +19,10 @@ import type { ProblemPart } from './problems/problem.js'
 import type { FetchFiles } from './transfer/volumes/move-step.js'
 import type { TryKey } from '../env/error-boundary.js'
 
-/** What a feature adds to a manager. Skep uses `readTraffic`, `siteSource`, `fetchFiles` and `watchLeader` of one feature only. */
+/**
+ * What a feature adds to a manager. Only one feature may provide each of `readTraffic`, `siteSource`, `fetchFiles` and
+ * `watchLeader`.
+ */
 export interface ManagerPart extends ProblemPart, ControlPart {
   /** The control loops, which run while the manager leads. */
   loops?(manager: ManagerContext): readonly LoopFactory[]
@@ -31,7 +34,7 @@ export interface ManagerPart extends ProblemPart, ControlPart {
   wrapControl?(control: Control, manager: ManagerContext): Control
   /** Returns the `Warnings` of a service update. Docker's clients show them, but do not read the status. */
   updateWarnings?(view: View, spec: ServiceSpec): readonly string[]
-  /** Asks the proxies for the last minute of these services. */
+  /** Asks the proxies for the traffic of these services in the last minute. */
   readTraffic?(view: View, getCallee: CalleeOf, serviceIds: readonly string[]): Promise<SiteTraffic>
   readonly siteSource?: (view: View, tryKey: TryKey) => SiteSource
   readonly fetchFiles?: FetchFiles
@@ -39,7 +42,7 @@ export interface ManagerPart extends ProblemPart, ControlPart {
 }
 
 export interface SiteTraffic {
-  /** By service ID. Has only sites, and only if a proxy has answered. */
+  /** By service ID. Has only sites, and only if a proxy has responded. */
   readonly sites: ReadonlyMap<string, Traffic>
   /** Why the counts of some proxies are missing. */
   readonly warnings: readonly string[]
@@ -84,7 +87,7 @@ export interface WatchingNode {
   readonly nodeId: string
   /** Whether the node's last message said that there is no leader. */
   readonly isAnnounced: () => boolean
-  /** Changes `isAnnounced` at once, and resolves when a restart would keep it. */
+  /** Changes `isAnnounced` at once, and resolves when the new value is on disk. */
   readonly remember: (isAnnounced: boolean) => Promise<void>
   /** Says why the manager has paused. Empty if it runs. */
   readonly pauseReason: () => string

@@ -28,59 +28,59 @@ export interface SubnetUse {
 export function countAddressUse(view: AddressView, network: Network): readonly SubnetUse[] {
   const configs = network.ipam?.configs ?? []
   const gateways = configs.map(({ gateway }) => gateway)
-  const taken = [
-    ...listUsedAddresses(view, network),
-    ...gateways,
-    ...listAuxiliaryAddresses(network),
-  ].flatMap((address) => parseIp(address.replace(/\/.*/, '')) ?? [])
-  return configs.flatMap(({ subnet, range }) => {
+  const used = [...listUsedAddresses(view, network), ...gateways, ...listAuxiliaryAddresses(network)]
+  const taken = used.flatMap((address) => parseIp(address.replace(/\/.*/, '')) ?? [])
+
+  const uses: SubnetUse[] = []
+  for (const { subnet, range } of configs) {
     const whole = parseIpSubnet(subnet)
-    if (whole === undefined) return []
-    const part = parseIpSubnet(range ?? '') ?? whole
+    if (whole === undefined) continue
     // The first and last addresses of a subnet are never allocated.
     const ends = countAddresses(whole) > 2n ? [whole.base, getLastValue(whole)] : []
-    const count = (area: IpSubnet) => {
+    const countTaken = (area: IpSubnet) => {
       const addresses = [...taken, ...ends.map((value) => ({ family: area.family, value }))]
-      return new Set(addresses.filter((address) => isInSubnet(area, address)).map(({ value }) => value)).size
+      const inArea = addresses.filter((address) => isInSubnet(area, address))
+      return new Set(inArea.map(({ value }) => value)).size
     }
-    const available = Number(countAddresses(part)) - count(part)
-    return {
-      subnet,
-      inUse: count(whole),
-      available,
-      availableFraction: available / Number(countAddresses(part)),
-    }
-  })
+    // If the subnet has an `--ip-range`, new addresses come only from that.
+    const pool = parseIpSubnet(range ?? '') ?? whole
+    const size = Number(countAddresses(pool))
+    const available = size - countTaken(pool)
+    uses.push({ subnet, inUse: countTaken(whole), available, availableFraction: available / size })
+  }
+  return uses
 }
 
 /** Returns the networks that are low on addresses, for `docker info`. A cheap estimate rules out most first. */
 export function networksShortOfAddresses(view: AddressView): readonly Network[] {
   return view.networks.list().filter((network) => {
-    const sizes = (network.ipam?.configs ?? []).flatMap(({ subnet, range }) => {
-      const parsed = parseIpSubnet(range ?? subnet)
-      return parsed === undefined ? [] : Number(countAddresses(parsed))
-    })
+    let smallestSize = Infinity
+    for (const { subnet, range } of network.ipam?.configs ?? []) {
+      const pool = parseIpSubnet(range ?? subnet)
+      if (pool !== undefined) smallestSize = Math.min(smallestSize, Number(countAddresses(pool)))
+    }
     const members = view.tasks.countBy('network', network.id) + listNetworkServices(view, network).length
     // An upper bound on the addresses in use per subnet. The 3 is the gateway plus the first and last addresses.
     const most = members + listAuxiliaryAddresses(network).length + 3
-    const mayBeShort = most > (1 - lowFraction) * Math.min(...sizes, Infinity)
-    return (
-      mayBeShort &&
-      countAddressUse(view, network).some(({ availableFraction }) => availableFraction < lowFraction)
-    )
+    if (most <= (1 - lowFraction) * smallestSize) return false
+    return countAddressUse(view, network).some(({ availableFraction }) => availableFraction < lowFraction)
   })
 }
 
 function listUsedAddresses(view: AddressView, network: Network): readonly string[] {
-  const virtualIps = listNetworkServices(view, network).flatMap(({ endpoint }) =>
-    (endpoint?.virtualIPs ?? []).filter(({ networkId }) => networkId === network.id).map(({ addr }) => addr),
-  )
-  const ofTasks = view.tasks
-    .by('network', network.id)
-    .filter((task) => !isDead(task))
-    .flatMap(({ networks }) => networks.filter(({ networkId }) => networkId === network.id))
-    .flatMap(({ addresses }) => addresses)
-  return [...virtualIps, ...ofTasks]
+  const used: string[] = []
+  for (const { endpoint } of listNetworkServices(view, network)) {
+    for (const { networkId, addr } of endpoint?.virtualIPs ?? []) {
+      if (networkId === network.id) used.push(addr)
+    }
+  }
+  for (const task of view.tasks.by('network', network.id)) {
+    if (isDead(task)) continue
+    for (const { networkId, addresses } of task.networks) {
+      if (networkId === network.id) used.push(...addresses)
+    }
+  }
+  return used
 }
 
 /** Returns the services that may use a network. Specs never list the ingress network, so it gets all services. */

@@ -122,7 +122,7 @@ export class Allocation {
         const kept = held.filter((virtualIp) => virtualIp.networkId === networkId)
         virtualIPs.push(...(kept.length > 0 ? kept : this.#newVirtualIps(networkId, service.spec.Name)))
       }
-      // A rollback gets the numbers back that the swarm had chosen.
+      // After a rollback, the service gets the same automatic port numbers as before.
       const { ports = [] } = endpointWith(service, spec) ?? current ?? {}
       const outcome = this.#ports.assign(service.id, spec.Ports ?? [], ports)
       if (outcome === 'none left')
@@ -262,9 +262,8 @@ function vipNetworkIds(
   if ((spec.EndpointSpec?.Mode || 'vip') !== 'vip') return []
   const usesIngress = (spec.EndpointSpec?.Ports ?? []).some(isIngress)
   const targets = joinedNetworks(spec).flatMap(({ Target }) => Target ?? [])
-  return [...(usesIngress && ingressId !== undefined ? [ingressId] : []), ...targets].filter(
-    (networkId) => view.networks.get(networkId) !== undefined,
-  )
+  if (usesIngress && ingressId !== undefined) targets.unshift(ingressId)
+  return targets.filter((networkId) => view.networks.get(networkId) !== undefined)
 }
 
 function taskNetworks(
@@ -300,7 +299,7 @@ export function getEndpoint(task: NewObject<Task>, service: Service | undefined)
   return service && (endpointWith(service, task.endpoint?.spec) ?? service.endpoint)
 }
 
-/** The text becomes the error of the tasks of `service`. */
+/** Returns the error for the tasks of `service`. It names the port's owner only if the service's stack may see it. */
 function portTaken(service: NewObject<Service>, port: number, owner: Service | undefined): string {
   const isShown =
     owner !== undefined && getStackVisibility(getStackName(service)).includes(getStackName(owner))

@@ -38,16 +38,16 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
   /** Returns the next ready nodes to ask for a renewal: those not asked yet, or due to be asked again. */
   function nextToAsk(others: readonly Node[], isRotating: boolean): readonly Node[] {
     const nowMs = env.monotonicMs()
-    const there = others.filter(({ status }) => status.state === 'ready')
-    const underWay = there.filter(({ certificate }) => certificate?.status === 'rotate').length
-    const idle = there.filter(({ id, certificate }) => {
+    const ready = others.filter(({ status }) => status.state === 'ready')
+    const underWay = ready.filter(({ certificate }) => certificate?.status === 'rotate').length
+    const idle = ready.filter(({ id, certificate }) => {
       const lastMs = askedAtMs.get(id)
       // Repeat the request only during a rotation. At other times, a wrong issuer is either left over from a cancelled
       // rotation, or will never match because an external CA signs with an intermediate certificate.
       const isDue = lastMs === undefined || (isRotating && nowMs - lastMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })
-    if (isRotating && idle.length < there.length) queue.addAfter(wholeCluster, askAgainMs)
+    if (isRotating && idle.length < ready.length) queue.addAfter(wholeCluster, askAgainMs)
     return idle.slice(0, Math.max(0, nodesAtOnce - underWay))
   }
 

@@ -36,12 +36,14 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
         sorted({ name: getObjectName(after ?? before), ...serviceChanges(before, after) }),
       )
     case 'networks':
+      // The allocator has only saved its position, which users do not see.
       if (after !== undefined && after.lastAddress !== before?.lastAddress) return undefined
       return made('network', { name: getObjectName(after ?? before) })
     case 'secrets':
     case 'configs': {
       // To clients, a retired object has been removed.
-      const [wasListed, isListed] = [before, after].map((file) => file !== undefined && !file.isRetired)
+      const wasListed = before !== undefined && !before.isRetired
+      const isListed = after !== undefined && !after.isRetired
       const event = made(table === 'secrets' ? 'secret' : 'config', { name: getObjectName(after ?? before) })
       if (wasListed === isListed) return isListed ? event : undefined
       return { ...event, action: isListed ? 'create' : 'remove' }

@@ -37,23 +37,27 @@ export type StoredKey = Required<Omit<KeyState, 'step'>> & Pick<KeyState, 'step'
 
 /** Lists the keys that this swarm has, with the progress of their rotation. @param nowMs Unix ms. */
 export function listStoredKeys({ view, parts }: KeySource, nowMs: number): readonly StoredKey[] {
-  const finders = parts.reduce((all, { keys }) => ({ ...all, ...keys }), { ...ofCore })
+  const finders = { ...ofCore }
+  for (const { keys } of parts) Object.assign(finders, keys)
   const cluster = existingCluster(view)
   const reached = (step: RotationStep) => hasReached(cluster.keyRotation, step)
-  return keyKinds.flatMap((kind) => {
+
+  const storedKeys: StoredKey[] = []
+  for (const kind of keyKinds) {
     const state = finders[kind]?.({ view, cluster, nowMs })
-    if (state === undefined) return []
+    if (state === undefined) continue
     const { step, names = [], waitsFor = [], refusals = [], remedies = [] } = state
     const hasBegun = step === undefined || reached(step)
-    return {
+    storedKeys.push({
       kind,
       names,
       ...(step && { step }),
       waitsFor: hasBegun && !reached('finish') ? waitsFor : [],
       refusals,
       remedies: hasBegun ? remedies : [],
-    }
-  })
+    })
+  }
+  return storedKeys
 }
 
 /**

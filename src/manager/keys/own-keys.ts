@@ -9,7 +9,7 @@ import type { Remedy } from '../problems/problem.js'
 import { renewalCommand } from '../problems/users.js'
 import { sorted, type KeyFinder } from './key-state.js'
 
-/** The keys that Skep has made, and can replace. */
+// The keys that Skep has made, and can replace.
 
 /** Says why Skep cannot replace the root by itself, and what to do instead. Undefined if it can. */
 export function rootObstacle({ rootCa, spec }: Cluster): string | undefined {
@@ -38,16 +38,17 @@ export const rootCa: KeyFinder = ({ view, cluster }) => {
   const behind = view.nodes
     .list()
     .filter(({ description }) => normalizePem(description?.TLSInfo?.TrustRoot ?? '') !== wanted)
-  const down = behind
-    .filter(({ status }) => status.state === 'down')
-    .map((node) => {
-      const name = nodeArgument(view, node)
-      const demote = node.spec.Role === 'manager' && !node.witness ? 'demote it and ' : ''
-      return `node ${name} is down: start it, or ${demote}run ${inline(argv('docker node rm --force', name))}`
-    })
-  const others =
-    behind.length === 0 ? [] : [`${sorted(behind.map(getHostname)).join(', ')} must switch to the new root`]
-  return { step: 'root', waitsFor: down.length > 0 ? down : others }
+  if (behind.length === 0) return { step: 'root', waitsFor: [] }
+  const down = behind.filter(({ status }) => status.state === 'down')
+  if (down.length > 0) return { step: 'root', waitsFor: down.map((node) => describeDownNode(view, node)) }
+  const hostnames = sorted(behind.map(getHostname)).join(', ')
+  return { step: 'root', waitsFor: [`${hostnames} must switch to the new root`] }
+}
+
+function describeDownNode(view: View, node: Node): string {
+  const name = nodeArgument(view, node)
+  const demote = node.spec.Role === 'manager' && !node.witness ? 'demote it and ' : ''
+  return `node ${name} is down: start it, or ${demote}run ${inline(argv('docker node rm --force', name))}`
 }
 
 export const joinTokens: KeyFinder = () => ({
@@ -62,18 +63,11 @@ export const wireGuardKeys: KeyFinder = ({ view }) => {
   return { step: 'root', waitsFor: behind.length === 0 ? [] : [`${behind.join(', ')} must create a new key`] }
 }
 
-export const unlockKey: KeyFinder = ({ cluster }) =>
-  cluster.unlockKey === undefined
-    ? undefined
-    : {
-        step: 'swarm',
-        remedies: [
-          {
-            text: 'Store the new unlock key. A manager cannot restart without it.',
-            command: argv('docker swarm unlock-key'),
-          },
-        ],
-      }
+export const unlockKey: KeyFinder = ({ cluster }) => {
+  if (cluster.unlockKey === undefined) return undefined
+  const text = 'Store the new unlock key. A manager cannot restart without it.'
+  return { step: 'swarm', remedies: [{ text, command: argv('docker swarm unlock-key') }] }
+}
 
 export const dataKeys: KeyFinder = ({ view }) => ({
   step: 'managers',
@@ -81,16 +75,12 @@ export const dataKeys: KeyFinder = ({ view }) => ({
 })
 
 export const usersCa: KeyFinder = ({ view, cluster: { accessCa, keyRotation } }) => {
+  if (accessCa === undefined) return undefined
   const users = view.users.list()
   const renewal = (user: User): Remedy => ({
     text: `If you know the user ${user.id}, give it a new credential.`,
     command: renewalCommand(user),
   })
-  return (
-    accessCa && {
-      step: 'swarm',
-      names: sorted(users.map(({ id }) => id)),
-      remedies: users.filter(({ expiresAtMs }) => expiresAtMs === keyRotation?.usersEndedAtMs).map(renewal),
-    }
-  )
+  const expiredByRotation = users.filter(({ expiresAtMs }) => expiresAtMs === keyRotation?.usersEndedAtMs)
+  return { step: 'swarm', names: sorted(users.map(({ id }) => id)), remedies: expiredByRotation.map(renewal) }
 }

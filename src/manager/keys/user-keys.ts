@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
 import { sorted, type KeyFinder, type KeyState } from './key-state.js'
 
-/** The credentials that users have given to the swarm. Only their issuer can end them. */
+// The credentials that users have given to the swarm. Skep cannot revoke them: only their issuer can.
 
 const text = Type.Optional(Type.String({ maxLength: 256 }))
 const secret = Type.Optional(Type.String())
@@ -26,8 +26,11 @@ const loginShape = new Shape(
 const listNames = (objects: readonly { readonly spec: { readonly Name: string } }[]) =>
   sorted(objects.map(({ spec }) => spec.Name))
 
-/** @param describeRemedy gets the names as one text. */
-function slotReleases(
+/**
+ * Describes keys that the user must replace by hand. Returns undefined if there are none.
+ * @param describeRemedy gets the names as one text.
+ */
+function describeUserKeys(
   names: readonly string[],
   describeRemedy: (list: string) => string,
 ): KeyState | undefined {
@@ -35,20 +38,20 @@ function slotReleases(
 }
 
 export const secrets: KeyFinder = ({ view }) =>
-  slotReleases(
+  describeUserKeys(
     listNames(view.secrets.list().filter(({ spec }) => spec.Driver?.Name === undefined)),
     (list) => `Change what the secrets ${list} contain, and deploy the new values.`,
   )
 
 export const ownCertificates: KeyFinder = ({ view }) =>
-  slotReleases(
+  describeUserKeys(
     sorted(view.services.by('http', 'site').flatMap(({ spec }) => getTlsSecret(spec.Labels) ?? [])),
     (list) =>
       `Replace the certificates in the secrets ${list}, and have their authority revoke the old ones.`,
   )
 
 export const storageSecrets: KeyFinder = ({ view }) =>
-  slotReleases(
+  describeUserKeys(
     listNames(view.volumes.list().filter(({ spec }) => (spec.Secrets ?? []).length > 0)),
     (list) => `Change the storage system's passwords for the cluster volumes ${list}.`,
   )
@@ -88,22 +91,18 @@ function listLogins(
   })
 }
 
-export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target } }) =>
-  target === undefined || target.credentials === ''
-    ? undefined
-    : {
-        names: [target.url],
-        remedies: [
-          {
-            text: `Create new credentials for the backup target, set them with ${inline(argv('skep backup target', target.url, { '--credentials': 'FILE', '--key-file': 'KEY' }))}, and then delete the old ones. Until then, a thief can delete all backups.`,
-          },
-        ],
-      }
+export const bucketCredentials: KeyFinder = ({ cluster: { backupTarget: target } }) => {
+  if (target === undefined || target.credentials === '') return undefined
+  const command = argv('skep backup target', target.url, { '--credentials': 'FILE', '--key-file': 'KEY' })
+  const remedy = `Create new credentials for the backup target, set them with ${inline(command)}, and then delete the old ones. Until then, a thief can delete all backups.`
+  return { names: [target.url], remedies: [{ text: remedy }] }
+}
 
 export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
-  const hooks = Object.entries({ 'skep.notify': notify, 'skep.notify.heartbeat': heartbeat }).flatMap(
-    ([label, state]) => (state === undefined ? [] : { label, host: new URL(state.url).host }),
-  )
+  const hooks: { label: string; host: string }[] = []
+  if (notify !== undefined) hooks.push({ label: 'skep.notify', host: new URL(notify.url).host })
+  if (heartbeat !== undefined)
+    hooks.push({ label: 'skep.notify.heartbeat', host: new URL(heartbeat.url).host })
   if (hooks.length === 0) return undefined
   return {
     names: hooks.map(({ host }) => host),
@@ -114,7 +113,7 @@ export const webhook: KeyFinder = ({ cluster: { notify, heartbeat } }) => {
 }
 
 export const configs: KeyFinder = ({ view }) =>
-  slotReleases(listNames(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
+  describeUserKeys(listNames(view.configs.list()), (list) => `Change any passwords in the configs ${list}.`)
 
 /** Earlier specs count too, because their passwords may still be valid. */
 export const specValues: KeyFinder = ({ view }) => {
@@ -129,7 +128,7 @@ export const specValues: KeyFinder = ({ view }) => {
     ...listNames(view.volumes.list().filter(({ spec }) => hasOptions(spec.Driver))),
     ...listNames(view.secrets.list().filter(({ spec }) => hasOptions(spec.Driver))),
   ]
-  return slotReleases(
+  return describeUserKeys(
     sorted(names),
     (list) => `Change any passwords in the variables and driver options of ${list}.`,
   )

@@ -212,7 +212,7 @@ export class ManagerMembers implements RaftMembers {
     const { leaderId, isLeader: leads } = this.#raft.leadership
     if (leads) return member.active === false ? 'unreachable' : 'reachable'
     if (leaderId === undefined) return member.id === this.#raft.status().id ? 'reachable' : 'unknown'
-    // Like the leader, a follower needs a fact before it doubts a manager.
+    // A manager counts as reachable until the leader reports otherwise.
     return member.id === leaderId ? 'reachable' : (this.#reported.get(member.nodeId) ?? 'reachable')
   }
 

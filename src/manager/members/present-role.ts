@@ -42,16 +42,13 @@ function isNewer({ notBeforeMs, der }: Certificate, { certificate }: Node): bool
  * connections to recheck.
  */
 export function nodesWithOtherRoles({ changes }: Commit): ReadonlySet<string> {
-  return new Set(
-    changes.flatMap((change) => {
-      if (change.table === 'nodes') {
-        return change.before === undefined || change.before.role === change.after?.role ? [] : [change.id]
-      }
-      if (change.table !== 'clusters') return []
-      const before = change.before?.blacklistedCertificates ?? {}
-      return Object.keys(change.after?.blacklistedCertificates ?? {}).filter(
-        (nodeId) => !Object.hasOwn(before, nodeId),
-      )
-    }),
-  )
+  const nodeIds = new Set<string>()
+  for (const { table, id, before, after } of changes) {
+    if (table === 'nodes' && before !== undefined && before.role !== after?.role) nodeIds.add(id)
+    if (table !== 'clusters') continue
+    for (const nodeId of Object.keys(after?.blacklistedCertificates ?? {})) {
+      if (!Object.hasOwn(before?.blacklistedCertificates ?? {}, nodeId)) nodeIds.add(nodeId)
+    }
+  }
+  return nodeIds
 }

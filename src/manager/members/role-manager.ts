@@ -98,7 +98,8 @@ export function roleLoop(members: ManagerMembers, ownNodeId: string): LoopFactor
 function concernsRoles(change: Change): boolean {
   if (change.table !== 'nodes') return false
   const { before, after } = change
-  return after === undefined || after.role !== after.spec.Role || (before ?? after).role !== after.role
+  if (after === undefined || after.role !== after.spec.Role) return true
+  return before !== undefined && before.role !== after.role
 }
 
 /**

@@ -60,11 +60,15 @@ export class FairQueue {
     // The loop also visits the owners that it adds again.
     for (const owner of this.#line) {
       const transfers = byOwner.get(owner)
+      if (transfers === undefined) {
+        this.#line.delete(owner)
+        continue
+      }
       const from = offered.get(owner) ?? 0
-      const started = transfers?.findIndex((transfer, at) => at >= from && tryStart(transfer))
+      const started = transfers.findIndex((transfer, index) => index >= from && tryStart(transfer))
+      // An owner that could start nothing keeps its place.
       if (started === -1) continue
       this.#line.delete(owner)
-      if (started === undefined) continue
       offered.set(owner, started + 1)
       this.#line.add(owner)
     }

@@ -16,10 +16,9 @@ import { isDataMount } from '../data/mounts.js'
 import type { ObstaclesOn } from '../data/moves.js'
 import { releaseAfter } from '../policy/current-task.js'
 
-/**
- * The rule of `policy/successors.ts` for the stops of moves, restores and backups. Their successors cannot exist before
- * the stop, because the engine would create and fill their volumes. So the node runs the same `prepare` step as a preflight check.
- */
+// Before a move, restore or backup stops a task, this checks that its successor can start (see `policy/successors.ts`).
+// The successor cannot exist yet, because the engine would create and fill its volumes. So its node runs the same
+// `prepare` step on a temporary task, as a preflight check.
 
 export interface SuccessorContext {
   readonly env: Env
@@ -85,10 +84,10 @@ function knownObstacles(view: View, task: Task, nodeId: string): readonly string
     isPaused(service) &&
     releaseAfter(view, task) === service &&
     task.specVersion !== service.specVersion
-  return [
-    ...(availability === 'active' ? [] : [`its node's availability is ${availability}`]),
-    ...(isOutdated ? ['it would get the spec of a failed update: fix the service, or roll it back'] : []),
-  ]
+  const obstacles: string[] = []
+  if (availability !== 'active') obstacles.push(`its node's availability is ${availability}`)
+  if (isOutdated) obstacles.push('it would get the spec of a failed update: fix the service, or roll it back')
+  return obstacles
 }
 
 /** Returns a successor without the things that only a stored task gets: addresses, ports, secrets and configs. */
@@ -106,6 +105,7 @@ function buildPreflightTask(
     Labels,
     TaskTemplate: { ...TaskTemplate, ContainerSpec: { ...container, ...(Env && { Env }), Mounts: present } },
   }
+  const dataMounts = listSpecMounts(spec).filter((mount) => isDataMount(view, spec, mount))
   const logDriver = TaskTemplate.LogDriver ?? getCluster(view)?.spec.TaskDefaults?.LogDriver
   return {
     version: 0,
@@ -119,10 +119,6 @@ function buildPreflightTask(
     ...(logDriver && { logDriver }),
     ...(registryAuth !== undefined && { registryAuth }),
     // The node looks for other writers of these mounts.
-    data: {
-      expected: listSpecMounts(spec).flatMap((mount) =>
-        isDataMount(view, spec, mount) ? { index: mount.index } : [],
-      ),
-    },
+    data: { expected: dataMounts.map(({ index }) => ({ index })) },
   }
 }

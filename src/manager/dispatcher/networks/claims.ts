@@ -58,11 +58,13 @@ export class Claims {
   }
 
   #getOwner(claim: string): string | undefined {
-    const nodes = [...(this.#claimants.get(claim) ?? [])].flatMap((id) => this.#view.nodes.get(id) ?? [])
-    return nodes.reduce<Node | undefined>(
-      (owner, node) => (owner === undefined || precedes(node, owner, claim) ? node : owner),
-      undefined,
-    )?.id
+    let owner: Node | undefined
+    for (const id of this.#claimants.get(claim) ?? []) {
+      const node = this.#view.nodes.get(id)
+      if (node === undefined) continue
+      if (owner === undefined || precedes(node, owner, claim)) owner = node
+    }
+    return owner?.id
   }
 }
 

@@ -95,9 +95,13 @@ export class NetworkFeed {
     this.#errors.stop()
   }
 
+  /** Builds an object's rows again, after an error. The ID may belong to any of four tables. */
   #reread(id: string): void {
     const { networks, services, tasks, nodes } = this.#view
-    const [network, service, task, node] = [networks.get(id), services.get(id), tasks.get(id), nodes.get(id)]
+    const network = networks.get(id)
+    const service = services.get(id)
+    const task = tasks.get(id)
+    const node = nodes.get(id)
     if (network !== undefined) this.#index.setNetwork(id, network)
     else if (service !== undefined) this.#index.setService(id, service)
     else if (task !== undefined) this.#index.setTask(id, task)

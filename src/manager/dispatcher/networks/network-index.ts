@@ -54,7 +54,10 @@ export class NetworkIndex {
   readonly #withEarlierEndpoints = new Set<string>()
   #effect = noEffect()
 
-  /** @param tryKey leaves out an object whose row throws. Its old row could lead to another container by now. */
+  /**
+   * @param tryKey catches the errors of one object. Its old row is then dropped, because it may lead to another
+   * container by now.
+   */
   constructor(view: View, revision: number, tryKey = noBoundary) {
     this.#tryKey = tryKey
     this.#view = view
@@ -102,9 +105,10 @@ export class NetworkIndex {
    * no port is published, because nodes probe each other through it.
    */
   getTableIds(nodeId: string): ReadonlySet<string> {
-    const own = this.#networksOfNode.get(nodeId) ?? new Set<string>()
-    if (this.#ingressId === undefined || own.has(this.#ingressId)) return own
-    return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
+    const joined = this.#networksOfNode.get(nodeId) ?? new Set<string>()
+    if (this.#ingressId === undefined || joined.has(this.#ingressId)) return joined
+    const needsIngress = joined.size > 0 || this.#isPublishing
+    return needsIngress ? new Set([...joined, this.#ingressId]) : joined
   }
 
   /**
@@ -318,9 +322,10 @@ export class NetworkIndex {
   #addSubscribers(networkId: string, nodeIds: Set<string>): void {
     const table = this.#tables.get(networkId)
     if (table === undefined) return
-    const ofIngress = table.hasServices ? this.#nodes : this.#networksOfNode
-    for (const nodeId of (networkId === this.#ingressId ? ofIngress : table.members).keys())
-      nodeIds.add(nodeId)
+    let subscribers: ReadonlyMap<string, unknown> = table.members
+    // Every node needs the ingress network while it has published ports. Otherwise, only the nodes in some network do.
+    if (networkId === this.#ingressId) subscribers = table.hasServices ? this.#nodes : this.#networksOfNode
+    for (const nodeId of subscribers.keys()) nodeIds.add(nodeId)
   }
 }
 

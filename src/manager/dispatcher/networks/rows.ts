@@ -51,6 +51,9 @@ import { sameEndpoint } from '../../policy/same-spec.js'
  * with one row per network, node, service or task endpoint.
  */
 
+/** A row that is still being built. */
+type Mutable<Row> = { -readonly [Field in keyof Row]: Row[Field] }
+
 /** Accepts only a hex container ID. Otherwise a node could register any DNS name, such as `example.com`. */
 const shortId = /^[0-9a-f]{12}/
 
@@ -61,7 +64,8 @@ export function networkRow(network: Network): DataPathNetwork | undefined {
   const { spec, driverState } = network
   const row = dataPathNetwork(network)
   const isPredefined = spec.Labels?.[predefinedNetworkLabel] === 'true'
-  return driverState?.name !== 'overlay' || isPredefined || !(row.vxlanId > 0) ? undefined : row
+  if (driverState?.name !== 'overlay' || isPredefined) return undefined
+  return row.vxlanId > 0 ? row : undefined
 }
 
 /**
@@ -102,42 +106,51 @@ export function endpointRow(
   node: Node | undefined,
   parent?: { readonly service: Service; readonly row: DataPathService },
 ): DataPathEndpoint | undefined {
-  const { networkId, addresses, aliases } = attachment
   const { id, nodeId, serviceId, status } = task
   const { labels } = task.serviceAnnotations
-  if (nodeId === undefined || addresses.length === 0 || !mayRun(task)) return undefined
-  const accessRules = listAccessRuleIds(labels)
+  if (nodeId === undefined || attachment.addresses.length === 0 || !mayRun(task)) return undefined
+
   const isWanted = isDesired(task) && status.isolated !== true && !status.isStopped && !isOutOfService(node)
-  const answers = !isOpeningPorts(task) && getPortFault(task) === undefined && status.proxy?.frozen !== true
-  const serving = isWanted && isRunning(task) && answers
-  // A task whose health check has given up gets connections if no other task serves, as under Compose.
-  const failsOpen = isRunning(task) || status.failure === 'unhealthy'
-  const staleSinceMs = isProxy(labels) ? awaySinceMs(node) : undefined
-  return {
+  const responds = !isOpeningPorts(task) && getPortFault(task) === undefined && status.proxy?.frozen !== true
+  const serving = isWanted && isRunning(task) && responds
+  const isPending = isWanted && !serving
+  // For a standalone container, the DNS names are already in the attachment's aliases.
+  const isStandalone = task.spec.NetworkAttachmentSpec !== undefined
+  const names = isStandalone ? attachment.aliases : endpointNames(task, node)
+
+  const row: Mutable<DataPathEndpoint> = {
     id,
     nodeId,
-    ...(serviceId !== undefined && { serviceId }),
-    addresses: addresses.map(withoutPrefix),
-    // For a standalone container, the DNS names are already in the attachment's aliases.
-    names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
+    addresses: attachment.addresses.map(withoutPrefix),
+    names,
     serving,
-    ...(isWanted && !serving && { phase: failsOpen ? 'started' : 'starting' }),
-    ...(!isDesired(task) && isOutOfService(node) && { isGivenUp: true }),
-    ...(parent && releaseDifferences(task, attachment, parent.service, parent.row)),
-    ...(isProxy(labels) && { isProxy: true }),
-    // All stacks share the proxy network, so it has no DNS names.
-    ...(networkId === proxyNetwork.id && {
-      names: [],
-      routes: parseRoutes(labels),
-      createdMs: createdClusterMs(task),
-      ...(staleSinceMs !== undefined && { staleSinceMs }),
-      ...(accessRules.length > 0 && { accessRules }),
-      ...(isWanted && !serving && !isProxy(labels) && takesOverSoon(task) && { isAwaited: true }),
-    }),
   }
+  if (serviceId !== undefined) row.serviceId = serviceId
+  // A task whose health check has given up counts as started: it gets connections if no other task serves, as under
+  // Compose.
+  if (isPending) row.phase = isRunning(task) || status.failure === 'unhealthy' ? 'started' : 'starting'
+  if (!isDesired(task) && isOutOfService(node)) row.isGivenUp = true
+  if (parent !== undefined)
+    Object.assign(row, releaseDifferences(task, attachment, parent.service, parent.row))
+  if (isProxy(labels)) row.isProxy = true
+  if (attachment.networkId !== proxyNetwork.id) return row
+
+  // All stacks share the proxy network, so it has no DNS names. Instead, the proxy needs to know the task's sites.
+  row.names = []
+  row.routes = parseRoutes(labels)
+  row.createdMs = createdClusterMs(task)
+  const staleSinceMs = isProxy(labels) ? awaySinceMs(node) : undefined
+  if (staleSinceMs !== undefined) row.staleSinceMs = staleSinceMs
+  const accessRules = listAccessRuleIds(labels)
+  if (accessRules.length > 0) row.accessRules = accessRules
+  if (isPending && !isProxy(labels) && takesOverSoon(task)) row.isAwaited = true
+  return row
 }
 
-/** Returns where a task's own release differs from its service's row, so that nodes send it only what it asks for. */
+/**
+ * Returns the aliases and ports in which a task's release differs from its service's row, as during an update. Nodes
+ * then send the task only the traffic that its own release expects.
+ */
 function releaseDifferences(task: Task, attachment: TaskNetwork, service: Service, row: DataPathService) {
   const missingAliases = listAliases(service, attachment.networkId).filter(
     (alias) => alias !== service.spec.Name && !attachment.aliases.includes(alias),
@@ -151,11 +164,16 @@ function releaseDifferences(task: Task, attachment: TaskNetwork, service: Servic
 }
 
 /** Returns the ports of a task's release in the routing mesh. */
-function publishedPorts({ endpoint: own }: Task, { endpoint }: Service): readonly PortConfig[] | undefined {
-  // After a rollback, the swarm may have chosen other numbers for the same ports.
+function publishedPorts(task: Task, service: Service): readonly PortConfig[] | undefined {
+  if (task.endpoint === undefined) return undefined
+  // After a rollback, the swarm may have chosen other numbers for the same ports. Then the service's numbers count.
+  const { endpoint } = service
   const isRenumbered =
-    own && endpoint && !isDeepStrictEqual(own.ports, endpoint.ports) && sameEndpoint(own.spec, endpoint.spec)
-  return (isRenumbered ? endpoint : own)?.ports.filter(isOfMesh)
+    endpoint !== undefined &&
+    !isDeepStrictEqual(task.endpoint.ports, endpoint.ports) &&
+    sameEndpoint(task.endpoint.spec, endpoint.spec)
+  const { ports } = isRenumbered ? endpoint : task.endpoint
+  return ports.filter(isOfMesh)
 }
 
 /** Whether the task is prepared to replace one that has served, and shows no sign of trouble. */
@@ -173,9 +191,9 @@ function takesOverSoon(task: Task): boolean {
  */
 function endpointNames(task: Task, node: Node | undefined): readonly string[] {
   const containerId = task.status.container?.containerId.match(shortId) ?? []
-  return [...new Set([taskName(task), ...containerId, getTaskHostname(task, node)])].filter(
-    (name) => name !== '',
-  )
+  const names = new Set([taskName(task), ...containerId, getTaskHostname(task, node)])
+  names.delete('')
+  return [...names]
 }
 
 const maxDnsNameLength = 253
@@ -196,7 +214,8 @@ const listAttachments = (service: Service) =>
 
 /** Returns the aliases that a service's live releases have in a network. */
 function listAliases(service: Service, networkId: string): readonly string[] {
-  return listAttachments(service).flatMap(({ Target, Aliases = [] }) => (Target === networkId ? Aliases : []))
+  const attachments = listAttachments(service).filter(({ Target }) => Target === networkId)
+  return attachments.flatMap(({ Aliases = [] }) => Aliases)
 }
 
 /** Returns the IDs of the networks that a service is attached to or has a virtual IP in. */
@@ -221,25 +240,30 @@ export function serviceRow(
   if (endpoint === undefined) return undefined
   const ports = ingress ? [...endpoint.ports, ...kept].filter(isOfMesh) : []
   if (ingress && ports.length === 0) return undefined
-  const aliases = listAliases(service, networkId)
+
   const { drainDelayMs: _forManagers, containerName, ...options } = parseNetworkLabels(spec.Labels)
-  const ownName = ingress ? undefined : containerName
-  // The label is a user's text, and every node of the network gets it.
-  const stack = ingress ? undefined : getStackName({ spec })?.slice(0, maxDnsNameLength)
-  const forcedUpdates = ingress ? (spec.TaskTemplate?.ForceUpdate ?? 0) : 0
-  const isOneContainer = ownName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1
-  return {
+  const names = new Set([spec.Name, ...listAliases(service, networkId)])
+  if (!ingress && containerName !== undefined) names.add(containerName)
+  names.delete('')
+  const virtualIps = endpoint.virtualIPs.filter((ip) => ip.networkId === networkId && ip.addr !== '')
+  const row: Mutable<DataPathService> = {
     id,
-    names: [...new Set([spec.Name, ...aliases, ownName ?? ''])].filter((name) => name !== ''),
-    ...(stack !== undefined && { stack }),
-    ...(forcedUpdates > 0 && { forcedUpdates }),
-    ...(isOneContainer && { isOneContainer }),
-    virtualIps: endpoint.virtualIPs.flatMap((virtualIp) =>
-      virtualIp.networkId === networkId && virtualIp.addr !== '' ? [withoutPrefix(virtualIp.addr)] : [],
-    ),
+    names: [...names],
+    virtualIps: virtualIps.map(({ addr }) => withoutPrefix(addr)),
     ports,
     options: { ...options, publishAddr: [...options.publishAddr, ...keptAddresses(service, kept)] },
   }
+
+  if (ingress) {
+    const forcedUpdates = spec.TaskTemplate?.ForceUpdate ?? 0
+    if (forcedUpdates > 0) row.forcedUpdates = forcedUpdates
+    return row
+  }
+  // Limit the length, because a user can write any text into the label, and every node of the network gets it.
+  const stack = getStackName({ spec })
+  if (stack !== undefined) row.stack = stack.slice(0, maxDnsNameLength)
+  if (containerName !== undefined && (spec.Mode?.Replicated?.Replicas ?? 1) <= 1) row.isOneContainer = true
+  return row
 }
 
 /**
@@ -249,10 +273,8 @@ export function serviceRow(
 function keptAddresses(service: Service, kept: readonly PortConfig[]): readonly string[] {
   return kept.flatMap((port) => {
     const { publishAddr } = parseNetworkLabels(releaseWithPort(service, port)?.spec.Labels)
-    return publishAddrsOfPorts(publishAddr)(
-      port.PublishedPort ?? 0,
-      port.TargetPort ?? 0,
-      port.Protocol || 'tcp',
-    ).map((address) => `${publishedText(port)}=${address}`)
+    const getAddresses = publishAddrsOfPorts(publishAddr)
+    const addresses = getAddresses(port.PublishedPort ?? 0, port.TargetPort ?? 0, port.Protocol || 'tcp')
+    return addresses.map((address) => `${publishedText(port)}=${address}`)
   })
 }

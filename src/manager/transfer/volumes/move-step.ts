@@ -11,6 +11,7 @@ import {
   parseVolumeName,
   replicaName,
   volumeKey,
+  type VolumeName,
 } from '../../../model/volumes/local-volumes.js'
 import type { TransferProgress, NodeRef, VolumeMove, VolumeRestore } from '../../../model/objects.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
@@ -103,14 +104,13 @@ export class MoveStep {
   #mustHaveCapacity(): void {
     const { view } = this.#context.store
     const { id, createdAtMs, from, to } = this.#move
+    const isEarlier = (other: VolumeMove) =>
+      other.createdAtMs === createdAtMs ? other.id.localeCompare(id) < 0 : other.createdAtMs < createdAtMs
+    const isOwnNode = ({ nodeId }: NodeRef) => nodeId === from.nodeId || nodeId === to.nodeId
     const earlier = view.volumeMoves
       .list()
-      .filter(
-        (other) => !hasEnded(other) && (other.createdAtMs - createdAtMs || other.id.localeCompare(id)) < 0,
-      )
-      .filter((other) =>
-        [other.from, other.to].some(({ nodeId }) => nodeId === from.nodeId || nodeId === to.nodeId),
-      )
+      .filter((other) => !hasEnded(other) && isEarlier(other))
+      .filter((other) => isOwnNode(other.from) || isOwnNode(other.to))
       .map((other) => ({ owner: ownerOfMove(view, other), ageMs: 0 }))
     if (!mayStartTransfer(transferLimits, earlier, ownerOfMove(view, this.#move)))
       throw new SwarmError('Unavailable', 'it waits for earlier moves or restores of its stack')
@@ -139,7 +139,7 @@ export class MoveStep {
       checks.push(args)
     }
     await this.#prepareSuccessors()
-    // The images have taken room and time.
+    // Check again, because pulling the images has taken time and used up free space.
     for (const args of checks) await this.#checkTarget(args)
     return size.bytes
   }
@@ -197,14 +197,17 @@ export class MoveStep {
     const { volumes, to } = this.#move
     this.#mustBeReady(to)
     const { view } = this.#context.store
-    // A task may also mount lost data that a later restore brings.
-    const lost = view.localVolumes
-      .unsorted()
-      .flatMap((copy) => (copy.users.length > 0 && isMissing(view, copy) ? copy.source : []))
+    const arriving = [...volumes]
+    // After an outage, a task may also mount lost data that a later restore brings.
+    if (this.#move.outage !== undefined) {
+      for (const copy of view.localVolumes.unsorted()) {
+        if (copy.users.length > 0 && isMissing(view, copy)) arriving.push(copy.source)
+      }
+    }
     const stop = {
       tasks: () => tasksStoppedBy(view, this.#move),
       nodeId: to.nodeId,
-      restoredPaths: [...volumes, ...(this.#move.outage ? lost : [])].filter((name) => name.startsWith('/')),
+      restoredPaths: arriving.filter((name) => name.startsWith('/')),
       refusal: `cannot run on ${to.hostname}`,
     }
     return prepareSuccessors(this.#context, stop, this.#signal)
@@ -244,21 +247,24 @@ export class MoveStep {
     const { view } = this.#context.store
     const { from, to } = this.#move
     const replicas = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
-    const args = [...new Set(replicas.map((replica) => specOfReplica(view, replica)))]
-      .flatMap((spec) => spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [])
-      .filter(
-        ({ Type, BindOptions }) => (Type || 'bind') === 'bind' && BindOptions?.CreateMountpoint !== true,
-      )
-      .map(({ Source = '' }) => ({ type: 'bind', source: Source }) as const)
-      .filter((path) => !isTemplate(path) && !isDockerSocket(path.source))
-      .filter(
-        (path) => !this.#move.volumes.some((moved) => moved.startsWith('/') && isWithin(path.source, moved)),
-      )
-    if (args.length === 0) return
-    const ask = (end: NodeRef) => this.#call(end, volumeCalls.inspect, args)
-    // A skepd in a container sees neither node's paths.
-    const [before, after] = [await ask(from), await ask(to)]
-    const missing = args.find((_, at) => before[at]?.exists === true && after[at]?.exists === false)
+    const specs = new Set(replicas.map((replica) => specOfReplica(view, replica)))
+    const mounts = [...specs].flatMap((spec) => spec?.TaskTemplate?.ContainerSpec?.Mounts ?? [])
+    const movedPaths = this.#move.volumes.filter((moved) => moved.startsWith('/'))
+    const paths: VolumeName[] = []
+    for (const { Type, Source = '', BindOptions } of mounts) {
+      if ((Type || 'bind') !== 'bind' || BindOptions?.CreateMountpoint === true) continue
+      const path = { type: 'bind', source: Source } as const
+      if (isTemplate(path) || isDockerSocket(Source)) continue
+      if (!movedPaths.some((moved) => isWithin(Source, moved))) paths.push(path)
+    }
+    if (paths.length === 0) return
+
+    // A path counts as missing only if the source node sees it, because a skepd in a container sees no host paths.
+    const onSource = await this.#call(from, volumeCalls.inspect, paths)
+    const onTarget = await this.#call(to, volumeCalls.inspect, paths)
+    const missing = paths.find(
+      (_, index) => onSource[index]?.exists === true && onTarget[index]?.exists === false,
+    )
     if (missing === undefined) return
     throw wrongState(
       `${to.hostname} lacks the path ${missing.source}, which is mounted beside volume ${name}: copy it there first`,
@@ -330,9 +336,9 @@ export class MoveStep {
     const { id: moveId, to } = move
     const undo = move.needsUndo === true
     try {
-      for (const name of this.#context.store.view.nodes.get(to.nodeId) === undefined ? [] : this.#filled) {
-        const args = { moveId, name, undo }
-        await this.#call(to, volumeCalls.cleanUp, args)
+      const isTargetInSwarm = this.#context.store.view.nodes.get(to.nodeId) !== undefined
+      if (isTargetInSwarm) {
+        for (const name of this.#filled) await this.#call(to, volumeCalls.cleanUp, { moveId, name, undo })
       }
     } catch (error) {
       if (undo) await this.#write((tx) => lockForUndo(tx, move, errorText(error)))
@@ -347,10 +353,8 @@ export class MoveStep {
   /** The volumes and paths that get a staging volume. A directory brings its subdirectories along. */
   get #filled(): readonly string[] {
     const { restore, volumes } = this.#move
-    return (
-      restore?.sources.map(({ name }) => name) ??
-      volumes.filter((name) => !volumes.some((other) => isBelow(name, other)))
-    )
+    if (restore !== undefined) return restore.sources.map(({ name }) => name)
+    return volumes.filter((name) => !volumes.some((other) => isBelow(name, other)))
   }
 
   #call<Request extends TSchema, Reply extends TSchema>(
@@ -391,9 +395,8 @@ export class MoveStep {
 }
 
 function ownerOfMove(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
+  if (restore?.snapshot.repository !== undefined) return restore.snapshot.repository
   const [replica = ''] = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
   const service = serviceOfReplica(view, replica)
-  return (
-    restore?.snapshot.repository ?? (service === undefined ? 'unused volumes' : ownerOfService(service.spec))
-  )
+  return service === undefined ? 'unused volumes' : ownerOfService(service.spec)
 }

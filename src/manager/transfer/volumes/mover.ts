@@ -22,7 +22,10 @@ export function volumeMoverLoop(
       if (basis === bases.get(id)) return
       moves.forget(id)
       bases.delete(id)
-      if (basis === undefined) return void seenAtMs.delete(id)
+      if (basis === undefined) {
+        seenAtMs.delete(id)
+        return
+      }
       if (!seenAtMs.has(id)) seenAtMs.set(id, env.monotonicMs())
       bases.set(id, basis)
       moves.add(id)
