@@ -10,8 +10,8 @@ import { hasNamedRelease } from './dirty.js'
 import { shouldRestart } from './restart-policy.js'
 
 /**
- * Whether the task has exited with code 0, and is not restarted. A service is down instead if that leaves its published
- * port or its route unserved, or if another service needs it healthy.
+ * Whether a task was meant to end: it has exited with code 0, and is not restarted. The exit counts as an outage
+ * instead if the service has a published port or a route, or if a dependent waits for it to be healthy.
  */
 export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, task: Task): boolean {
   if (!hasCompleted(task) || shouldRestart(task)) return false
@@ -19,16 +19,13 @@ export function hasDoneItsWork(view: Pick<View, 'services'>, service: Service, t
   return mayComplete(task) && !hasDialledPorts(task) && !isAwaited(view, service, 'healthy')
 }
 
-/** Whether the service's release has done its work, now or earlier. The stack's history outlasts that of the tasks. */
+/** Whether the service's release has run to completion, now or in an earlier deployment whose tasks may be gone. */
 export function hasCompletedBefore(view: View, service: Service): boolean {
   if (service.cron !== undefined) return false
   const isOfRelease = ({ spec }: Task) => sameButPlacement(spec, service.spec.TaskTemplate ?? {})
   const last = newestTask(view.tasks.by('service', service.id).filter(isOfRelease))
   if (last !== undefined && hasDoneItsWork(view, service, last)) return true
-  return (
-    mustComplete(view, service) &&
-    workingDeployments(view, getStackName(service)).some((deployment) =>
-      hasNamedRelease(view, deployment, service),
-    )
-  )
+  if (!mustComplete(view, service)) return false
+  const deployments = workingDeployments(view, getStackName(service))
+  return deployments.some((deployment) => hasNamedRelease(view, deployment, service))
 }

@@ -1,3 +1,4 @@
+// Predicts what the orchestrator would do for a deployment. Uses the loops' own planners, and writes nothing.
 import { isDeepStrictEqual } from 'node:util'
 import type { ServiceEffect } from '../../model/stacks/effects.js'
 import { acceptsTasks } from '../../model/nodes/node-absence.js'
@@ -26,8 +27,6 @@ import { isUnplaceable } from './update/budget.js'
 import { isPausedNode, findNeededWork, type RolloutSlot } from './update/slot-update.js'
 import { mustComplete } from '../policy/completion.js'
 
-/** Predicts what the orchestrator would do for a deployment. Uses the loops' planners, and writes nothing. */
-
 /** How many of a service's slots get a new task because of a new spec, and how many keep their task. */
 export interface SpecEffect {
   readonly replaced: number
@@ -39,11 +38,13 @@ export function effectOfSpec(view: View, service: Service, spec: WithName<Servic
   const next = { ...withoutUpdateStatus(service), spec, specVersion: service.version }
   const slots = slotsToKeep(view, next)
   if (isDeepStrictEqual(spec, service.spec)) return { replaced: 0, kept: slots.length }
-  // Every change runs a job again, unless it has a schedule.
-  const replaced = isJob(spec)
-    ? slots.filter(() => service.cron === undefined)
-    : slots.filter((slot) => needsUpdate(view, next, slot))
-  return { replaced: replaced.length, kept: slots.length - replaced.length }
+  if (isJob(spec)) {
+    // Every change runs a job again, unless it has a schedule.
+    if (service.cron !== undefined) return { replaced: 0, kept: slots.length }
+    return { replaced: slots.length, kept: 0 }
+  }
+  const replaced = slots.filter((slot) => needsUpdate(view, next, slot)).length
+  return { replaced, kept: slots.length - replaced }
 }
 
 /**
@@ -77,29 +78,34 @@ function awaitsRestart(task: Task): boolean {
 /** Whether a rollout replaces the slot's task, now or once the service no longer waits for others. */
 function needsUpdate(view: View, waiting: Service, slot: RolloutSlot): boolean {
   const { waitsFor: _, ...service } = waiting
-  return (
-    !isJob(service.spec) && findNeededWork(slot, { service, nodeOf: (id) => view.nodes.get(id) }) === 'update'
-  )
+  if (isJob(service.spec)) return false
+  const context: SlotContext = { service, nodeOf: (id) => view.nodes.get(id) }
+  return findNeededWork(slot, context) === 'update'
 }
 
+/** A slot with its `fillingTasks`. */
+type FilledSlot = RolloutSlot & { readonly filling: readonly Task[] }
+
 /** Returns the filled slots that the orchestrator neither removes nor skips. */
-function slotsToKeep(view: View, service: Service): readonly (RolloutSlot & { filling: readonly Task[] })[] {
+function slotsToKeep(view: View, service: Service): readonly FilledSlot[] {
   if (getServiceMode(service.spec) === 'replicated') {
     const tasks = view.tasks.by('service', service.id)
     const { slots } = divideSlots(service, groupBySlot(tasks), replicatedView(view, service, tasks))
     return slots.map((slot) => ({ ...slot, slotId: { slot: slot.slot } }))
   }
-  return listSlots(view, service).flatMap((tasks) => {
+  const slots: FilledSlot[] = []
+  for (const tasks of listSlots(view, service)) {
     const filling = fillingTasks(service, tasks)
     const [task] = filling
-    if (task === undefined) return []
+    if (task === undefined) continue
     const slotId = isGlobal(service.spec) ? getSlotId(task) : { slot: task.slot }
-    return isPausedNode(slotId, { nodeOf: (id) => view.nodes.get(id) }) ? [] : { slotId, tasks, filling }
-  })
+    if (isPausedNode(slotId, { nodeOf: (id) => view.nodes.get(id) })) continue
+    slots.push({ slotId, tasks, filling })
+  }
+  return slots
 }
 
-// A forecast predicts a rollout with the functions that carry it out. It writes nothing.
-
+/** How many tasks a change starts, restarts and stops, and whether the service is down meanwhile. */
 export type Forecast = Pick<ServiceEffect, 'started' | 'restarted' | 'stopped' | 'downtime'>
 
 /** Asks the scheduler whether the successor of `old` fits only once `old` has stopped. */
@@ -117,43 +123,93 @@ export function forecastStop(view: View, service: Service): Forecast {
   return { started: 0, restarted: 0, stopped, downtime: stopped > 0 ? 'lasting' : 'none' }
 }
 
+/** What a rollout does to the slots of a service. */
+interface RolloutEffect {
+  /** The number of new slots. */
+  readonly added: number
+  /** The existing slots that get a new task. */
+  readonly renewed: readonly FilledSlot[]
+  /** The running tasks of the renewed slots. */
+  readonly restarted: readonly Task[]
+  /** The number of slots that run now. */
+  readonly running: number
+  /** How many of those the service keeps, with or without a new task. */
+  readonly remaining: number
+}
+
 /** Predicts how a replicated or global service gets from its tasks to its spec, if the new tasks work. */
 export function forecastRollout(view: View, service: Service, needsResources: NeedsResources): Forecast {
   const context: SlotContext = { service, nodeOf: (id) => view.nodes.get(id) }
-  const slots = slotsToKeep(view, service).filter(
-    ({ slotId }) => 'slot' in slotId || hasSlotOnNode(service, context.nodeOf(slotId.nodeId)),
-  )
-  const wanted = isGlobal(service.spec)
-    ? view.nodes.list().filter((node) => hasSlotOnNode(service, node) && acceptsTasks(node)).length
-    : getReplicaCount(service.spec)
-  const added = Math.max(0, wanted - slots.length)
-  const renewed = slots.filter(
-    (slot) =>
-      findNeededWork(slot, context) !== undefined || slot.filling.some(({ requested }) => requested?.retry),
-  )
-  const restarted = renewed.flatMap(({ filling }) => filling.find(runsAsDesired) ?? [])
-  const running = runningTasks(view, service)
-  const remaining =
-    slots.filter(({ filling }) => filling.some(runsAsDesired)).length +
-    running.filter((task) => isPausedNode(getSlotId(task), context)).length
-  const started = added + renewed.length - restarted.length
-
-  function downtime(): Forecast['downtime'] {
-    if (running.length === 0 || remaining > restarted.length) return 'none'
-    const [old] = restarted
-    if (old === undefined) return started > 0 ? 'temporary' : 'lasting'
-    // `planSlot` ends these tasks at once, whatever the update settings say.
-    if (restarted.every(({ requested }) => requested?.retry)) return 'temporary'
-    const isUpdate = renewed.some((slot) => findNeededWork(slot, context) === 'update')
-    const batch = isUpdate && lacksVerdict(service) ? 1 : updateRules(service).parallelism || Infinity
-    if (restarted.length > batch) return 'none'
-    if (needsResources(old)) return 'temporary'
-    // An update first waits for the replicas that are down or new: see `mayStopAnother`.
-    if (isUpdate && added + renewed.filter(({ tasks }) => !isUnplaceable(tasks)).length > batch) return 'none'
-    const order = chooseUpdateOrder(old, context)
-    if (order !== undefined) return order === 'start-first' ? 'none' : 'temporary'
-    // `judgeOverlap` decides later, and lets only servers overlap.
-    return hasDialledPorts(old) || !isPortless(old) ? 'if-memory-is-short' : 'temporary'
+  const effect = predictEffect(view, context)
+  const { added, renewed, restarted, running, remaining } = effect
+  return {
+    started: added + renewed.length - restarted.length,
+    restarted: restarted.length,
+    stopped: running - remaining,
+    downtime: predictDowntime(effect, context, needsResources),
   }
-  return { started, restarted: restarted.length, stopped: running.length - remaining, downtime: downtime() }
+}
+
+function predictEffect(view: View, context: SlotContext): RolloutEffect {
+  const { service, nodeOf } = context
+  const renewed: FilledSlot[] = []
+  const restarted: Task[] = []
+  let existing = 0
+  let remaining = 0
+  for (const slot of slotsToKeep(view, service)) {
+    const { slotId, filling } = slot
+    if ('nodeId' in slotId && !hasSlotOnNode(service, nodeOf(slotId.nodeId))) continue
+    existing++
+    const runningTask = filling.find(runsAsDesired)
+    if (runningTask !== undefined) remaining++
+
+    const isRetried = filling.some(({ requested }) => requested?.retry)
+    if (findNeededWork(slot, context) === undefined && !isRetried) continue
+    renewed.push(slot)
+    if (runningTask !== undefined) restarted.push(runningTask)
+  }
+
+  const running = runningTasks(view, service)
+  // A global service's tasks on paused nodes stay as they are.
+  remaining += running.filter((task) => isPausedNode(getSlotId(task), context)).length
+  const added = Math.max(0, countWantedSlots(view, service) - existing)
+  return { added, renewed, restarted, running: running.length, remaining }
+}
+
+function countWantedSlots(view: View, service: Service): number {
+  if (!isGlobal(service.spec)) return getReplicaCount(service.spec)
+  return view.nodes.list().filter((node) => hasSlotOnNode(service, node) && acceptsTasks(node)).length
+}
+
+/** Predicts whether there is a moment at which no replica of a running service serves. */
+function predictDowntime(
+  { added, renewed, restarted, running, remaining }: RolloutEffect,
+  context: SlotContext,
+  needsResources: NeedsResources,
+): Forecast['downtime'] {
+  const { service } = context
+  // The service is down already, or some replica keeps its task.
+  if (running === 0 || remaining > restarted.length) return 'none'
+  const [old] = restarted
+  // All running slots are removed.
+  if (old === undefined) return added + renewed.length > 0 ? 'temporary' : 'lasting'
+  // `planSlot` ends these tasks at once, whatever the update settings say.
+  if (restarted.every(({ requested }) => requested?.retry)) return 'temporary'
+
+  const isUpdate = renewed.some((slot) => findNeededWork(slot, context) === 'update')
+  const beginsWithCanary = isUpdate && lacksVerdict(service)
+  const batchSize = beginsWithCanary ? 1 : updateRules(service).parallelism || Infinity
+  // Some replicas serve while the first batch restarts.
+  if (restarted.length > batchSize) return 'none'
+  if (needsResources(old)) return 'temporary'
+  // An update first waits for the replicas that are down or new: see `mayStopAnother`.
+  const placeable = renewed.filter(({ tasks }) => !isUnplaceable(tasks))
+  if (isUpdate && added + placeable.length > batchSize) return 'none'
+
+  const order = chooseUpdateOrder(old, context)
+  if (order === 'start-first') return 'none'
+  if (order === 'stop-first') return 'temporary'
+  // `judgeOverlap` chooses the order later. It allows start-first only for a server.
+  const mayBeServer = hasDialledPorts(old) || !isPortless(old)
+  return mayBeServer ? 'if-memory-is-short' : 'temporary'
 }

@@ -81,47 +81,54 @@ export class DirtySet {
       return
     }
     if (getServiceMode(after.spec) === 'global') this.#globalServices.add(id)
-    const specChanged =
-      before?.spec !== after.spec ||
-      before.specVersion !== after.specVersion ||
-      runsNoTasks(before) !== runsNoTasks(after) ||
-      before.compose !== after.compose
+    if (before === undefined || this.#concernsService(before, after)) this.services.add(id)
+  }
+
+  /** Whether a change of a service requires a new plan for all its slots. */
+  #concernsService(before: Service, after: Service): boolean {
+    if (before.spec !== after.spec || before.specVersion !== after.specVersion) return true
+    if (before.compose !== after.compose) return true
+    if (runsNoTasks(before) !== runsNoTasks(after)) return true
+    // Drains and moves go on while an update is held back, but with the slots' own releases.
+    if (isHeldBack(before) !== isHeldBack(after)) return true
+    // The canary has its verdict.
+    if (before.updateStatus?.verdict !== after.updateStatus?.verdict) return true
+    if (after.updateStatus === undefined) return before.updateStatus !== undefined
+    if (!isUpdating(after)) return false
+
+    // The service has given up its earlier releases, for example because a user has removed their secret.
+    if ((before.good ?? before.slotReleases) !== (after.good ?? after.slotReleases)) return true
     // A commit that only counts a failure can arrive after its rollout has ended. It must not begin another one.
-    const isNewState = before?.updateStatus?.state !== after.updateStatus?.state
-    const begun = isNewState && isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
-    const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
-    // Drains and moves go on while an update is held back.
-    const slotReleases = before !== undefined && isHeldBack(before) !== isHeldBack(after)
-    const judged = before?.updateStatus?.verdict !== after.updateStatus?.verdict
-    const lostReleases =
-      isUpdating(after) && (before?.good ?? before?.slotReleases) !== (after.good ?? after.slotReleases)
-    if (specChanged || begun || judged || cleared || slotReleases || lostReleases) this.services.add(id)
+    if (before.updateStatus?.state === after.updateStatus.state) return false
+    const hasRollout = this.#underWay.get(after.id)?.matches(after) === true
+    return !hasRollout
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {
     const serviceId = (after ?? before)?.serviceId
     if (serviceId === undefined) return
-    if (after === undefined) {
-      if (before !== undefined) this.#noteRemoved(before, serviceId)
-    } else if (before === undefined) {
-      const waits = after.desiredState === TaskState.Ready || this.#isKeptOut(before, after, serviceId)
-      if (waits || this.#isOnInvalidNode(after)) this.#markSlot(after)
-    } else {
-      if (isDead(after) && isRunning(before) && isLive(after)) {
-        this.#ranMs.set(after.id, computeRunTime(before, after))
-      }
-      if (this.#concernsSlot(before, after, serviceId)) this.#markSlot(after)
-      if (
-        after.status.isolated !== before.status.isolated ||
-        after.requested?.restart !== before.requested?.restart
-      )
-        this.services.add(serviceId)
-      // When the rebalancer starts moving a task to another node, reconcile the whole service, because such moves count
-      // against the service's update parallelism. Cancelling a move affects only that task's slot.
-      if (!isDeepStrictEqual(before.requested?.moveTo, after.requested?.moveTo)) {
-        if (after.requested?.moveTo === undefined) this.#markSlot(after)
-        else this.services.add(serviceId)
-      }
+    if (before !== undefined && after !== undefined) this.#noteUpdated(before, after, serviceId)
+    else if (after !== undefined) this.#noteCreated(after, serviceId)
+    else if (before !== undefined) this.#noteRemoved(before, serviceId)
+  }
+
+  #noteCreated(task: Task, serviceId: string): void {
+    const waits = task.desiredState === TaskState.Ready || this.#hasNewObstacle(undefined, task, serviceId)
+    if (waits || this.#isOnInvalidNode(task)) this.#markSlot(task)
+  }
+
+  #noteUpdated(before: Task, after: Task, serviceId: string): void {
+    const hasJustEnded = isRunning(before) && isDead(after)
+    if (hasJustEnded && isLive(after)) this.#ranMs.set(after.id, computeRunTime(before, after))
+    if (this.#concernsSlot(before, after, serviceId)) this.#markSlot(after)
+
+    // Restarts and moves count against the update parallelism, so the whole service needs a new plan.
+    if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
+    if (after.requested?.restart !== before.requested?.restart) this.services.add(serviceId)
+    if (!isDeepStrictEqual(before.requested?.moveTo, after.requested?.moveTo)) {
+      // A cancelled move affects only its slot.
+      if (after.requested?.moveTo === undefined) this.#markSlot(after)
+      else this.services.add(serviceId)
     }
   }
 
@@ -132,54 +139,75 @@ export class DirtySet {
     else if (!isDead(task)) this.#markSlot(task)
   }
 
+  /** Whether a change of a task may require an action in its slot. */
   #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
-    if (isDead(after) !== isDead(before) || after.requested?.retry !== before.requested?.retry) return true
+    if (isDead(after) !== isDead(before)) return true
+    if (after.requested?.retry !== before.requested?.retry) return true
     if (after.status.isHealthy !== before.status.isHealthy) return true
     if (after.assignment?.insteadOf !== before.assignment?.insteadOf) return true
     if (!isDeepStrictEqual(after.rollout?.overlap, before.rollout?.overlap)) return true
     if (after.rollout?.role !== before.rollout?.role) return true
-    if (standsBy(after) && !standsBy(before))
-      return this.#sharesSlot(after) || after.rollout?.returnsTo !== undefined
-    if (isLive(before) && !isLive(after)) return !isMarkedForRemoval(after)
-    if (before.nodeId !== after.nodeId && (this.#underWay.has(serviceId) || this.#isOnInvalidNode(after)))
-      return true
-    if (isServing(after) && !isServing(before)) {
-      return this.#underWay.has(serviceId) || this.#sharesSlot(after)
-    }
-    return this.#isKeptOut(before, after, serviceId)
+
+    const becamePrepared = standsBy(after) && !standsBy(before)
+    if (becamePrepared) return this.#sharesSlot(after) || after.rollout?.returnsTo !== undefined
+    const wasToldToStop = isLive(before) && !isLive(after)
+    if (wasToldToStop) return !isMarkedForRemoval(after)
+
+    const hasRollout = this.#underWay.has(serviceId)
+    const wasAssigned = before.nodeId !== after.nodeId
+    if (wasAssigned && (hasRollout || this.#isOnInvalidNode(after))) return true
+    const beganToServe = isServing(after) && !isServing(before)
+    if (beganToServe) return hasRollout || this.#sharesSlot(after)
+    return this.#hasNewObstacle(before, after, serviceId)
   }
 
   /** Whether a task has begun or ceased to wait for something, such as a node or its data, during a rollout. */
-  #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
+  #hasNewObstacle(before: Task | undefined, { status }: Task, serviceId: string): boolean {
     const hasNewError = before?.status.err !== status.err
     return status.state < TaskState.Running && hasNewError && this.#underWay.has(serviceId)
   }
 
   #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {
-    const becameInvalid = isInvalidNode(after) && (before === undefined || !isInvalidNode(before))
-    const drains = isDraining(after)
-    if (becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)) {
+    this.#noteAbsence(id, before, after)
+    // A successor counts as prepared only while its node is connected.
+    const hasReconnected = after?.status.state === 'ready' && before?.status.state !== 'ready'
+    if (hasReconnected) {
       for (const task of this.#view.tasks.by('node', id)) {
-        if (isLive(task) || !isDead(task)) this.#markSlot(task)
-        // On a drain, reconcile the whole service, because moving its tasks counts against the update parallelism.
-        if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
+        if (standsBy(task)) this.#markSlot(task)
       }
     }
-    // A successor counts as prepared only while its node is connected.
-    if (after?.status.state === 'ready' && before?.status.state !== 'ready')
-      for (const task of this.#view.tasks.by('node', id)) if (standsBy(task)) this.#markSlot(task)
+    // Tasks that started without their overlay networks can now restart with them.
     if (canConnect(after) && !canConnect(before)) {
-      for (const { serviceId, status } of this.#view.tasks.by('node', id))
+      for (const { serviceId, status } of this.#view.tasks.by('node', id)) {
         if (status.isolated === true && serviceId !== undefined) this.services.add(serviceId)
+      }
     }
-    if (!mayChangeEligibility(before, after)) return
+    if (mayChangeEligibility(before, after)) this.#noteEligibility(id, before, after)
+  }
+
+  /** Marks the tasks of a node that goes down, is drained or removed, or comes back. */
+  #noteAbsence(id: string, before: Node | undefined, after: Node | undefined): void {
+    const becameInvalid = isInvalidNode(after) && (before === undefined || !isInvalidNode(before))
+    const drains = isDraining(after)
+    const hasChanged =
+      becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)
+    if (!hasChanged) return
+    for (const task of this.#view.tasks.by('node', id)) {
+      if (isLive(task) || !isDead(task)) this.#markSlot(task)
+      // On a drain, reconcile the whole service, because moving its tasks counts against the update parallelism.
+      if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
+    }
+  }
+
+  /** Marks the services that may now have to leave or enter a node, for example because its labels have changed. */
+  #noteEligibility(id: string, before: Node | undefined, after: Node | undefined): void {
     // A task that was allowed to stay after a change of its service's placement may now have to go.
     for (const task of this.#view.tasks.by('node', id)) {
       const service = this.#view.services.get(task.serviceId)
       if (service === undefined || !isLive(task)) continue
       this.services.errors.tryKey(service.id, () => {
-        if (isTaskDirty(service, task, after) && !isTaskDirty(service, task, before))
-          this.services.add(service.id)
+        const becameOutdated = isTaskDirty(service, task, after) && !isTaskDirty(service, task, before)
+        if (becameOutdated) this.services.add(service.id)
       })
     }
     const resumed = before?.spec.Availability === 'pause' && after?.spec.Availability !== 'pause'

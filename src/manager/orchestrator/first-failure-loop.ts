@@ -17,7 +17,7 @@ export type ReadLogs = (
   signal: AbortSignal,
 ) => AsyncIterable<LogBatch>
 
-/** A container and its node choose the log, and every manager stores this much of it. */
+/** Limits the stored lines, because the log is untrusted input, and every manager stores a copy. */
 const kept = { lines: 20, lineBytes: 300 }
 const readTimeoutMs = 10_000
 /** A verdict waits no longer than this for a log. */

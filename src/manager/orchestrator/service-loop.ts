@@ -174,9 +174,10 @@ class ServiceLoop implements Loop {
       ...plan.createSlots.map((slot) =>
         ifCurrent((now, write) => {
           const key = keyOfSlot(service.id, { slot })
-          const [current, own] = [now.services.get(service.id) ?? service, now.tasks.by('slot', key)]
-          if (fillingTasks(current, own).length === 0)
-            write.create(current, { slot }, fillSlot(own, this.#buildView(now, current)))
+          const current = now.services.get(service.id) ?? service
+          const slotTasks = now.tasks.by('slot', key)
+          if (fillingTasks(current, slotTasks).length === 0)
+            write.create(current, { slot }, fillSlot(slotTasks, this.#buildView(now, current)))
           this.#rollouts.get(service.id)?.touch(key)
         }),
       ),
@@ -215,11 +216,11 @@ class ServiceLoop implements Loop {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
     }
-    const steps = splitIntoChunks(slotIds, slotsPerStep).map((some) => ({
-      cost: some.length * costPerSlot,
+    const steps = splitIntoChunks(slotIds, slotsPerStep).map((chunk) => ({
+      cost: chunk.length * costPerSlot,
       run: (tx: Tx) => {
         const service = current(tx)
-        if (service !== undefined) this.#scanSlots(tx, service, rollout, some)
+        if (service !== undefined) this.#scanSlots(tx, service, rollout, chunk)
       },
     }))
     const conclude = (tx: Tx) => {
@@ -270,7 +271,9 @@ class ServiceLoop implements Loop {
       return
     }
     if (isJob(found.spec) || runsNoTasks(found)) return
-    const current = storeVersionOnData(tx, rollForwardIfFilesChanged(tx, found), tx.tasks.by('slot', key))
+    // Each of these three steps may update the service.
+    let current = rollForwardIfFilesChanged(tx, found)
+    current = storeVersionOnData(tx, current, tx.tasks.by('slot', key))
     const { service, failed } = this.#storeVerdicts(tx, current, key)
     // Its rollback may have stopped it.
     if (runsNoTasks(service)) return
@@ -329,16 +332,21 @@ class ServiceLoop implements Loop {
    * Judges a slot's undecided tasks. If that fails the slot, it counts against the update, once.
    * @returns the service afterwards, and the IDs of the tasks that have failed the slot.
    */
-  #storeVerdicts(tx: Tx, found: Service, key: string) {
+  #storeVerdicts(tx: Tx, before: Service, key: string) {
     const failed = new Set<string>()
-    let service = found
-    for (const known of tx.tasks.by('slot', key)) {
-      if (!isLive(known) || !isDue(known, tx.clusterMs)) continue
-      const verdict = known.verdict ?? judgeTask(tx, service, known, this.#marks.ranMs(known))
-      const task = verdict === known.verdict ? known : tx.update('tasks', known.id, { verdict })
-      if (task !== known && verdict === 'healthy') service = confirmRollback(tx, service)
-      const hasNews = task !== known || isDead(task)
-      if (!hasNews || !failsSlot(tx, service, task) || !isOnTrial(tx, service)) continue
+    let service = before
+    for (let task of tx.tasks.by('slot', key)) {
+      if (!isLive(task) || !isDue(task, tx.clusterMs)) continue
+      const verdict = task.verdict ?? judgeTask(tx, service, task, this.#marks.ranMs(task))
+      if (verdict !== task.verdict) {
+        task = tx.update('tasks', task.id, { verdict })
+        if (verdict === 'healthy') service = confirmRollback(tx, service)
+      } else if (!isDead(task)) {
+        // Without a new verdict, only the task's end can fail the slot.
+        continue
+      }
+
+      if (!failsSlot(tx, service, task) || !isOnTrial(tx, service)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
       countFailedSlot(tx, service, task)

@@ -10,7 +10,7 @@ import { hasYetToEnd } from './status/service-state.js'
 /** Whether a service must run on, because one that depends on it is still shutting down. */
 export function awaitsDependents(view: View, service: Service): boolean {
   const dependents = relatedServices(view, [service], 'dependents')
-  // A service that the stack no longer lists can close a cycle.
+  // A service that is left over from an earlier deployment can form a cycle, whose members would wait forever.
   if (dependents.includes(service)) return false
   return dependents.some((dependent) => dependent.isStopped && hasYetToEnd(view, dependent))
 }

@@ -27,7 +27,8 @@ const specBytes = memoize((spec: ServiceSpec) => JSON.stringify(spec).length)
  * earlier release copies the template too.
  */
 function newTaskBytes(service: Service, { spec, registryAuth = '' }: Release): number {
-  return taskOverheadBytes + (spec === service.spec ? copiedBytes : specBytes)(spec) + registryAuth.length
+  const bytes = spec === service.spec ? copiedBytes(spec) : specBytes(spec)
+  return taskOverheadBytes + bytes + registryAuth.length
 }
 
 /** Returns how many new tasks of the service fit in one transaction, at least one. */

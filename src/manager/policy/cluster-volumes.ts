@@ -24,8 +24,10 @@ export function setPublishStatus(tx: Tx, volume: Volume, nodeId: string, status?
 }
 
 /**
- * Records that any node may have any volume for one writer, because the store has lost its latest writes.
- * @param pause also pauses these volumes. Use it if nodes may be missing from the store, so that nobody can ask them.
+ * After a restore, the store may not know which node uses a volume. This marks each volume that allows only one writer,
+ * so that no task mounts it until all nodes have confirmed their use of it.
+ * @param pause also pauses these volumes. Use it if nodes may be missing from the store, because the leader cannot ask
+ *   those.
  */
 export function markVolumesUnconfirmed(tx: Tx, pause: boolean): void {
   const nodes = tx.nodes.list().filter(({ witness }) => witness !== true)

@@ -90,14 +90,17 @@ export function awaitedImage(view: View, service: Service): AwaitedImage | undef
     hasPlatform(node, [image.platform]) &&
     nodeMatches(constraints, node)
   const cached = new Set(image.cachedOn)
-  const isOld = (task: Task) => runsAsDesired(task) && localDigestOfTask(task) !== image.id
-  const nodes = view.tasks
-    .by('service', id)
-    .flatMap((task) => (isOld(task) ? (view.nodes.get(task.nodeId) ?? []) : []))
+  const nodes = new Map<string, Node>()
+  for (const task of view.tasks.by('service', id)) {
+    const runsOldImage = runsAsDesired(task) && localDigestOfTask(task) !== image.id
+    if (!runsOldImage) continue
+    const node = view.nodes.get(task.nodeId)
+    if (node === undefined || cached.has(node.id)) continue
     // Include `unknown` nodes, because after a leader election, ready nodes have that state until they reconnect.
-    .filter(({ status }) => status.state === 'ready' || status.state === 'unknown')
-    .filter((node) => !cached.has(node.id) && (isLost || staysEligible(node)))
-  return nodes.length === 0 ? undefined : { image, nodes: new Map(nodes.map((node) => [node.id, node])) }
+    if (node.status.state !== 'ready' && node.status.state !== 'unknown') continue
+    if (isLost || staysEligible(node)) nodes.set(node.id, node)
+  }
+  return nodes.size === 0 ? undefined : { image, nodes }
 }
 
 const namedNodes = 3
@@ -109,13 +112,14 @@ const namedNodes = 3
 export function imageWaitText(view: View, service: Service): string | undefined {
   const image = view.localImages.get(getLocalDigest(service.spec))
   if (image === undefined) return undefined
-  const preparing = view.tasks
-    .by('service', service.id)
-    .flatMap((task) => (awaitedDigest(task) === image.id ? (task.nodeId ?? []) : []))
-    .filter((id) => id in image.transfers || id in image.failures)
-  const ids = new Set([...(awaitedImage(view, service)?.nodes.keys() ?? []), ...preparing])
-  const names = [...ids]
-    .flatMap((id) => view.nodes.get(id) ?? [])
+  const nodes = new Map(awaitedImage(view, service)?.nodes)
+  for (const task of view.tasks.by('service', service.id)) {
+    if (awaitedDigest(task) !== image.id) continue
+    const node = view.nodes.get(task.nodeId)
+    if (node === undefined) continue
+    if (node.id in image.transfers || node.id in image.failures) nodes.set(node.id, node)
+  }
+  const names = [...nodes.values()]
     .map((node) => `${getHostname(node)}${describeTransfer(image, node.id)}`)
     .sort()
   if (names.length === 0) return undefined

@@ -24,77 +24,126 @@ const getName = ({ spec }: Service) => spec.Name
 const isAbout = (problem: Problem, kind: string, names: readonly string[]) =>
   problem.kind === kind && problem.services.some((name) => names.includes(name))
 
-/** Adds the problem of a deployment that is not done to `found`. It replaces the problems that only follow from it. */
+/** Adds the problem of a deployment that is not done to `problems`, and removes those that only follow from it. */
 export function withDeployment(
   facts: ProblemFacts,
   deployment: Attempted,
-  found: readonly Problem[],
+  problems: readonly Problem[],
 ): readonly Problem[] {
-  const { id, stack, number, attempt } = deployment
-  const { state, cause, startedAtMs } = attempt
   const services = deployedServices(facts.view, deployment).filter(({ isStopped }) => !isStopped)
-  if (services.length === 0) return found
-  const title = `deployment ${number} of ${stack}`
-  if (state === 'running' || cause === undefined) {
-    const names = services.map(getName)
-    if (found.some((problem) => isAbout(problem, 'service', names))) return found
-    const text = `${title} ${cause ? `waits for ${cause.serviceName}: ${cause.text}` : 'monitors its services'}`
-    const remedies = [{ text: 'Wait until it is done.' }]
-    return [
-      ...found,
-      { id: problemId('deploying', id, startedAtMs), kind: 'deploying', text, remedies, services: names },
-    ]
-  }
-  const culprit = cause.serviceName
-  const held = services
-    .filter((service) => getName(service) !== culprit && isOnlyHeld(facts, service))
-    .map(getName)
-  const ownReturn = judgeReturn(
-    facts,
-    services.find((service) => getName(service) === culprit),
-  )
-  // A rollback repairs neither data, nor a service whose previous release has just failed too.
-  const isFutile = ownReturn === 'fails' || cause.kind === 'half-initialized'
-  const risk = findRollbackRisk(facts.view, deployment)
-  const rollback = isFutile ? [] : suggestRollback(facts, deployment, ownReturn === 'works', risk)
-  // The check that has failed the deployment may report the same fault by itself.
-  const own = found.find((problem) => isAbout(problem, cause.kind, [culprit]))
-  if (own !== undefined)
-    return found.map((problem) =>
-      problem === own ? { ...own, remedies: [...own.remedies, ...rollback] } : problem,
-    )
+  if (services.length === 0) return problems
+  const { state, cause } = deployment.attempt
+  if (state === 'running' || cause === undefined) return withRunningDeployment(deployment, services, problems)
+  return withFailedDeployment(facts, deployment, cause, services, problems)
+}
 
-  const ofCulprit = found.find((problem) => isAbout(problem, 'service', [culprit]))
-  // Only the leader's check knows whether a site works again.
-  const lasts =
-    state === 'failed' &&
-    (ofCulprit !== undefined || (cause.kind === 'site' && services.map(getName).includes(culprit)))
-  if (!lasts && held.length === 0) return found
-  const names = [culprit, ...held]
-  const fresh = services
-    .filter((service) => !names.includes(getName(service)) && runsNewRelease(facts.view, deployment, service))
-    .map(getName)
-  const retry = suggestRetry(deployment, cause)
-  const look = suggestCauseRemedies(ofCulprit)
-  let remedies = [...rollback, ...look, retry]
-  if (ownReturn === 'works' || cause.kind === 'image-denied') remedies = [retry, ...rollback]
-  else if (risk !== undefined) remedies = [retry, ...look, ...rollback]
-  if (!attempt.isRollback && hasRecovered(facts, cause))
-    remedies = [{ text: `${culprit} has recovered. Repeat the deployment to finish it.` }, ...rollback]
+function withRunningDeployment(
+  { id, stack, number, attempt: { cause, startedAtMs } }: Attempted,
+  services: readonly Service[],
+  problems: readonly Problem[],
+): readonly Problem[] {
+  const names = services.map(getName)
+  // The problem of a service already says what the deployment waits for.
+  if (problems.some((problem) => isAbout(problem, 'service', names))) return problems
+  const activity = cause ? `waits for ${cause.serviceName}: ${cause.text}` : 'monitors its services'
   const problem: Problem = {
-    // An acknowledgement must not hide that the culprit has lost more replicas.
-    id: problemId('deployment', id, startedAtMs, ofCulprit?.id),
-    topic: problemId('deployment', stack),
-    kind: 'deployment',
-    text: [
-      `${title} ${state === 'failed' ? 'has failed' : 'cannot finish'}: ${culpritText(facts, cause, ofCulprit)}`,
-      ...(fresh.length === 0 ? [] : [`Already new: ${fresh.sort().join(', ')}`]),
-      ...(held.length === 0 ? [] : [`Held back: ${held.sort().join(', ')}`]),
-    ].join('. '),
-    remedies,
+    id: problemId('deploying', id, startedAtMs),
+    kind: 'deploying',
+    text: `deployment ${number} of ${stack} ${activity}`,
+    remedies: [{ text: 'Wait until it is done.' }],
     services: names,
   }
-  return [...found.filter((problem) => !isAbout(problem, 'service', names)), problem]
+  return [...problems, problem]
+}
+
+/** @param services the services of the deployment that are not stopped. */
+function withFailedDeployment(
+  facts: ProblemFacts,
+  deployment: Attempted,
+  cause: DeploymentCause,
+  services: readonly Service[],
+  problems: readonly Problem[],
+): readonly Problem[] {
+  const { id, stack, number, attempt } = deployment
+  const culpritName = cause.serviceName
+  const culprit = services.find((service) => getName(service) === culpritName)
+  const options = assessRollback(facts, deployment, cause, culprit)
+
+  // The check that has failed the deployment may report the same fault by itself.
+  const checkProblem = problems.find((problem) => isAbout(problem, cause.kind, [culpritName]))
+  if (checkProblem !== undefined) {
+    const extended = { ...checkProblem, remedies: [...checkProblem.remedies, ...options.rollback] }
+    return problems.map((problem) => (problem === checkProblem ? extended : problem))
+  }
+
+  const culpritProblem = problems.find((problem) => isAbout(problem, 'service', [culpritName]))
+  // Only the leader's check knows whether a site works again.
+  const isFailedSite = cause.kind === 'site' && culprit !== undefined
+  const stillFails = attempt.state === 'failed' && (culpritProblem !== undefined || isFailedSite)
+  const held = services.filter((service) => service !== culprit && isOnlyHeld(facts, service))
+  if (!stillFails && held.length === 0) return problems
+
+  const updated = services.filter(
+    (service) =>
+      service !== culprit && !held.includes(service) && runsNewRelease(facts.view, deployment, service),
+  )
+  const outcome = attempt.state === 'failed' ? 'has failed' : 'cannot finish'
+  let text = `deployment ${number} of ${stack} ${outcome}: ${culpritText(facts, cause, culpritProblem)}`
+  if (updated.length > 0) text += `. Already new: ${updated.map(getName).sort().join(', ')}`
+  if (held.length > 0) text += `. Held back: ${held.map(getName).sort().join(', ')}`
+
+  const names = [culpritName, ...held.map(getName)]
+  const problem: Problem = {
+    // An acknowledgement must not hide that the culprit has lost more replicas.
+    id: problemId('deployment', id, attempt.startedAtMs, culpritProblem?.id),
+    topic: problemId('deployment', stack),
+    kind: 'deployment',
+    text,
+    remedies: chooseRemedies(facts, deployment, cause, culpritProblem, options),
+    services: names,
+  }
+  return [...problems.filter((other) => !isAbout(other, 'service', names)), problem]
+}
+
+interface RollbackOptions {
+  /** The remedy that rolls the stack back. Empty if that would not help. */
+  readonly rollback: readonly Remedy[]
+  readonly isRisky: boolean
+  /** Whether the failed service has rolled back by itself, and works again. */
+  readonly hasCulpritReturned: boolean
+}
+
+function assessRollback(
+  facts: ProblemFacts,
+  deployment: Attempted,
+  cause: DeploymentCause,
+  culprit: Service | undefined,
+): RollbackOptions {
+  const previousRelease = judgeReturn(facts, culprit)
+  const hasCulpritReturned = previousRelease === 'works'
+  const risk = findRollbackRisk(facts.view, deployment)
+  // A rollback repairs neither data, nor a service whose previous release has just failed too.
+  const isFutile = previousRelease === 'fails' || cause.kind === 'half-initialized'
+  const rollback = isFutile ? [] : suggestRollback(facts, deployment, hasCulpritReturned, risk)
+  return { rollback, isRisky: risk !== undefined, hasCulpritReturned }
+}
+
+/** Returns the remedies for a failed deployment, the best one first. */
+function chooseRemedies(
+  facts: ProblemFacts,
+  deployment: Attempted,
+  cause: DeploymentCause,
+  culpritProblem: Problem | undefined,
+  { rollback, isRisky, hasCulpritReturned }: RollbackOptions,
+): readonly Remedy[] {
+  if (!deployment.attempt.isRollback && hasRecovered(facts, cause)) {
+    return [{ text: `${cause.serviceName} has recovered. Repeat the deployment to finish it.` }, ...rollback]
+  }
+  const retry = suggestRetry(deployment, cause)
+  if (hasCulpritReturned || cause.kind === 'image-denied') return [retry, ...rollback]
+  const forCulprit = suggestCauseRemedies(culpritProblem)
+  if (isRisky) return [retry, ...forCulprit, ...rollback]
+  return [...rollback, ...forCulprit, retry]
 }
 
 /** Whether crashes have paused the culprit's update, and all its replicas are healthy with the new release by now. */
@@ -108,10 +157,10 @@ function hasRecovered({ view, nowMs }: ProblemFacts, { kind, serviceName }: Depl
 function culpritText(
   { view, nowMs }: ProblemFacts,
   cause: DeploymentCause,
-  own: Problem | undefined,
+  culpritProblem: Problem | undefined,
 ): string {
   const [service] = view.services.by('name', cause.serviceName.toLowerCase())
-  if (service === undefined || own === undefined) return causeSentence(cause)
+  if (service === undefined || culpritProblem === undefined) return causeSentence(cause)
   const { state, reason } = serviceState(view, service, nowMs)
   // This reason begins with the replica's name.
   if (state === 'failing' || state === 'exited') return reason
@@ -120,7 +169,7 @@ function culpritText(
   if (latest && state === 'rolled-back') return `${causeSentence(latest)}. It was rolled back`
   if (latest && isPaused(service) && !isRollback(service))
     return `${causeSentence(latest)}. Its update is paused`
-  return own.text
+  return culpritProblem.text
 }
 
 /** A deployment that takes longer may be stuck. */
@@ -188,12 +237,12 @@ function suggestRollback(
   const { stack, attempt } = deployment
   const good = rollbackTarget(view, deployment)
   if (good === undefined || matchesDeployment(view, good)) return []
+  // The command must name each volume that the old specs no longer mount.
   const dropped = droppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
   // A service that has returned by itself has dropped its new volumes already.
   const left = deployment.services.flatMap((spec) => returningMounts(view, spec))
-  const flags = [...new Set([...dropped.map(({ name }) => name), ...left])].map((name) => ({
-    '--leave-data': name,
-  }))
+  const volumes = new Set([...dropped.map(({ name }) => name), ...left])
+  const flags = [...volumes].map((name) => ({ '--leave-data': name }))
   // The plain command would repeat a failed rollback.
   const to = attempt.isRollback && String(good.number)
   const rest = flags.length === 0 ? '' : ', and its new volumes stay on their nodes'

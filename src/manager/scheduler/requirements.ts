@@ -63,7 +63,7 @@ export interface Requirements {
   readonly serviceId: string | undefined
   /** Whether the service has a task for each node. */
   readonly isGlobal: boolean
-  /** The IDs of the nodes that may take the task although they are short of room. Nearly always empty. */
+  /** The IDs of the nodes that may take the task although they are short of disk space. Nearly always empty. */
   readonly allowedFullNodes: readonly string[]
   /** The IDs of the nodes that the task avoids, because they are cut off from the others. Nearly always empty. */
   readonly cutOffNodes: readonly string[]
@@ -141,7 +141,7 @@ const underDiskPressure = memoize((nodes: readonly Node[]) =>
 
 /**
  * Returns the nodes that may take the task despite their disk pressure. Disk pressure must not take a service down. So
- * a task may go to its data, and, if no node with room is left for it, to a node that has run its service before.
+ * a task may go to its data, and, if no node with free space is left for it, to a node that has run its service before.
  */
 function listAllowedFullNodes(
   task: Task,
@@ -157,14 +157,17 @@ function listAllowedFullNodes(
   )
   const hasRunService = (id: string) =>
     view.tasks.by('node', id).some(({ serviceId }) => serviceId === task.serviceId)
-  return full
-    .map(({ id }) => id)
-    .filter((id) => copies.some(({ nodeId }) => nodeId === id) || (!hasAlternative && hasRunService(id)))
+  const allowed: string[] = []
+  for (const { id } of full) {
+    const hasData = copies.some(({ nodeId }) => nodeId === id)
+    if (hasData || (!hasAlternative && hasRunService(id))) allowed.push(id)
+  }
+  return allowed
 }
 
 /**
- * A broken network must not keep a task from the only place where it can run. So a task may still go to its data, and
- * to any node if its constraints allow no other. The tasks of a global service belong to their nodes.
+ * Returns the nodes that the task avoids, because their overlay network does not reach the others. A task may still go
+ * to the node with its data, and to any node if its constraints allow no other. A global service avoids none.
  */
 function listCutOffNodes(
   task: Task,
@@ -177,8 +180,9 @@ function listCutOffNodes(
   const hasAlternative = nodes.some(
     (node) => !cutOff.includes(node.id) && acceptsTasks(node) && nodeMatches(constraints, node),
   )
+  if (!hasAlternative) return []
   const copies = hasLocalMounts(task) ? findDataLocations(facts.view, task).flatMap(requiredCopies) : []
-  return hasAlternative ? cutOff.filter((id) => !copies.some(({ nodeId }) => nodeId === id)) : []
+  return cutOff.filter((id) => !copies.some(({ nodeId }) => nodeId === id))
 }
 
 /** Returns the nodes that have a task's local image, and still run a task of its service with another image. */
@@ -214,17 +218,19 @@ function parseAffinityRules(task: Task, facts: ClusterFacts, visibility: Visibil
       .filter((term) => term.preferred === preferred)
       .map(({ selector, text }) => ({ services: facts.selected(selector), text }))
   const named = targets(antiAffinity, false)
-  const excludedBy = service === undefined ? [] : [...facts.excludedBy(service)]
-  const unnamed = excludedBy.filter((id) => !named.some(({ services }) => services.has(id)))
-  const others = unnamed.map((id) => {
+  // Anti-affinity works both ways, so also avoid the services whose own rules exclude this one.
+  const excludedBy = service === undefined ? [] : facts.excludedBy(service)
+  const others: AffinityTarget[] = []
+  for (const id of excludedBy) {
+    if (named.some(({ services }) => services.has(id))) continue
     const other = facts.view.services.get(id)
-    const name = other && visibility.includes(getStackName(other)) ? other.spec.Name : foreignService
-    return { services: new Set([id]), text: `${name}, which keeps others away` }
-  })
+    const isVisible = other !== undefined && visibility.includes(getStackName(other))
+    const name = isVisible ? other.spec.Name : foreignService
+    others.push({ services: new Set([id]), text: `${name}, which keeps others away` })
+  }
   return {
     strategy,
     affinity: targets(affinity, false),
-    // Anti-affinity works both ways, so also avoid the services whose own rules exclude this one (without duplicates).
     antiAffinity: [...named, ...others],
     preferredAffinity: targets(affinity, true),
     preferredAntiAffinity: targets(antiAffinity, true),
@@ -244,10 +250,12 @@ export function listHostPorts(task: Pick<Task, 'endpoint'>): readonly string[] {
 
 function listGenericResources(task: Task): ReadonlyMap<string, number> {
   const requirements = new Map<string, number>()
-  for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of task.spec.Resources?.Reservations
-    ?.GenericResources ?? []) {
+  const reserved = task.spec.Resources?.Reservations?.GenericResources ?? []
+  for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of reserved) {
     const kind = discrete?.Kind ?? named?.Kind
-    if (kind !== undefined) requirements.set(kind, (requirements.get(kind) ?? 0) + (discrete?.Value ?? 1))
+    if (kind === undefined) continue
+    const count = discrete?.Value ?? 1
+    requirements.set(kind, (requirements.get(kind) ?? 0) + count)
   }
   return new Map([...requirements].sort(([a], [b]) => (a < b ? -1 : 1)))
 }
@@ -262,16 +270,16 @@ function getOverlayRequirement(task: Task, facts: ClusterFacts): Requirements['o
 }
 
 function requiredPlugins(task: Task, facts: ClusterFacts): readonly RequiredPlugin[] {
-  const networks = task.networks
-    .map(({ networkId }) => facts.view.networks.get(networkId)?.driverState?.name ?? '')
-    .filter((name) => name !== '' && !ownNetworkDrivers.has(name))
-    .map((name) => ({ type: 'Network', name }) as const)
-  const volumes = (task.spec.ContainerSpec?.Mounts ?? [])
-    .filter(({ Type }) => Type === 'volume')
-    .map(({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Name ?? '')
-    .filter((name) => name !== '' && name !== 'local')
-    .map((name) => ({ type: 'Volume', name }) as const)
-  const log = task.logDriver?.Name ?? ''
-  const logs = log === '' || log === 'none' ? [] : [{ type: 'Log', name: log } as const]
-  return [...networks, ...volumes, ...logs]
+  const plugins: RequiredPlugin[] = []
+  for (const { networkId } of task.networks) {
+    const name = facts.view.networks.get(networkId)?.driverState?.name
+    if (name && !ownNetworkDrivers.has(name)) plugins.push({ type: 'Network', name })
+  }
+  for (const { Type, VolumeOptions } of task.spec.ContainerSpec?.Mounts ?? []) {
+    const name = VolumeOptions?.DriverConfig?.Name
+    if (Type === 'volume' && name && name !== 'local') plugins.push({ type: 'Volume', name })
+  }
+  const logDriver = task.logDriver?.Name
+  if (logDriver && logDriver !== 'none') plugins.push({ type: 'Log', name: logDriver })
+  return plugins
 }

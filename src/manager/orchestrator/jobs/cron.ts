@@ -59,9 +59,11 @@ export function followSchedule(tx: Tx, service: Service, leadsSinceMs: number, l
     return clusterMs
   }
 
-  const due = dueRun(parseSchedule(rules), cron.handled, nowMs, rules.catchUpMs)
-  if (due === undefined)
-    return Math.min(timeoutAtMs, clusterMs + Math.min(nextRunMs(cron.handled, nowMs) - nowMs, maxSleepMs))
+  const due = findDueRun(parseSchedule(rules), cron.handled, nowMs, rules.catchUpMs)
+  if (due === undefined) {
+    const sleepMs = Math.min(nextRunMs(cron.handled, nowMs) - nowMs, maxSleepMs)
+    return Math.min(timeoutAtMs, clusterMs + sleepMs)
+  }
 
   const next = { ...cron, handled: due.handled }
   if (due.isMissed || (cron.run !== undefined && rules.overlap === 'skip')) {
@@ -96,8 +98,9 @@ function getRunOutcome(view: JobView, iteration: number): RunOutcome {
       result: 'failed',
       error: isGlobal ? 'no active node meets its constraints' : 'the job has 0 replicas',
     }
-  const slots = [...(isGlobal ? groupByNode(tasks) : groupBySlot(tasks)).values()]
-  const failed = newestTask(slots.filter((slot) => !slot.some(hasCompleted)).flat())
+  const slots = isGlobal ? groupByNode(tasks) : groupBySlot(tasks)
+  const failedSlots = [...slots.values()].filter((slotTasks) => !slotTasks.some(hasCompleted))
+  const failed = newestTask(failedSlots.flat())
   if (failed === undefined) return { result: 'succeeded', exitCode: 0 }
   const exitCode = failed.status.container?.exitCode ?? 0
   return {
@@ -114,7 +117,7 @@ function getRunOutcome(view: JobView, iteration: number): RunOutcome {
  * Skipped runs are not marked as handled, so if the wall clock jumps months ahead and is then corrected, the job still
  * runs in those months. Setting the clock back never repeats a run.
  */
-function dueRun(
+function findDueRun(
   cronSchedule: CronSchedule,
   handled: readonly TimeSpan[],
   nowMs: number,
@@ -124,10 +127,10 @@ function dueRun(
   const scheduledMs = cronSchedule.latest(nowMs)
   const isMissed = nowMs - scheduledMs > catchUpMs
   const span = { fromMs: isMissed ? nowMs : scheduledMs, untilMs: cronSchedule.after(nowMs) }
-  return { scheduledMs, isMissed, handled: trimmed(merged([...handled, span]), nowMs) }
+  return { scheduledMs, isMissed, handled: trimSpans(mergeSpans([...handled, span]), nowMs) }
 }
 
-function merged(spans: readonly TimeSpan[]): readonly TimeSpan[] {
+function mergeSpans(spans: readonly TimeSpan[]): readonly TimeSpan[] {
   const result: TimeSpan[] = []
   for (const span of spans.toSorted((a, b) => a.fromMs - b.fromMs)) {
     const last = result.at(-1)
@@ -141,7 +144,7 @@ function merged(spans: readonly TimeSpan[]): readonly TimeSpan[] {
  * Shortens the list to the limits in `maxSpans`, by merging the oldest time spans into one and dropping those farthest
  * in the future.
  */
-function trimmed(spans: readonly TimeSpan[], nowMs: number): readonly TimeSpan[] {
+function trimSpans(spans: readonly TimeSpan[], nowMs: number): readonly TimeSpan[] {
   const past = spans.filter(({ fromMs }) => fromMs <= nowMs).slice(-maxSpans.past)
   const future = spans.filter(({ fromMs }) => fromMs > nowMs).slice(0, maxSpans.future)
   return [...past.map((span, at) => (at === 0 ? { ...span, fromMs: 0 } : span)), ...future]

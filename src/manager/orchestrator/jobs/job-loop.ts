@@ -39,13 +39,21 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
   function noteTask(before: Task | undefined, after: Task | undefined): void {
     const serviceId = (after ?? before)?.serviceId
     if (serviceId === undefined || !jobs.has(serviceId)) return
-    const ended = after !== undefined && isDead(after) && before !== undefined && !isDead(before)
-    const gone = after === undefined && before !== undefined && isDesired(before)
-    const stopped = after !== undefined && before !== undefined && isDesired(before) && !isDesired(after)
-    const waits = before === undefined && after?.desiredState === TaskState.Ready
-    const lost = after?.nodeId !== undefined && after.nodeId !== before?.nodeId && isInvalid(after)
-    const retried = after?.requested?.retry === true && before?.requested?.retry !== true
-    if (ended || gone || stopped || waits || lost || retried) dirty.add(serviceId)
+    if (concernsJob(before, after)) dirty.add(serviceId)
+  }
+
+  /** Whether a change of a task requires a new plan for its job. */
+  function concernsJob(before: Task | undefined, after: Task | undefined): boolean {
+    if (after === undefined) return before !== undefined && isDesired(before)
+    const wasAssigned = after.nodeId !== undefined && after.nodeId !== before?.nodeId
+    if (wasAssigned && isInvalid(after)) return true
+    if (after.requested?.retry && !before?.requested?.retry) return true
+    // A new task that waits needs a timer for its start.
+    if (before === undefined) return after.desiredState === TaskState.Ready
+
+    const hasEnded = isDead(after) && !isDead(before)
+    const wasToldToStop = isDesired(before) && !isDesired(after)
+    return hasEnded || wasToldToStop
   }
 
   function noteNode(id: string, before: Node | undefined, after: Node | undefined): void {
@@ -87,9 +95,10 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
       historyLimit: getHistoryLimit(service, historyLimit(tx)),
     }
     const plan = planJob(view)
+    // While a cron job's new release waits for its dependencies, runs use the earlier release.
     const keepsGood = service.cron !== undefined && service.waitsFor !== undefined
     if (service.good !== undefined && !keepsGood) tx.update('services', id, { good: undefined })
-    const release = (keepsGood && getFallbackRelease(service)) || service
+    const release = keepsGood ? (getFallbackRelease(service) ?? service) : service
     const write = new TaskWriter(env, tx)
     const writeSlot = ({ slotId, promote, shutdown = [], create }: JobSlot) => {
       if (promote !== undefined) write.raise([promote.id], TaskState.Complete)
@@ -109,8 +118,8 @@ export const jobLoop: LoopFactory = ({ env, store, newQueue, readEach }) => {
       step()
     }
     if (plan.isFinished) finishRun(tx, view)
-    const scheduleAtMs = followSchedule(tx, tx.services.get(id) ?? service, leadsSinceMs, env.log)
-    const dueMs = plan.slots.reduce((ms, { recheckAtMs = ms }) => Math.min(ms, recheckAtMs), scheduleAtMs)
+    let dueMs = followSchedule(tx, tx.services.get(id) ?? service, leadsSinceMs, env.log)
+    for (const { recheckAtMs = Infinity } of plan.slots) dueMs = Math.min(dueMs, recheckAtMs)
     dirty.addAfter(id, dueMs - tx.clusterMs)
     return tasks.length + nodes.length + write.changes
   }

@@ -26,9 +26,9 @@ interface Survey {
   readonly old: Task
   /** The successor's node. */
   readonly node: Node
-  /** The answer of the old task's node. */
+  /** The response of the old task's node. */
   readonly source: OverlapFacts
-  /** The answer of the successor's node, which is often the same. */
+  /** The response of the successor's node, which is often the same. */
   readonly target: OverlapFacts
 }
 
@@ -41,12 +41,13 @@ export function overlapLoop(ask: AskNode): LoopFactory {
       const service = store.view.services.get(task.serviceId)
       return service !== undefined && checksOverlap(service)
     }
-    const note = (some: readonly Task[]) => tasks.addAll(some.filter(awaitsVerdict))
+    const note = (changed: readonly Task[]) => tasks.addAll(changed.filter(awaitsVerdict))
 
     async function decide(id: string, signal: AbortSignal): Promise<void> {
       const task = store.view.tasks.get(id)
       if (task === undefined || !awaitsVerdict(task)) return
-      const [old, node] = [findPredecessor(store.view, task), store.view.nodes.get(task.nodeId)]
+      const old = findPredecessor(store.view, task)
+      const node = store.view.nodes.get(task.nodeId)
       if (old === undefined || node === undefined) return
       const survey = await askNodes(old, node, signal).catch((error: unknown) => {
         signal.throwIfAborted()
@@ -87,12 +88,14 @@ function judgeOverlap(view: View, { old, node, source, target }: Survey, nowMs: 
   if (memoryBytes === undefined)
     return { memoryBytes: 0, obstacle: 'its node does not measure the memory of containers' }
   const memory = memoryByTask(target)
-  const promised = view.tasks
-    .by('node', node.id)
-    .filter((task) => task.id !== old.id && isActiveTask(task))
-    .filter((task) => !isRunning(task) || nowMs - statusTimeMs(task) < growthMs)
-    .reduce((sum, task) => sum + growthBytes(view, task, memory), 0)
-  if (memoryBytes * margin <= target.availableBytes - promised) return { memoryBytes }
+  // Other new tasks on the node will take some of the memory that is free now.
+  let availableBytes = target.availableBytes
+  for (const task of view.tasks.by('node', node.id)) {
+    if (task.id === old.id || !isActiveTask(task)) continue
+    const isFullyGrown = isRunning(task) && nowMs - statusTimeMs(task) >= growthMs
+    if (!isFullyGrown) availableBytes -= growthBytes(view, task, memory)
+  }
+  if (memoryBytes * margin <= availableBytes) return { memoryBytes }
   return {
     memoryBytes,
     obstacle: `${getHostname(node)} lacks the memory for a second task of ${byteText(memoryBytes)}`,
@@ -107,8 +110,8 @@ function growthBytes(view: View, task: Task, memory: ReadonlyMap<string, TaskMem
   const others = view.tasks.by('slot', slotKey(task)).filter(({ id }) => id !== task.id && memory.has(id))
   const old = memory.get(newestTask(others)?.id ?? '')
   const expected = old?.lastMemoryBytes ?? old?.memoryBytes ?? overlap?.memoryBytes ?? 0
-  const mayStart =
-    task.desiredState > TaskState.Ready || (overlap !== undefined && overlap.obstacle === undefined)
+  const mayOverlap = overlap !== undefined && overlap.obstacle === undefined
+  const mayStart = task.desiredState > TaskState.Ready || mayOverlap
   // A task that waits for the old one to stop gets that one's memory.
   const held = mayStart ? memory.get(task.id) : old
   return Math.max(0, expected - (held?.memoryBytes ?? 0))

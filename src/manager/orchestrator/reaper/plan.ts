@@ -65,22 +65,30 @@ export function planHistory(
   const surplus = counted.length - keep
   if (keep < 0 || surplus <= 0) return { removeTaskIds: [], waits: false }
   const current = findCurrentTask(tasks)
-  // The node deletes anonymous volumes with their last task.
+  // The node deletes anonymous volumes with their last task. So that task stays until its successor has taken them over.
   const owner = findLastOwner(tasks)
   const isAwaited = (task: Task) =>
     task === owner &&
     tasks.some((next) => next !== task && isLive(next) && isSameContainer(next.spec, task.spec))
-  const over = counted
-    .filter((task) => task !== current && !isAwaited(task) && isOver(task) && !isLive(task))
-    .sort((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
-  // The first failure of a crash loop stays longer than all but the latest task, which explains the service's state.
-  const first = findFirstFailure(tasks)
-  const rank = (task: Task) => (task === over.at(-1) ? 2 : Number(task === first))
+  const deletable = counted.filter(
+    (task) => task !== current && !isAwaited(task) && isOver(task) && !isLive(task),
+  )
+  const removed = sortForDeletion(deletable, findFirstFailure(tasks)).slice(0, surplus)
   return {
-    removeTaskIds: over
-      .toSorted((a, b) => rank(a) - rank(b))
-      .slice(0, surplus)
-      .map(({ id }) => id),
+    removeTaskIds: removed.map(({ id }) => id),
     waits: tasks.filter((task) => !isOver(task) || isAwaited(task)).length > 1,
   }
+}
+
+/**
+ * Sorts ended tasks, oldest first. The first failure of a crash loop stays longer than all but the latest task, which
+ * explains the service's state.
+ */
+function sortForDeletion(tasks: readonly Task[], firstFailure: Task | undefined): readonly Task[] {
+  const earlier = tasks.toSorted((a, b) => statusTimeMs(a) - statusTimeMs(b) || (a.id < b.id ? -1 : 1))
+  const latest = earlier.pop()
+  const sorted = earlier.filter((task) => task !== firstFailure)
+  if (firstFailure !== undefined && earlier.includes(firstFailure)) sorted.push(firstFailure)
+  if (latest !== undefined) sorted.push(latest)
+  return sorted
 }

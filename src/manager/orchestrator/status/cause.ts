@@ -10,19 +10,25 @@ import { mustComplete } from '../../policy/completion.js'
 
 const hasStarted = ({ status }: Task) => !neverStarted(taskStateName(status.state), status.failure)
 
-/** Blames a task that has ended, or is unhealthy. For any other task, the caller replaces `kind` and `text`. */
+/**
+ * Describes an ended or unhealthy task as the cause of a failure. For any other task, the caller must replace `kind`
+ * and `text`.
+ */
 export function causeOfTask(view: View, service: Service, task: Task): DeploymentCause {
   const node = view.nodes.get(task.nodeId)
-  const { container } = task.status
+  const { container, failure } = task.status
+  const hasRun = container !== undefined && hasStarted(task)
+  // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.
+  const hasReadableLog = hasRun && failure !== 'lost'
   return {
     kind: classifyCause(view, service, task),
     serviceName: service.spec.Name,
     text: howItEnded(task, node),
     taskId: task.id,
     ...(node && { nodeId: node.id, hostname: getHostname(node) }),
-    ...(container && hasStarted(task) && endedByItself(task) && { exitCode: container.exitCode }),
-    // A power cut can tear the log, and Docker 20.10 crashes when it reads a torn one of the `local` format.
-    ...((!container || !hasStarted(task) || task.status.failure === 'lost') && { lastLines: [] }),
+    ...(hasRun && endedByItself(task) && { exitCode: container.exitCode }),
+    // An empty list keeps `withLastLines` from asking the node.
+    ...(!hasReadableLog && { lastLines: [] }),
   }
 }
 

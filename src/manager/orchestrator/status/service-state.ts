@@ -107,7 +107,8 @@ function determine(view: View, facts: SlotFacts): ServiceState {
   const slots = slotStates(view, facts)
   const desired = desiredSlots(service, slots.length)
   if (service.isComplete) return { state: 'complete', reason: '', running: desired, desired }
-  const running = Math.min(slots.filter(isJob(service.spec) ? isDone : isSatisfied).length, desired)
+  const counts = isJob(service.spec) ? isDone : isSatisfied
+  const running = Math.min(slots.filter(counts).length, desired)
   return { ...judge(view, service, slots, { running, desired }), running, desired }
 }
 
@@ -122,9 +123,11 @@ export function listSlots(view: View, service: Service): readonly (readonly Task
   const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)
   if (!isGlobal(service.spec)) return [...groupBySlot(tasks).values()]
   // An ended task on a node that the service has left is only history.
-  return [...groupByNode(tasks)]
-    .filter(([nodeId, own]) => own.some(isDesired) || hasSlotOnNode(service, view.nodes.get(nodeId)))
-    .map(([, own]) => own)
+  const slots: (readonly Task[])[] = []
+  for (const [nodeId, slotTasks] of groupByNode(tasks)) {
+    if (slotTasks.some(isDesired) || hasSlotOnNode(service, view.nodes.get(nodeId))) slots.push(slotTasks)
+  }
+  return slots
 }
 
 function desiredSlots({ spec }: Service, present: number): number {
@@ -160,42 +163,68 @@ function judge(
   const recovering = slots.find(({ state }) => state === 'recovering')
   const failing = slots.find(({ state }) => state === 'failing') ?? recovering
   const exited = slots.find(({ state }) => state === 'exited')
-  const blockedReasons = slots.flatMap(({ blockedReason }) => blockedReason ?? [])
-  if (isPaused(service)) {
-    const { message = '', plainMessage = message, stalledBy } = service.updateStatus ?? {}
-    const now = (failing ?? exited)?.reason ?? blockedReasons[0]
-    const undone = whyUndone(view, service)
-    const text = undone ? `${undone}, but the previous release fails too: ${plainMessage}` : plainMessage
-    return { state: 'paused', reason: withTrouble(text, now === stalledBy ? undefined : now) }
-  }
+  const blockedReason = slots.find((slot) => slot.blockedReason !== undefined)?.blockedReason
+  if (isPaused(service)) return judgePaused(view, service, failing?.reason ?? exited?.reason ?? blockedReason)
+
   const closedPort = closedPortText(view, service)
+  const waiting = slots.find(({ state }) => state === 'waiting')
+  // The most serious of the things that hold the service up.
   const trouble =
     failing?.reason ??
     imageWaitText(view, service) ??
-    slots.find(({ state }) => state === 'waiting')?.reason ??
+    waiting?.reason ??
     closedPort ??
-    blockedReasons[0] ??
+    blockedReason ??
     service.waitsFor
-  const underWay = (text: string): Judgement => ({ state: 'updating', reason: withTrouble(text, trouble) })
-  if (awaitsVerdict(service)) return underWay('the update tries a canary first')
-  const outdated = slots.filter(({ isOutdated }) => isOutdated).length
-  // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
-  if ((isUpdating(service) && !isJob(service.spec)) || outdated > 0) {
-    // `running` counts old and new tasks, so a second "N of M" beside it would look like a contradiction.
-    const [noun, verb] = isRollingBack(service) ? ['rollback', 'roll back'] : ['update', 'update']
-    const left = Math.min(outdated, desired)
-    if (left > 0) return underWay(`${counted(left, 'replica')} left to ${verb}`)
-    return underWay(`the ${noun} ${running < desired || closedPort ? 'waits for' : 'monitors'} its new tasks`)
+
+  const lacksTasks = running < desired || closedPort !== undefined
+  const progress = describeUpdate(service, slots, desired, lacksTasks)
+  if (progress !== undefined) return { state: 'updating', reason: withTrouble(progress, trouble) }
+
+  if (desired === 0) {
+    if (isGlobal(service.spec)) return { state: 'pending', reason: 'no active node meets its constraints' }
+    return { state: 'stopped', reason: '' }
   }
-  if (desired === 0 && isGlobal(service.spec))
-    return { state: 'pending', reason: 'no active node meets its constraints' }
-  if (desired === 0) return { state: 'stopped', reason: '' }
-  if (running === desired && recovering === undefined && closedPort === undefined)
-    return settled(view, service, slots)
+  if (!lacksTasks && recovering === undefined) return judgeSettled(view, service, slots)
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }
   if (exited !== undefined) return { state: 'exited', reason: exited.reason }
-  if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`)
+  if (isJob(service.spec)) {
+    return { state: 'updating', reason: withTrouble(`${running} of ${desired} tasks are complete`, trouble) }
+  }
   return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
+}
+
+/** Explains a paused update. @param trouble what is wrong with the replicas now. */
+function judgePaused(view: View, service: Service, trouble: string | undefined): Judgement {
+  const { message = '', plainMessage = message, stalledBy } = service.updateStatus ?? {}
+  const undone = whyUndone(view, service)
+  const text = undone ? `${undone}, but the previous release fails too: ${plainMessage}` : plainMessage
+  // The message of a stalled update names the trouble already.
+  return { state: 'paused', reason: trouble === stalledBy ? text : withTrouble(text, trouble) }
+}
+
+/**
+ * Says how far an update or a rollback has come. Returns undefined if none is in progress.
+ * @param lacksTasks whether some replica does not run, or has a closed port.
+ */
+function describeUpdate(
+  service: Service,
+  slots: readonly SlotState[],
+  desired: number,
+  lacksTasks: boolean,
+): string | undefined {
+  if (awaitsVerdict(service)) return 'the update tries a canary first'
+  const outdated = slots.filter(({ isOutdated }) => isOutdated).length
+  // Ignore a job's update status: jobs have no rolling updates, so after a rollback it stays `rollback_started`.
+  const hasRollingUpdate = isUpdating(service) && !isJob(service.spec)
+  if (!hasRollingUpdate && outdated === 0) return undefined
+
+  const rollsBack = isRollingBack(service)
+  // Users see "N of M running" too, which counts old and new tasks. A second "N of M" would look like a contradiction.
+  const left = Math.min(outdated, desired)
+  if (left > 0) return `${counted(left, 'replica')} left to ${rollsBack ? 'roll back' : 'update'}`
+  const noun = rollsBack ? 'rollback' : 'update'
+  return lacksTasks ? `the ${noun} waits for its new tasks` : `the ${noun} monitors its new tasks`
 }
 
 /** Describes a task that has had time to start, and is not ready because connections do not reach it. */
@@ -226,18 +255,16 @@ function judgeCron(view: View, service: Service, { lastRun }: CronStatus): Judge
 
 /** Ignores the node's other tasks. True if the node has not reported its size. */
 function isLargeEnough({ description }: Node, { spec }: Service): boolean {
-  return (['NanoCPUs', 'MemoryBytes'] as const).every(
-    (kind) =>
-      (spec.TaskTemplate?.Resources?.Reservations?.[kind] ?? 0) <=
-      (description?.Resources?.[kind] ?? Infinity),
-  )
+  const reserved = spec.TaskTemplate?.Resources?.Reservations
+  const { NanoCPUs = Infinity, MemoryBytes = Infinity } = description?.Resources ?? {}
+  return (reserved?.NanoCPUs ?? 0) <= NanoCPUs && (reserved?.MemoryBytes ?? 0) <= MemoryBytes
 }
 
 function withTrouble(text: string, trouble: string | undefined): string {
   return trouble === undefined ? text : `${text}; ${trouble}`
 }
 
-function settled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
+function judgeSettled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
   const reason = isRolledBack(service) ? whyUndone(view, service) : undefined
   if (reason !== undefined) return { state: 'rolled-back', reason }
   return { state: slots.every(isDone) ? 'complete' : 'converged', reason: '' }
@@ -252,7 +279,10 @@ export function whyUndone(view: View, service: Service): string | undefined {
   return rollbackReason === undefined ? text : `${text} ${rollbackReason}`
 }
 
-/** Whether a task of the service runs, or is about to. Nobody can report the end of one on a lost node. */
+/**
+ * Whether a task of the service runs, is about to run, or is still stopping. A task on a lost node does not count as
+ * stopping, because its end is never reported.
+ */
 export function hasYetToEnd(view: View, { id }: Pick<Service, 'id'>): boolean {
   return view.tasks
     .by('service', id)

@@ -71,25 +71,32 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   const task = running ?? newestTask(filling)
   if (task === undefined) return undefined
   const isOutdated = mustBeReplaced(task, facts)
-  if (task.requested?.retry === true)
+  if (task.requested?.retry === true) {
     return { state: 'waiting', reason: `${getSlotName(task)} starts again`, isOutdated }
+  }
+
+  // The task has stopped without a failure, and gets no replacement.
   if (hasCompleted(task) && !isLive(task)) {
-    return facts.isDone(task)
-      ? { state: 'done', reason: '', isOutdated }
-      : { state: 'exited', reason: exitReason(task, facts), ended: task, isOutdated }
+    if (facts.isDone(task)) return { state: 'done', reason: '', isOutdated }
+    return { state: 'exited', reason: exitReason(task, facts), ended: task, isOutdated }
   }
   if (!isDesired(task) && !endedByItself(task)) {
     const reason = `${getSlotName(task)} had to leave its node, and its restart policy does not start it again`
     return { state: 'exited', reason, ended: task, isOutdated }
   }
-  // A running task has an error while its container is paused.
-  if (running !== undefined && isActiveTask(task) && (task.status.err ?? '') !== '')
-    return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
-  const failed = lastFailure(tasks, task)
-  if (running !== undefined && (failed === undefined || hasRecovered(running, failed, facts))) {
-    const blockedReason = findBlockedReason(running, tasks, facts)
-    return { state: 'running', reason: '', isOutdated, ...(blockedReason && { blockedReason }) }
+
+  const failed = findLastFailure(tasks, task)
+  if (running !== undefined) {
+    // A running task has an error while its container is paused.
+    if (isActiveTask(task) && task.status.err) {
+      return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
+    }
+    if (failed === undefined || hasRecovered(running, failed, facts)) {
+      const blockedReason = findBlockedReason(running, tasks, facts)
+      return { state: 'running', reason: '', isOutdated, ...(blockedReason && { blockedReason }) }
+    }
   }
+
   if (isResting(tasks, task)) return { state: 'resting', reason: '', isOutdated }
   // If the replacement for a failed task cannot be scheduled, report that instead of the earlier failure.
   if (failed === undefined || hasPlacementError(task)) {
@@ -102,27 +109,32 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
 /** Whether the slot is between two runs (see `hasCompletedRun`), and waits only for its restart delay. */
 function isResting(tasks: readonly Task[], task: Task): boolean {
   const { desiredState, status } = task
+  // The delay is over, and the task is not even prepared.
   const isLate = desiredState > TaskState.Ready && status.state < TaskState.Ready
+  if (isLate || status.err) return false
   const isIdle = status.state < TaskState.Running || mayHaveCompletedRun(task)
-  return !isLate && isIdle && !status.err && followsCompletedRun(tasks, task)
+  return isIdle && followsCompletedRun(tasks, task)
 }
 
 /** By how much a task must outlast its predecessor, because the same fault does not strike at exactly the same time. */
 const recoveryMarginMs = 5000
 
-/**
- * Whether a running task has stayed up long enough to end a crash loop. After a single failure, such as a
- * `docker kill`, it counts at once, unless that came right after the start. Each further consecutive failure adds the
- * failed task's lifetime to the required uptime.
- */
+/** Whether a running task has stayed up long enough to end a crash loop. */
 function hasRecovered(running: Task, failed: Task, { service, nowMs }: SlotFacts): boolean {
   if (running.verdict === 'healthy' && failed.verdict !== 'healthy') return true
+  if (!isUnstable(running, nowMs)) return true
+
+  const uptimeMs = nowMs - statusTimeMs(running)
+  const failedAfterMs = lifetimeMs(failed)
+  // Each repeated failure adds the failed task's lifetime to the required uptime.
   const repeats = (running.restart?.quickFailures ?? 0) - 1
-  const [lastedMs, monitorMs] = [lifetimeMs(failed), monitorPeriodMs(service.spec.UpdateConfig)]
-  // A lifetime includes the start of the container, for which this allows another monitor period.
-  const afterFirstMs = lastedMs < 2 * monitorMs ? lastedMs + monitorMs : 0
-  const neededMs = repeats < 1 ? afterFirstMs : repeats * (lastedMs + recoveryMarginMs)
-  return neededMs === 0 || !isUnstable(running, nowMs) || nowMs - statusTimeMs(running) >= neededMs
+  if (repeats >= 1) return uptimeMs >= repeats * (failedAfterMs + recoveryMarginMs)
+
+  // A single failure, such as a `docker kill`, is forgiven at once, unless it came right after the start. The lifetime
+  // includes the container's start, so "right after" is two monitor periods.
+  const monitorMs = monitorPeriodMs(service.spec.UpdateConfig)
+  if (failedAfterMs >= 2 * monitorMs) return true
+  return uptimeMs >= failedAfterMs + monitorMs
 }
 
 /** Says why a running task has not been replaced yet. @param tasks all tasks of its slot. */
@@ -132,15 +144,17 @@ function findBlockedReason(
   facts: SlotContext,
 ): SlotState['blockedReason'] {
   if (!mustBeReplaced(old, facts)) return undefined
-  // The good release may have returned after its successor failed.
+  // `old` can be newer than its failed successors, because the slot may have restarted the good release since.
   const sinceMs = getFallbackRelease(facts.service)?.untilMs ?? createdClusterMs(old)
   const successors = tasks.filter(
     (task) => createdClusterMs(task) >= sinceMs && task.specVersion === facts.service.specVersion,
   )
   const waiting = successors.find(isActiveTask)
-  const hasError = (waiting?.status.err ?? '') !== ''
-  const failed = hasError ? undefined : newestTask(successors.filter(hasFailed))
-  return failed === undefined ? waiting && waitingReason(waiting, facts) : endText(failed, facts)
+  // A present error says more than an earlier failure, which says more than "is preparing".
+  if (waiting?.status.err) return waitingReason(waiting, facts)
+  const failed = newestTask(successors.filter(hasFailed))
+  if (failed !== undefined) return endText(failed, facts)
+  return waiting === undefined ? undefined : waitingReason(waiting, facts)
 }
 
 /** Whether the task is known to be running. The last status from a node that is down does not count. */
@@ -152,18 +166,22 @@ export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean 
  * Returns `task` if it failed. Otherwise returns the task that it restarts, if that one failed with the same spec. An
  * early exit with 0 is a failure too.
  */
-function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
-  if (!endedByItself(task) && task.restart === undefined) return undefined
-  const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isDesired(other)))
-  if (last === undefined || last.specVersion !== task.specVersion) return undefined
-  return hasFailed(last) || (hasCompleted(last) && (task.restart?.quickFailures ?? 0) > 0) ? last : undefined
+function findLastFailure(tasks: readonly Task[], task: Task): Task | undefined {
+  let ended: Task | undefined
+  if (endedByItself(task)) ended = task
+  else if (task.restart !== undefined) ended = newestTask(tasks.filter((other) => !isDesired(other)))
+  if (ended === undefined || ended.specVersion !== task.specVersion) return undefined
+
+  const hasExitedEarly = hasCompleted(ended) && (task.restart?.quickFailures ?? 0) > 0
+  return hasFailed(ended) || hasExitedEarly ? ended : undefined
 }
 
 /** Whether the task is outdated and must be replaced. A global service's tasks on paused nodes are not updated. */
 export function mustBeReplaced(task: Task, { service, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId)
-  const isLeft = getServiceMode(service.spec) === 'global' && node?.spec.Availability === 'pause'
-  return !isLeft && ((task.requested?.restart === true && isLive(task)) || isTaskDirty(service, task, node))
+  if (getServiceMode(service.spec) === 'global' && node?.spec.Availability === 'pause') return false
+  if (task.requested?.restart === true && isLive(task)) return true
+  return isTaskDirty(service, task, node)
 }
 
 /** Explains why a task is not yet running or accepting connections, such as `web.1: no suitable node (…)`. */
@@ -197,9 +215,8 @@ function failureReason(failed: Task, current: Task, facts: SlotFacts): string {
   if (!isDesired(current)) return `${text}; its restart policy does not start it again`
   const { quickFailures = 0 } = current.restart ?? {}
   if (quickFailures <= 1) return text
-  return hasCompleted(failed)
-    ? `${text} (${quickFailures} early exits in a row): ${jobHint}`
-    : `${text} (${quickFailures} failures in a row)`
+  if (hasCompleted(failed)) return `${text} (${quickFailures} early exits in a row): ${jobHint}`
+  return `${text} (${quickFailures} failures in a row)`
 }
 
 function exitReason(task: Task, facts: SlotFacts): string {

@@ -37,8 +37,10 @@ function isDown(service: Service, tasks: readonly Task[]): boolean {
   const isTolerated =
     !isPaused(service) &&
     live.some((task) => task.specVersion === service.specVersion && task.restart?.failedUpdate)
+  if (!isTolerated || tasks.some(isStopping)) return true
+  // The slot is down because its last task was stopped, and not because of the tolerated failure.
   const last = lastEnded(tasks)
-  return !isTolerated || tasks.some(isStopping) || (last !== undefined && !endedByItself(last))
+  return last !== undefined && !endedByItself(last)
 }
 
 /** Whether a slot was added together with the newest release, and still has its first task. It has replaced nothing. */
@@ -60,7 +62,7 @@ export function isUnplaceable(tasks: readonly Task[]): boolean {
   return live.length > 0 && live.every(waits)
 }
 
-/** Whether a slot's program has exited with code 0, and is being restarted. */
+/** Whether a slot's task has exited with code 0, and is being restarted. */
 export function isBetweenRuns(tasks: readonly Task[]): boolean {
   const last = lastEnded(tasks)
   const restartsIt = (task: Task) => task === last || task.restart !== undefined

@@ -21,9 +21,10 @@ export function enforceDeadline(tx: Tx, serviceId: string, rollout: Rollout): nu
   const deadlineMs = readLabel(service.spec.Labels, 'skep.update.deadline')
   if (deadlineMs === undefined) return Infinity
   const slot = rollout.stalledSlot
-  const task =
-    slot && newestTask(tx.tasks.by('slot', slot.key).filter((task) => getRelease(service, task) === service))
-  if (slot === undefined || task === undefined) return Infinity
+  if (slot === undefined) return Infinity
+  const newTasks = tx.tasks.by('slot', slot.key).filter((task) => getRelease(service, task) === service)
+  const task = newestTask(newTasks)
+  if (task === undefined) return Infinity
   if (tx.clusterMs < slot.sinceMs + deadlineMs) return slot.sinceMs + deadlineMs
 
   const duration = service.spec.Labels?.['skep.update.deadline']

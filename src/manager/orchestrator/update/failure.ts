@@ -25,10 +25,11 @@ export function isOnTrial(view: View, service: Service): boolean {
   // A deployment can still take back a release whose update has completed, was not needed, or was halted.
   const deployment = openDeployment(view, getStackName(service))
   if (deployment === undefined || !hasChanged(deployment, service.spec.Name)) return false
-  return (deployment.attempt.state === 'running' || isPaused(service)) && mayRollBack(view, service)
+  if (deployment.attempt.state !== 'running' && !isPaused(service)) return false
+  return mayRollBack(view, service)
 }
 
-/** Whether a service has yet to react to a failure of its release, and would return to its previous one. */
+/** Whether a failure now would roll the service back. False if its update has already failed. */
 export function mayRollBack(view: View, service: Service): boolean {
   if (isRollback(service) || service.isStopped || service.updateStatus?.cause !== undefined) return false
   return service.previousSpec !== undefined && rollsBack(view, service)
@@ -41,11 +42,12 @@ export function mayRollBack(view: View, service: Service): boolean {
 export function countFailedSlot(tx: Tx, service: Service, task: Task): void {
   const { failureAction, maxFailureRatio } = updateRules(service)
   const status = service.updateStatus
-  const { slots = 1, failures: earlier = 0 } = status?.rollout ?? {}
-  const failures = earlier + 1
-  const counted = status
-    ? tx.update('services', service.id, { updateStatus: { ...status, rollout: { slots, failures } } })
-    : service
+  const slots = status?.rollout?.slots ?? 1
+  const failures = (status?.rollout?.failures ?? 0) + 1
+  let counted = service
+  if (status !== undefined) {
+    counted = tx.update('services', service.id, { updateStatus: { ...status, rollout: { slots, failures } } })
+  }
   if (failureAction === 'continue' || failures / slots <= maxFailureRatio) return
   failUpdate(tx, counted, causeOfTask(tx, service, task), {
     reason: `due to failure or early termination of task ${task.id}`,
@@ -68,38 +70,59 @@ export function failUpdate(tx: Tx, service: Service, cause: DeploymentCause, tex
   tx.update('services', service.id, patch)
 }
 
-/** Returns the changes of `failUpdate`. A failed rollback pauses, and so does an update with an `obstacleToRollback`. */
+/** Returns the changes of `failUpdate`, without writing them. */
 export function planFailure(
   view: View,
   service: Service,
   cause: DeploymentCause,
   texts: FailureTexts,
 ): Patch<Service> {
-  const { previousSpec } = service
-  const { reason, plainReason, rollbackReason, stalledBy } = texts
-  const { completedAtMs: _reopened, isUnconfirmed, ...status } = service.updateStatus ?? {}
-  function pause(state: 'paused' | 'rollback_paused', noun: string, kept: DeploymentCause, ending = '') {
-    const message = `${noun} paused ${reason}${ending}`
-    const plainMessage = plainReason && `${noun} paused ${plainReason}${ending}`
-    return {
-      updateStatus: { ...status, ...fieldGroup({ plainMessage, stalledBy }), state, message, cause: kept },
-    }
+  // The rollback itself has failed.
+  if (isRollingBack(service) || service.updateStatus?.isUnconfirmed) {
+    const noun = updateRules(service).failureAction === 'rollback' ? 'rollback' : 'update'
+    // The user needs to know why the release failed in the first place.
+    const firstCause = service.updateStatus?.cause ?? cause
+    return pause(service, texts, { state: 'rollback_paused', noun, cause: firstCause })
   }
 
-  if (isRollingBack(service) || isUnconfirmed) {
-    const noun = updateRules(service).failureAction === 'rollback' ? 'rollback' : 'update'
-    // If an automatic rollback fails too, the cause stays that of the release.
-    return pause('rollback_paused', noun, service.updateStatus?.cause ?? cause)
-  }
-  if (previousSpec === undefined || !rollsBack(view, service)) return pause('paused', 'update', cause)
+  const { previousSpec } = service
+  if (previousSpec === undefined || !rollsBack(view, service))
+    return pause(service, texts, { state: 'paused', cause })
+
   const previous = withLaterEdits(view, service, previousSpec)
   const obstacle = obstacleToRollback(view, service, previous)
   if (obstacle !== undefined) {
     const ending = `; not rolled back, because ${obstacle}`
-    return pause('paused', 'update', { ...cause, text: cause.text + ending }, ending)
+    return pause(service, texts, { state: 'paused', cause: { ...cause, text: cause.text + ending }, ending })
   }
+  const { reason, rollbackReason } = texts
   const why = { cause, message: `update rolled back ${reason}`, ...fieldGroup({ rollbackReason }) }
   return rollback(service, withCommonAccessRules(view, service.spec, previous), why)
+}
+
+interface Pause {
+  readonly state: 'paused' | 'rollback_paused'
+  readonly cause: DeploymentCause
+  /** The first word of the status message. */
+  readonly noun?: 'update' | 'rollback'
+  /** Follows the reason in the status message. */
+  readonly ending?: string
+}
+
+function pause(
+  service: Service,
+  { reason, plainReason, stalledBy }: FailureTexts,
+  { state, cause, noun = 'update', ending = '' }: Pause,
+): Patch<Service> {
+  // An update that had completed is open again.
+  const {
+    completedAtMs: _completedAtMs,
+    isUnconfirmed: _isUnconfirmed,
+    ...status
+  } = service.updateStatus ?? {}
+  const message = `${noun} paused ${reason}${ending}`
+  const plainMessage = plainReason && `${noun} paused ${plainReason}${ending}`
+  return { updateStatus: { ...status, ...fieldGroup({ plainMessage, stalledBy }), state, message, cause } }
 }
 
 /**
@@ -111,10 +134,12 @@ function rollsBack(view: View, service: Service): boolean {
   if (service.compose?.rollsBack !== true || mustComplete(view, service)) return false
   const deployment = openDeployment(view, getStackName(service))
   if (deployment === undefined || !hasNamedRelease(view, deployment, service)) return false
-  const { services = [] } = rollbackTarget(view, deployment) ?? {}
-  return service.good !== undefined || services.some(({ Name }) => Name === service.spec.Name)
+  if (service.good !== undefined) return true
+  const goodSpecs = rollbackTarget(view, deployment)?.services ?? []
+  return goodSpecs.some(({ Name }) => Name === service.spec.Name)
 }
 
+/** Explains why an automatic rollback to `previous` would do harm or cannot work. Undefined if it is safe. */
 function obstacleToRollback(view: View, service: Service, previous: Service['spec']): string | undefined {
   const changed = findChangedFiles(view, service, previous)
   if (changed !== undefined && updateRules(service).failureAction !== 'rollback') return changed
@@ -130,16 +155,17 @@ function rollback(
   why: Pick<UpdateStatus, 'message' | 'rollbackReason' | 'cause'>,
 ): Patch<Service> {
   const { startedAtMs } = service.updateStatus ?? {}
+  // A spec that keeps later edits or access rules needs a new version. This one cannot collide with the next update's,
+  // which is a later log index.
+  let specVersion = service.specVersion + 1
+  if (spec === service.previousSpec) specVersion = service.previousSpecVersion ?? service.specVersion
+  // The failed update has started a stopped service.
+  const stopsAgain = service.wasStopped && !isSwitchedOff({ spec })
   return {
     spec,
-    // A spec that keeps later edits or access controls needs a new version. This one cannot collide with the next
-    // update's, which is a later log index.
-    specVersion:
-      spec === service.previousSpec
-        ? (service.previousSpecVersion ?? service.specVersion)
-        : service.specVersion + 1,
+    specVersion,
     registryAuth: service.previousRegistryAuth,
-    ...(service.wasStopped && !isSwitchedOff({ spec }) && { isStopped: true, outage: undefined }),
+    ...(stopsAgain && { isStopped: true, outage: undefined }),
     wasStopped: undefined,
     previousSpec: undefined,
     previousSpecVersion: undefined,
@@ -147,7 +173,7 @@ function rollback(
     previousRegistryAuth: service.registryAuth,
     updateStatus: {
       state: 'rollback_started',
-      ...(startedAtMs === undefined ? {} : { startedAtMs }),
+      ...fieldGroup({ startedAtMs }),
       ...why,
     },
   }

@@ -17,7 +17,7 @@ import { listRevisions } from '../../policy/revisions.js'
 type Spec = Service['spec']
 type Labels = Readonly<Record<string, string>>
 
-/** One write of a service's spec, and the spec to which it is applied too. */
+/** A user's change from `before` to `after`, and the `target` on which it is repeated. */
 interface Edit<T> {
   readonly target: T
   readonly before: T
@@ -25,8 +25,9 @@ interface Edit<T> {
 }
 
 /**
- * Applies to a service's previous spec what users have removed, replaced or constrained while the release after it was
- * under way. A deployment, or a write with another image, is a release of its own and fails as a whole.
+ * Repeats on a service's previous spec the edits that users have made since the failed release began. For example, a
+ * secret that a user has removed stays removed after the rollback. A deployment, or a write with another image, is not
+ * an edit: it is a release of its own, and the rollback undoes all of it.
  * @returns the same object if there are no such edits.
  */
 export function withLaterEdits(view: View, service: Service, previous: Spec): Spec {
@@ -122,7 +123,8 @@ function editItems<Item>(
   const result: Item[] = []
   for (const item of target) {
     const isSame = (other: Item) => identify(other) === identify(item)
-    const [old, replacement] = [before.find(isSame), after.find(isSame)]
+    const old = before.find(isSame)
+    const replacement = after.find(isSame)
     if (old !== undefined && replacement === undefined) continue
     result.push(replacement !== undefined && isDeepStrictEqual(item, old) ? replacement : item)
   }
@@ -140,11 +142,11 @@ const privilegeFields = [
 
 /** Returns the container's privileges that the edit has changed, unless the release had changed them. */
 function editPrivileges({ target, before, after }: Edit<Spec>): ContainerSpec {
-  const changed = privilegeFields.flatMap((field) => {
-    const [own, old, value] = [target, before, after].map((spec) => spec.TaskTemplate?.ContainerSpec?.[field])
-    return isDeepStrictEqual(own, old) ? [[field, value]] : []
-  })
-  return Object.fromEntries(changed)
+  const read = (spec: Spec, field: keyof ContainerSpec) => spec.TaskTemplate?.ContainerSpec?.[field]
+  const fields = privilegeFields.filter((field) =>
+    isDeepStrictEqual(read(target, field), read(before, field)),
+  )
+  return Object.fromEntries(fields.map((field) => [field, read(after, field)]))
 }
 
 function editConstraints({ target, before, after }: Edit<Spec>): string[] {
@@ -158,7 +160,9 @@ const isSiteLabel = (name: string) => name.startsWith('skep.http')
 
 /** Applies changed labels, but none that could let more clients reach the previous release. */
 function editLabels(edit: Edit<Spec>): Labels {
-  const [target = {}, before = {}, after = {}] = [edit.target.Labels, edit.before.Labels, edit.after.Labels]
+  const target = edit.target.Labels ?? {}
+  const before = edit.before.Labels ?? {}
+  const after = edit.after.Labels ?? {}
   const labels = new Map(Object.entries(target))
   for (const name of Object.keys({ ...before, ...after })) {
     const value = ownValue(after, name)
@@ -172,7 +176,10 @@ function editLabels(edit: Edit<Spec>): Labels {
   if (parseRoutes(target).some((route) => hasRoute(removed, route))) {
     const kept = parseRoutes(target).filter((route) => !hasRoute(removed, route))
     labels.set('skep.http', kept.map(formatRoute).join(','))
-    if (kept.length === 0) for (const name of Object.keys(target).filter(isSiteLabel)) labels.delete(name)
+    // Without a route, the service is no longer a site.
+    if (kept.length === 0) {
+      for (const name of Object.keys(target).filter(isSiteLabel)) labels.delete(name)
+    }
   }
   return Object.fromEntries(labels)
 }

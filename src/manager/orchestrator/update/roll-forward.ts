@@ -35,12 +35,14 @@ export function rollForwardIfFilesChanged(tx: Tx, service: Service): Service {
   const failed = { ...service, ...undone }
   if (undone.spec.UpdateConfig?.FailureAction === 'rollback') return service
   const changed = findChangedFiles(tx, failed, service.spec)
-  return changed === undefined
-    ? service
-    : rollForward(tx, service, undone, `not rolled back, because ${changed}`, false)
+  if (changed === undefined) return service
+  return rollForward(tx, service, undone, `not rolled back, because ${changed}`, false)
 }
 
-/** Call this when a task has become healthy. Later crashes then bring no failed release back. */
+/**
+ * Records that a rollback has worked, so that a later crash no longer rolls forward. Call it when a task becomes
+ * healthy.
+ */
 export function confirmRollback(tx: Tx, service: Service): Service {
   if (!service.updateStatus?.isUnconfirmed) return service
   const { isUnconfirmed: _confirmed, ...updateStatus } = service.updateStatus
@@ -75,13 +77,9 @@ function rollForward(
   const { id, spec, specVersion, registryAuth, updateStatus } = service
   for (const tasks of listSlots(tx, service)) {
     const current = findCurrentTask(tasks)
-    if (
-      current === undefined ||
-      !isLive(current) ||
-      isServing(current) ||
-      current.specVersion === undone.specVersion
-    )
-      continue
+    if (current === undefined || !isLive(current) || isServing(current)) continue
+    if (current.specVersion === undone.specVersion) continue
+    // This makes `planSlot` replace the task with one of the undone release.
     tx.update('tasks', current.id, { rollout: { returnsTo: undone.specVersion, wasToldToRun: undefined } })
   }
   const { cause, startedAtMs } = updateStatus ?? {}

@@ -1,10 +1,11 @@
-// A rollback must not open a site, bring a revoked password back, or return to a removed network. Pure.
+// Checks and adjusts the spec that a rollback returns to. It must not make a protected site public, bring a revoked
+// password back, or use a network that was removed. Writes nothing.
 import { confinedLabel } from '../../../model/access/access.js'
 import { foreignService } from '../../../model/access/visibility.js'
 import { wrongState } from '../../../model/errors.js'
 import { commonSubnets } from '../../../model/networks/ip.js'
 import { joinedNetworks } from '../../../model/networks/joined-networks.js'
-import { secretName, subnets } from '../../../model/labels/http.js'
+import { secretName, subnets, type Route } from '../../../model/labels/http.js'
 import type { Service } from '../../../model/objects.js'
 import {
   hasRoute,
@@ -30,45 +31,53 @@ const getLabelValue = (rule: AccessRule, { Labels }: ServiceSpec) => Labels?.[ge
  * @returns undefined if there is no such value.
  */
 function findCommonValue(view: View, rule: AccessRule, current: ServiceSpec, earlier: ServiceSpec) {
-  const [now, then] = [getLabelValue(rule, current), getLabelValue(rule, earlier)]
-  if (now === undefined || then === undefined || now === then) return now ?? then
+  const now = getLabelValue(rule, current)
+  const then = getLabelValue(rule, earlier)
+  if (now === undefined) return then
+  if (then === undefined || now === then) return now
   return rule === 'allow' ? commonAddresses(now, then) : commonUsers(view, now, then)
 }
 
 function commonAddresses(now: string, then: string): string | undefined {
-  const [earlier, current] = [subnets.parse(then) ?? [], subnets.parse(now) ?? []]
+  const earlier = subnets.parse(then) ?? []
+  const current = subnets.parse(now) ?? []
   const common = commonSubnets(earlier, current)
   if (common === earlier) return then
   if (common === current) return now
   return subnets.parse(common.join())?.join()
 }
 
-/** Users keep their current passwords. A secret that somebody has removed no longer counts. */
+/** Chooses between the current and the earlier password secret. Returns undefined if neither is safe. */
 function commonUsers(view: View, now: string, then: string): string | undefined {
-  const [current, earlier] = [now, then].map((value) => usersInSecret(view, secretName.parse(value) ?? ''))
+  const current = usersInSecret(view, secretName.parse(now) ?? '')
+  const earlier = usersInSecret(view, secretName.parse(then) ?? '')
+  // One of the secrets is gone or invalid.
   if (typeof current !== 'object' || typeof earlier !== 'object') return now
+  // All earlier logins are still valid.
   if (earlier.every((line) => current.includes(line))) return then
-  const names = new Set(earlier.map(userName))
-  return current.every((line) => names.has(userName(line))) ? now : undefined
+  // No user is new, so the users keep their current passwords.
+  const earlierNames = new Set(earlier.map(userName))
+  if (current.every((line) => earlierNames.has(userName(line)))) return now
+  return undefined
 }
 
 /**
- * Returns an earlier spec whose access rules admit only clients whom the current ones admit too, unless there is a
- * `protectionObstacle`. It is the same object if its own access rules do so.
+ * Tightens the access rules of an earlier spec, so that it admits no client that the current spec refuses. A rule that
+ * cannot be tightened stays, and `protectionObstacle` reports it.
+ * @returns the same object if its rules are strict enough.
  */
 export function withCommonAccessRules<S extends ServiceSpec>(
   view: View,
   current: ServiceSpec,
   earlier: S,
 ): S {
-  const changed = listAccessRules(current.Labels).flatMap((rule) => {
+  const changed: Record<string, string> = {}
+  for (const rule of listAccessRules(current.Labels)) {
     const value = findCommonValue(view, rule, current, earlier)
-    return value === undefined || value === getLabelValue(rule, earlier)
-      ? []
-      : [[getLabelName(rule), value] as const]
-  })
-  if (changed.length === 0 || parseRoutes(earlier.Labels).length === 0) return earlier
-  return { ...earlier, Labels: { ...earlier.Labels, ...Object.fromEntries(changed) } }
+    if (value !== undefined && value !== getLabelValue(rule, earlier)) changed[getLabelName(rule)] = value
+  }
+  if (Object.keys(changed).length === 0 || parseRoutes(earlier.Labels).length === 0) return earlier
+  return { ...earlier, Labels: { ...earlier.Labels, ...changed } }
 }
 
 /** Lists a spec's access rules for people, such as `skep.http.allow=192.0.2.7`. */
@@ -77,7 +86,9 @@ export const describeAccessRules = (spec: ServiceSpec): string =>
     .map((rule) => `${getLabelName(rule)}=${getLabelValue(rule, spec)}`)
     .join(' and ')
 
-/** Returns the ID of a network that an earlier spec needs but that is gone, or `ingress`. Its tasks would lack it. */
+/**
+ * Returns the ID of a removed network that an earlier spec needs, or `ingress` if it needs that one and there is none.
+ */
 export function removedNetwork(view: View, earlier: ServiceSpec): string | undefined {
   if (needsIngress(earlier) && ingressNetwork(view) === undefined) return 'ingress'
   return joinedNetworks(earlier).find(({ Target }) => view.networks.get(Target) === undefined)?.Target
@@ -98,36 +109,59 @@ export function protectionObstacle(
   sites = listSiteSpecs(view),
 ): string | undefined {
   if (!isProtected(current)) return undefined
-  const accessRules = listAccessRules(current.Labels)
-  const apart = accessRules.find((rule) => findCommonValue(view, rule, current, earlier) === undefined)
-  if (apart !== undefined)
-    return `${getLabelName(apart)} of each version admits clients that the other refuses`
-  const routes = parseRoutes(current.Labels)
+  for (const rule of listAccessRules(current.Labels)) {
+    if (findCommonValue(view, rule, current, earlier) === undefined) {
+      return `${getLabelName(rule)} of each version admits clients that the other refuses`
+    }
+  }
+
+  // A published port bypasses the proxy, which enforces the rules.
   const published = publishedRoute(earlier)
   if (published !== undefined) return `the earlier version publishes port ${published.port}`
-  const further =
-    !isProtected(earlier) && parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
-  if (further) return `the earlier version also serves ${further.host}${further.path}, which is public`
-  // A public route may lead to the same program, as it does beside a protected `/wp-admin`.
-  const longestFirst = [
-    withCommonAccessRules(view, current, earlier),
-    ...sites.filter(({ Name }) => Name !== current.Name),
-  ]
+  if (!isProtected(earlier)) {
+    const routes = parseRoutes(current.Labels)
+    const extra = parseRoutes(earlier.Labels).find((route) => !hasRoute(routes, route))
+    if (extra !== undefined)
+      return `the earlier version also serves ${extra.host}${extra.path}, which is public`
+  }
+  return findExposedRoute(view, current, earlier, sites)
+}
+
+/**
+ * Describes a protected route that the rollback removes, if its requests would then reach a less protected site. That
+ * may be the same application: without a protected `/wp-admin`, the public `/` serves the admin pages.
+ */
+function findExposedRoute(
+  view: View,
+  current: ServiceSpec,
+  earlier: ServiceSpec,
+  sites: readonly ServiceSpec[],
+): string | undefined {
+  const otherSites = sites.filter(({ Name }) => Name !== current.Name)
+  const sitesAfterwards = [withCommonAccessRules(view, current, earlier), ...otherSites]
+  // The proxy prefers the longest path.
+  const routesAfterwards = sitesAfterwards
     .flatMap((site) => parseRoutes(site.Labels).map((route) => ({ ...route, site })))
     .sort((a, b) => b.path.length - a.path.length)
-  for (const { host, path } of routes.filter((route) => !hasRoute(parseRoutes(earlier.Labels), route))) {
-    const heir = longestFirst.find(
-      (prefix) =>
-        `${path}/`.startsWith(`${prefix.path}/`) &&
-        (matchesHost(prefix.host, host) || matchesHost(host, prefix.host)),
-    )?.site
-    if (heir === undefined) continue
-    if (accessRules.every((rule) => findCommonValue(view, rule, current, heir) === getLabelValue(rule, heir)))
-      continue
-    const isOwn = getStackName({ spec: heir }) === getStackName({ spec: current })
-    return `${host}${path} would lead to ${isOwn ? heir.Name : foreignService}`
+
+  for (const route of parseRoutes(current.Labels)) {
+    if (hasRoute(parseRoutes(earlier.Labels), route)) continue
+    const fallback = routesAfterwards.find((other) => coversRoute(other, route))?.site
+    if (fallback === undefined) continue
+    const isAsStrict = listAccessRules(current.Labels).every(
+      (rule) => findCommonValue(view, rule, current, fallback) === getLabelValue(rule, fallback),
+    )
+    if (isAsStrict) continue
+    const isSameStack = getStackName({ spec: fallback }) === getStackName({ spec: current })
+    return `${route.host}${route.path} would lead to ${isSameStack ? fallback.Name : foreignService}`
   }
   return undefined
+}
+
+/** Whether `prefix` matches some requests for `route`. Either host may be a wildcard. */
+function coversRoute(prefix: Route, { host, path }: Route): boolean {
+  if (!`${path}/`.startsWith(`${prefix.path}/`)) return false
+  return matchesHost(prefix.host, host) || matchesHost(host, prefix.host)
 }
 
 /** @throws {SwarmError} FailedPrecondition for a `protectionObstacle`. */
@@ -150,10 +184,12 @@ const isProtected = ({ Labels }: ServiceSpec) => listAccessRules(Labels).length 
 /** Explains why a service can no longer get a spec that it has had before. */
 export function obstacleToSpec(view: View, service: Service, spec: Service['spec']): string | undefined {
   if (removedNetwork(view, spec)) return 'a network of the previous spec was removed'
-  const removed = (['secret', 'config'] as const).find((kind) =>
-    referencesOf[kind](spec).some((id) => view[`${kind}s`].get(id) === undefined),
-  )
-  if (removed !== undefined) return `a ${removed} of the previous spec was removed`
-  const isDeployers = service.spec.Labels?.[confinedLabel] !== undefined
-  return isDeployers ? obstacleToDeployer(view, service.spec, spec) : undefined
+  if (referencesOf.secret(spec).some((id) => view.secrets.get(id) === undefined)) {
+    return 'a secret of the previous spec was removed'
+  }
+  if (referencesOf.config(spec).some((id) => view.configs.get(id) === undefined)) {
+    return 'a config of the previous spec was removed'
+  }
+  const belongsToDeployer = service.spec.Labels?.[confinedLabel] !== undefined
+  return belongsToDeployer ? obstacleToDeployer(view, service.spec, spec) : undefined
 }

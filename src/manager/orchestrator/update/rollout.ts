@@ -78,7 +78,7 @@ const maxUpdates = 80
 
 /** How long a drain may make no progress, for example during a slow pull. */
 const drainStallMs = 60_000
-/** The same limit while a successor's program has started, but is not healthy yet. */
+/** The same limit while a successor's process has started, but is not healthy yet. */
 const startStallMs = 300_000
 
 /**
@@ -213,58 +213,88 @@ export class Rollout {
 
   /**
    * Starts as many slot updates as the update settings currently allow.
-   * @param room number of new tasks that fit in the transaction.
+   * @param budget number of new tasks that fit in the transaction.
    */
   advance(view: RolloutView, budget: number): RolloutStep {
-    const { service, nowMs } = view
-    const { parallelism, monitorMs } = updateRules(service)
-    const updateStatus = this.#begun(view)
+    const updateStatus = this.#planStatus(view)
     const most = Math.min(budget, maxUpdates)
     const evictions = this.#evict(view, most)
     if (evictions.length > 0) return { updates: evictions, done: false, more: true, updateStatus }
-    const dueMs = Math.min(this.#settle(view), this.#evictAtMs)
-    const isOnTrial = awaitsVerdict({ ...service, ...(updateStatus && { updateStatus }) })
-    const limit = view.hasCanary ? 0 : Math.min(isOnTrial ? 1 : parallelism || Infinity, this.#mostActive)
+
+    const recheckAtMs = Math.min(this.#settle(view), this.#evictAtMs)
+    const updates = this.#startSlots(view, this.#getParallelism(view, updateStatus), most)
+    const isFull = updates.length >= most
+    // A slot update that only stops old tasks may finish right away, so ask the caller to call `advance` again.
+    const more = isFull || updates.some(({ create }) => create === undefined)
+    if (this.#isBusy(view)) return { updates, done: false, more, updateStatus, recheckAtMs }
+
+    // All slots may have had the release before the update began. Store its status now, and monitor it in the next call.
+    const onlyMonitors = updateStatus !== undefined && this.#hasServed && this.#failedAtMs.size === 0
+    if (more || onlyMonitors) return { updates, done: false, more: true, updateStatus, recheckAtMs }
+    return { updates, more: false, ...this.#finish(view) }
+  }
+
+  /** Returns how many slots may be in progress at once. @param updateStatus the status that is about to be stored. */
+  #getParallelism({ service, hasCanary }: RolloutView, updateStatus: UpdateStatus | undefined): number {
+    if (hasCanary) return 0
+    const needsCanary = awaitsVerdict(updateStatus === undefined ? service : { ...service, updateStatus })
+    if (needsCanary) return 1
+    return Math.min(updateRules(service).parallelism || Infinity, this.#mostActive)
+  }
+
+  /** Takes up to `most` slots from the queues, and plans their new tasks. */
+  #startSlots(view: RolloutView, parallelism: number, most: number): readonly SlotUpdate[] {
     const updates: SlotUpdate[] = []
     while (updates.length < most) {
-      const next = this.#takeNext(view, limit)
+      const next = this.#takeNext(view, parallelism)
       if (next === undefined) break
       const [key, slotId] = next
       const slot = { slotId, tasks: view.tasksOf(key) }
       if (findNeededWork(slot, view) === undefined || isPausedNode(slotId, view)) continue
       updates.push(planSlotUpdate(slot, view))
-      this.#activate(key, slotId, nowMs)
+      this.#activate(key, slotId, view.nowMs)
     }
-    const isFull = updates.length >= most
-    // A slot update that only stops old tasks may finish right away, so ask the caller to call `advance` again.
-    const tidied = updates.some(({ create }) => create === undefined)
-    const more = tidied || isFull
-    // A slot that serves a proven release settles only to protect the slots that follow.
-    const skipsSettling = view.isProven && [...this.#queues.values()].every(({ size }) => size === 0)
-    const active = this.#active.size - (skipsSettling ? this.#doneAtMs.size : 0)
-    const isBusy = active + this.#leaving.size + this.#awaited.length > 0 || view.hasCanary
-    // All slots may have the release already. Its monitor period follows once the status is stored.
-    const onlyMonitors =
-      !isBusy && updateStatus !== undefined && this.#hasServed && this.#failedAtMs.size === 0
-    if (isBusy || more || onlyMonitors)
-      return { updates, done: false, more: more || onlyMonitors, updateStatus, recheckAtMs: dueMs }
-    const nothing = { updates, more: false }
-    if (this.#isHeldBack) return { ...nothing, done: true }
-    if (!isUpdating(service)) return { ...nothing, done: true, hasWorked: service.updateStatus === undefined }
-    // The update is not complete until every new task has its verdict, and has run for the monitor period.
-    if (this.#undecided.size > 0 && !view.isProven) return { ...nothing, done: false }
-    const stableAtMs = Math.max(this.#lastStartMs, this.#provenAtMs ?? -Infinity) + monitorMs
-    if (nowMs < stableAtMs && !view.isProven) return { ...nothing, done: false, recheckAtMs: stableAtMs }
+    return updates
+  }
+
+  /** Whether the rollout still waits for some slot. */
+  #isBusy({ hasCanary, isProven }: RolloutView): boolean {
+    if (hasCanary) return true
+    // With a proven release, the update delay only protects the slots that follow. So the last slots skip it.
+    const skipsDelay = isProven && [...this.#queues.values()].every(({ size }) => size === 0)
+    const active = this.#active.size - (skipsDelay ? this.#doneAtMs.size : 0)
+    return active + this.#leaving.size + this.#awaited.length > 0
+  }
+
+  /** Ends a rollout that has no slots left, unless it must still monitor its new tasks. */
+  #finish({
+    service,
+    nowMs,
+    wallMs,
+    isProven,
+  }: RolloutView): Partial<RolloutStep> & Pick<RolloutStep, 'done'> {
+    if (this.#isHeldBack) return { done: true }
+    // It has only moved or restarted tasks.
+    if (!isUpdating(service)) return { done: true, hasWorked: service.updateStatus === undefined }
+
+    const hasUndecided = this.#undecided.size > 0
+    if (!isProven) {
+      // The update is not complete until every new task has its verdict, and has run for the monitor period.
+      if (hasUndecided) return { done: false }
+      const monitorFromMs = Math.max(this.#lastStartMs, this.#provenAtMs ?? -Infinity)
+      const stableAtMs = monitorFromMs + updateRules(service).monitorMs
+      if (nowMs < stableAtMs) return { done: false, recheckAtMs: stableAtMs }
+    }
+
     this.#total = 0
     const { slots = 1, failures = 0 } = service.updateStatus?.rollout ?? {}
     return {
-      ...nothing,
-      // The old tasks of these slots wait too, and give way once their release is gone.
+      // Plan the unplaceable slots again. A waiting task of the old release is replaced once that release is dropped.
       updates: [...this.#unplaceable.values()].map(({ slotId }) => ({ slotId, shutdownTaskIds: [] })),
       done: true,
       // With `continue`, an update completes even if all its slots have failed.
       hasWorked: this.#hasServed && failures < slots,
-      updateStatus: completed(service, view.wallMs, this.#undecided.size > 0),
+      updateStatus: buildCompletedStatus(service, wallMs, hasUndecided),
     }
   }
 
@@ -291,15 +321,17 @@ export class Rollout {
     )
     this.#stalledSinceMs = isStuck ? -Infinity : Math.min(this.#stalledSinceMs, nowMs)
     this.#evictAtMs = Math.max(nowMs, this.#stalledSinceMs + (hasStarted ? startStallMs : drainStallMs))
-    const due = [...this.#leaving].filter(([key]) => nowMs >= this.#evictAtMs || this.#failedAtMs.has(key))
-    return due.slice(0, most).map(([key, slotId]) => {
+
+    const evictions: SlotUpdate[] = []
+    for (const [key, slotId] of this.#leaving) {
+      if (evictions.length >= most) break
+      if (nowMs < this.#evictAtMs && !this.#failedAtMs.has(key)) continue
       this.#leaving.delete(key)
       this.#activate(key, slotId, nowMs)
-      return {
-        slotId,
-        shutdownTaskIds: leavingTasks({ slotId, tasks: tasksOf(key) }, view).map(({ id }) => id),
-      }
-    })
+      const leaving = leavingTasks({ slotId, tasks: tasksOf(key) }, view)
+      evictions.push({ slotId, shutdownTaskIds: leaving.map(({ id }) => id) })
+    }
+    return evictions
   }
 
   /** Dequeues the next slot, if the update parallelism allows it. */
@@ -313,21 +345,28 @@ export class Rollout {
     return undefined
   }
 
-  #hasCapacity(priority: Priority, { service, tasksOf }: RolloutView, limit: number): boolean {
+  #hasCapacity(priority: Priority, view: RolloutView, limit: number): boolean {
     // Otherwise, a node's return would start an untried release in all its slots.
     if (priority === 'unplaceable') return this.#active.size + this.#awaited.length < limit
     if (this.#active.size < limit) return true
-    // Added replicas take nothing away, so they count only until the release has served somewhere.
-    const active = [...this.#active.keys()].filter(
-      (key) => !this.#hasServed || !isAdded(service, tasksOf(key)),
-    )
-    // A slot that is down does not wait for slots that are only being monitored. Nor does it wait for a prepared task,
-    // which would deadlock with `mayStopAnother`.
-    const yields = (key: string) =>
-      this.#doneAtMs.has(key)
-        ? updateRules(service).delayMs === 0
-        : tasksOf(key).some(standsBy) && tasksOf(key).some(servesAsDesired)
-    return active.filter((key) => priority !== 'down' || !yields(key)).length < limit
+
+    let active = 0
+    for (const key of this.#active.keys()) {
+      // An added replica stops no old task, so it counts only until the release has served somewhere.
+      if (this.#hasServed && isAdded(view.service, view.tasksOf(key))) continue
+      if (priority === 'down' && this.#yieldsToDownSlot(key, view)) continue
+      active++
+    }
+    return active < limit
+  }
+
+  /** Whether a slot that is down may be updated without waiting for this slot in progress. */
+  #yieldsToDownSlot(key: string, { service, tasksOf }: RolloutView): boolean {
+    // This slot serves again. Without an update delay, it is only being monitored.
+    if (this.#doneAtMs.has(key)) return updateRules(service).delayMs === 0
+    // Its new task is prepared, and `mayStopAnother` makes it wait for the slot that is down. That would be a deadlock.
+    const tasks = tasksOf(key)
+    return tasks.some(standsBy) && tasks.some(servesAsDesired)
   }
 
   /** Recovers a slot's failure time from its tasks, in case this rollout missed the failure (after a leader change). */
@@ -353,7 +392,7 @@ export class Rollout {
   /** Classifies a slot as queued, in progress, unplaceable or finished. */
   #sort(key: string, slot: RolloutSlot, view: ScanView): void {
     const { slotId, tasks } = slot
-    const { service, nowMs } = view
+    const { service } = view
     if (isUpdating(service)) this.#recallFailure(key, slot, view)
     if (!tasks.some(awaitsRestart)) this.#restarting.delete(key)
     const isPaced = isUpdating(service) || this.#restarting.size > 0
@@ -362,29 +401,41 @@ export class Rollout {
     const progress = getSlotProgress(slot, view, this.#failedAtMs.get(key), { isPaced, mustServe })
     // A node that returns gets the good release, so its slot needs another turn.
     if (progress.kind === 'unplaceable' || progress.kind === 'gone') this.#failedAtMs.delete(key)
-    const own = progress.kind === 'dirty' ? getPriority(slot, view) : undefined
+
+    const slotPriority = progress.kind === 'dirty' ? getPriority(slot, view) : undefined
     for (const [priority, queue] of this.#queues) {
-      if (priority === own) queue.set(key, slotId)
+      if (priority === slotPriority) queue.set(key, slotId)
       else queue.delete(key)
     }
-    this.#doneAtMs.delete(key)
-    this.#hasServed ||= ['settling', 'done'].includes(progress.kind) && !this.#failedAtMs.has(key)
-    const isWatched = progress.kind === 'settling' && !this.#failedAtMs.has(key)
-    if (isWatched && tasks.filter(isLive).some(isUndecided)) this.#undecided.add(key)
+
+    const hasFailed = this.#failedAtMs.has(key)
+    const serves = progress.kind === 'settling' && !hasFailed
+    const isDone = progress.kind === 'done' && !hasFailed
+    if (serves || isDone) this.#hasServed = true
+    if (serves && tasks.filter(isLive).some(isUndecided)) this.#undecided.add(key)
     else this.#undecided.delete(key)
-    if (progress.kind === 'settling') {
-      const known = this.#firstDoneAtMs.get(key)
-      if (known === undefined) this.#noteStarts(tasks, view)
-      const untilMs = known ?? Math.max(progress.untilMs, this.#provenAtMs ?? -Infinity)
-      // The delay applies only once the update has begun.
-      if (isUpdating(service)) this.#firstDoneAtMs.set(key, untilMs)
-      if (untilMs > nowMs) this.#doneAtMs.set(key, untilMs)
-    } else if (progress.kind === 'dirty') this.#firstDoneAtMs.delete(key)
+
+    this.#doneAtMs.delete(key)
+    if (progress.kind === 'settling') this.#noteDelay(key, tasks, progress.untilMs, view)
+    if (progress.kind === 'dirty') this.#firstDoneAtMs.delete(key)
+
     const begun = this.#active.get(key) ?? { slotId, begunAtMs: Math.max(...tasks.map(createdClusterMs)) }
     if (progress.kind === 'busy' || this.#doneAtMs.has(key)) this.#active.set(key, begun)
     else this.#active.delete(key)
     if (progress.kind === 'unplaceable') this.#unplaceable.set(key, this.#unplaceable.get(key) ?? begun)
     else this.#unplaceable.delete(key)
+  }
+
+  /** Records until when an updated slot still counts as in progress. */
+  #noteDelay(key: string, tasks: readonly Task[], untilMs: number, view: ScanView): void {
+    let doneAtMs = this.#firstDoneAtMs.get(key)
+    if (doneAtMs === undefined) {
+      this.#noteStarts(tasks, view)
+      doneAtMs = Math.max(untilMs, this.#provenAtMs ?? -Infinity)
+    }
+    // The delay applies only once the update has begun.
+    if (isUpdating(view.service)) this.#firstDoneAtMs.set(key, doneAtMs)
+    if (doneAtMs > view.nowMs) this.#doneAtMs.set(key, doneAtMs)
   }
 
   #noteStarts(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
@@ -399,7 +450,8 @@ export class Rollout {
     }
   }
 
-  #begun({ service, wallMs }: RolloutView): UpdateStatus | undefined {
+  /** Returns the update status to store when an update begins. Undefined if the stored one is right. */
+  #planStatus({ service, wallMs }: RolloutView): UpdateStatus | undefined {
     const status = service.updateStatus
     const rollout = { slots: Math.max(1, this.#total), failures: 0 }
     if (status !== undefined && isUpdating(service)) {
@@ -412,13 +464,16 @@ export class Rollout {
 
 const awaitsRestart = (task: Task) => task.requested?.restart === true && isLive(task)
 
-/** Whether a slot has got the release before its update began, which must still monitor it. */
+/**
+ * Whether a slot already runs the new release although the update has not begun, as an added replica does. The update
+ * must still monitor it.
+ */
 function isAhead(service: Service, { tasks }: RolloutSlot): boolean {
   if (service.updateStatus !== undefined || isHeldBack(service)) return false
   return tasks.some((task) => isLive(task) && isUnproven(service, task))
 }
 
-function completed(service: Service, wallMs: number, hasUndecided: boolean): UpdateStatus {
+function buildCompletedStatus(service: Service, wallMs: number, hasUndecided: boolean): UpdateStatus {
   const { startedAtMs, rollbackReason, cause, verdict } = service.updateStatus ?? {}
   const rollback = isRollingBack(service)
   return {
@@ -436,7 +491,7 @@ function getPriority(slot: RolloutSlot, view: ScanView): Priority {
   const serving = tasks.filter(servesAsDesired)
   if (serving.length === 0) return 'down'
   if (leavingTasks(slot, view).length > 0) return 'leaving'
-  const hasJustFailed = serving.some((task) => isUnstable(task, view.nowMs))
   if (serving.some((task) => isUnproven(view.service, task))) return 'unproven'
-  return hasJustFailed ? 'unstable' : 'serving'
+  if (serving.some((task) => isUnstable(task, view.nowMs))) return 'unstable'
+  return 'serving'
 }

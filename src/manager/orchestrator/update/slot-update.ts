@@ -1,4 +1,5 @@
-import { createdClusterMs, type Predecessor, type Task } from '../../../model/objects.js'
+import { fieldGroup } from '../../../model/field-group.js'
+import { createdClusterMs, type Predecessor, type Release, type Task } from '../../../model/objects.js'
 import { isHeldBack, isUnproven } from '../../../model/services/releases.js'
 import {
   endedByItself,
@@ -61,7 +62,7 @@ export type SlotProgress =
  * Whether the task must be replaced, either to move to another node or to restart. Only the second
  * reason applies to tasks of global services, because a drain simply stops those.
  */
-function leaves(slotId: SlotId, task: Task, { nodeOf }: SlotContext): boolean {
+function mustLeave(slotId: SlotId, task: Task, { nodeOf }: SlotContext): boolean {
   return 'slot' in slotId ? isLeaving(task, nodeOf) : isRestarting(task, nodeOf)
 }
 
@@ -83,9 +84,9 @@ export function leavingTasks({ slotId, tasks }: RolloutSlot, { nodeOf }: SlotCon
 export function findNeededWork(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
   const filling = fillingTasks(service, slot.tasks)
-  const mustLeave = filling.some((task) => leaves(slot.slotId, task, context))
   if (!isHeldBack(service) && filling.some((task) => isOutdated(task, service, context))) return 'update'
-  return mustLeave ? 'move' : undefined
+  if (filling.some((task) => mustLeave(slot.slotId, task, context))) return 'move'
+  return undefined
 }
 
 /**
@@ -99,10 +100,13 @@ export function firstFailureMs({ tasks }: RolloutSlot, { service }: SlotContext)
   return successors.some(isLive) ? Math.min(...successors.map(createdClusterMs)) : undefined
 }
 
-/** Describes a task to its successor, if it accepts connections or was meant to. */
+/**
+ * Returns what a task's successor must know about it: whether it listens, and on which port. The successor does not
+ * count as serving until it listens too.
+ */
 function describePredecessor(task: Task): Predecessor | undefined {
   if (!isServing(task)) return mustListen(task) ? task.rollout?.predecessor : undefined
-  // The node does not look for the ports of such a task.
+  // The node trusts the health check of such a task, and does not find out whether it listens.
   const isUnchecked = isMonitored(task) && hasHealthCheck(task) && !hasDialledPorts(task)
   if (isPortless(task) || isUnchecked) return undefined
   const { mainPort: port } = task.status
@@ -116,7 +120,10 @@ interface ThrottleOptions {
   readonly mustServe: boolean
 }
 
-/** Returns the progress of a slot's update or move. */
+/**
+ * Returns the progress of a slot's update or move.
+ * @param failedAtMs when a new task of the slot first failed, if any has.
+ */
 export function getSlotProgress(
   { slotId, tasks }: RolloutSlot,
   context: SlotContext,
@@ -124,84 +131,97 @@ export function getSlotProgress(
   { isPaced, mustServe }: ThrottleOptions,
 ): SlotProgress {
   const { service } = context
-  // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
-  const { delayMs = 0, monitorMs = 0 } = isPaced ? updateRules(service) : {}
   if ('nodeId' in slotId) {
     const node = context.nodeOf(slotId.nodeId)
     if (node === undefined || !meetsConstraints(service, node)) return { kind: 'gone' }
     if (isInvalidNode(node)) return { kind: 'unplaceable' }
   }
+  // The update delay does not apply to node drains, because an operator is waiting for the drain to finish.
+  const { delayMs = 0, monitorMs = 0 } = isPaced ? updateRules(service) : {}
+  // The failure is counted, so the update moves on after its delay.
+  if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
+
   const filling = fillingTasks(service, tasks)
+  if (filling.length === 0) return { kind: 'gone' }
   const release = getTargetRelease(service, findCurrentTask(tasks))
   const updated = filling.find(
-    (task) => !isOutdated(task, release, context) && !leaves(slotId, task, context),
+    (task) => !isOutdated(task, release, context) && !mustLeave(slotId, task, context),
   )
-  if (failedAtMs !== undefined) return { kind: 'settling', untilMs: failedAtMs + delayMs }
-  if (filling.length === 0) return { kind: 'gone' }
   if (updated === undefined) return { kind: 'dirty' }
   // A completed run counts as success, because it may be too short to be seen as RUNNING.
   if (followsCompletedRun(tasks, updated)) return { kind: 'done' }
   if (!isLive(updated)) return { kind: updated.requested?.retry ? 'busy' : 'done' }
-  const hasFailed = (updated.restart?.quickFailures ?? 0) > 0
-  // A crash-looping task serves briefly. Monitor it for longer, or each restart would let the update stop a good task.
-  const followsCrash = tasks.some(
-    (task) => task.status.state === TaskState.Failed && isUnproven(service, task),
-  )
-  const proofMs = hasFailed || followsCrash ? monitorMs : 0
-  const mustProve = hasFailed && isPaced && !isRollback(service) && isUndecided(updated)
-  if (mustProve && isServing(updated)) return { kind: 'busy' }
-  if (isServing(updated))
-    return {
-      kind: 'settling',
-      untilMs: statusTimeMs(updated) + Math.max(delayMs, proofMs),
-    }
-  if (isUnplaceable(tasks) && !tasks.some((task) => blocksSuccessor(task, context.nodeOf)))
-    return { kind: 'unplaceable' }
+
+  const isInCrashLoop = (updated.restart?.quickFailures ?? 0) > 0
+  if (isServing(updated)) {
+    // A task in a crash loop serves briefly. Unless the update waits longer, each restart lets it stop a good task.
+    const needsVerdict = isInCrashLoop && isPaced && !isRollback(service)
+    if (needsVerdict && isUndecided(updated)) return { kind: 'busy' }
+    const followsCrash = tasks.some(
+      (task) => task.status.state === TaskState.Failed && isUnproven(service, task),
+    )
+    const proofMs = isInCrashLoop || followsCrash ? monitorMs : 0
+    return { kind: 'settling', untilMs: statusTimeMs(updated) + Math.max(delayMs, proofMs) }
+  }
+
+  const isUnplaced = isUnplaceable(tasks) && !tasks.some((task) => blocksSuccessor(task, context.nodeOf))
+  if (isUnplaced) return { kind: 'unplaceable' }
+  // The old task still holds the slot.
   if (filling.length > 1) return { kind: 'busy' }
   if (isBetweenRuns(tasks)) return { kind: 'done' }
-  return { kind: hasFailed && !mustServe ? 'broken' : 'busy' }
+  if (isInCrashLoop && !mustServe) return { kind: 'broken' }
+  return { kind: 'busy' }
 }
 
-/** Gives a slot its candidate, in order to update, move or restart it. `planSlot` does the rest. */
+/** Plans the candidate that updates, moves or restarts a slot. `planSlot` later lets it take over. */
 export function planSlotUpdate({ slotId, tasks }: RolloutSlot, context: SlotContext): SlotUpdate {
   const current = findCurrentTask(tasks)
+  if (current === undefined) return { slotId, shutdownTaskIds: [] }
   const release = getTargetRelease(context.service, current)
   const live = tasks.filter(isLive)
-  const isUpToDate = (task: Task) => !isOutdated(task, release, context)
-  if (current === undefined || live.some((task) => isUpToDate(task) && !leaves(slotId, task, context)))
-    return { slotId, shutdownTaskIds: [] }
-  // An update normally waits for the new task to listen on a port. Skip that wait if the old tasks never listened,
-  // unless the service has ports or routes. It is then a server, and its node may just be late to notice that it listens.
-  const isServer = (release.spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(release.spec.Labels)
-  const [predecessor] = live.flatMap((task) => describePredecessor(task) ?? [])
-  const neverListened = !isServer && live.length > 0 && live.every(isPortless)
-  const nodeId = getMoveTarget(current, context)
+  const hasNewTask = live.some(
+    (task) => !isOutdated(task, release, context) && !mustLeave(slotId, task, context),
+  )
+  if (hasNewTask) return { slotId, shutdownTaskIds: [] }
+
   const startsFirst = runsAsDesired(current) && chooseUpdateOrder(current, context) === 'start-first'
-  const former = findCandidate(live)
-  return {
-    slotId,
-    shutdownTaskIds: former === undefined ? [] : [former.id],
-    create: {
-      release,
-      role: 'candidate',
-      ...(isRollingBack(context.service) && { isRollback: true }),
-      desiredState: startsFirst ? TaskState.Running : TaskState.Ready,
-      ...(predecessor ? { predecessor } : neverListened && { predecessor: { kind: 'portless' } }),
-      // A user's restart forgets earlier failures.
-      ...(isUpToDate(current) && !current.requested?.restart && movedRestart(release, current)),
-      ...(nodeId !== undefined && { nodeId }),
-    },
+  // A task that only moves keeps its restart counters. An update, or a user's restart, resets them.
+  const keepsCounters = !isOutdated(current, release, context) && !current.requested?.restart
+  const create: NewTaskOptions = {
+    release,
+    role: 'candidate',
+    desiredState: startsFirst ? TaskState.Running : TaskState.Ready,
+    ...fieldGroup({
+      isRollback: isRollingBack(context.service) ? true : undefined,
+      predecessor: choosePredecessor(live, release),
+      nodeId: getMoveTarget(current, context),
+    }),
+    ...(keepsCounters && movedRestart(release, current)),
   }
+  const oldCandidate = findCandidate(live)
+  return { slotId, shutdownTaskIds: oldCandidate === undefined ? [] : [oldCandidate.id], create }
+}
+
+/** Returns `TaskRollout.predecessor` for the task that replaces a slot's `live` tasks. */
+function choosePredecessor(live: readonly Task[], { spec }: Release): Predecessor | undefined {
+  for (const task of live) {
+    const predecessor = describePredecessor(task)
+    if (predecessor !== undefined) return predecessor
+  }
+  // A service with ports or routes is a server. Its node may just be late to notice that it listens.
+  const isServer = (spec.EndpointSpec?.Ports ?? []).length > 0 || isSite(spec.Labels)
+  if (isServer) return undefined
+  // The old tasks never listened, so the update does not wait for the new one to open a port.
+  const neverListened = live.length > 0 && live.every(isPortless)
+  return neverListened ? { kind: 'portless' } : undefined
 }
 
 /**
  * Whether a slot's new task has found no node, or has ended before it served.
- * @param begunAtMs when the rollout took the slot up, in cluster time. Older tasks are history.
+ * @param begunAtMs when the rollout began to update the slot, in cluster time. Older tasks do not count.
  */
 export function hasNoSuccessor(tasks: readonly Task[], begunAtMs: number): boolean {
   const attempts = tasks.filter((task) => createdClusterMs(task) >= begunAtMs)
-  return (
-    !attempts.some(isServing) &&
-    attempts.some((task) => endedByItself(task) || (isLive(task) && hasPlacementError(task)))
-  )
+  if (attempts.some(isServing)) return false
+  return attempts.some((task) => endedByItself(task) || (isLive(task) && hasPlacementError(task)))
 }

@@ -40,7 +40,7 @@ export function findRebalanceObstacle(
   const { strategy = facts.defaultStrategy } = getPlacement(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')
-  const volume = keptOnNode(service.spec, tasks)
+  const volume = describeLocalData(service.spec, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
   if (isMidUpdate(service)) return notNow(`is not up to date (${service.updateStatus?.state})`)
   const live = tasks.filter(isLive)
@@ -52,18 +52,19 @@ export function findRebalanceObstacle(
   return undefined
 }
 
-/**
- * Describes the service's first mount with files on the node that it has not declared as scratch. Running tasks report which of their mounts
- * are node-local. If no task is running, every data mount in the spec counts as node-local.
- */
-function keptOnNode(spec: ServiceSpec, tasks: readonly Task[]): string | undefined {
+/** Names the service's first mount that keeps data on a node, such as `volume db`. Scratch mounts do not count. */
+function describeLocalData(spec: ServiceSpec, tasks: readonly Task[]): string | undefined {
   const running = tasks.filter(isRunning)
-  const isLocal = ({ index, target }: LocalMount) =>
-    !isDeclaredScratch(spec, target) &&
-    (running.length === 0 ||
-      running.some(({ status }) => status.data?.localMounts?.includes(index) !== false))
-  const named = listSpecMounts(spec).find(isLocal)
-  if (named !== undefined) return `${named.type} ${named.source}`
+  for (const mount of listSpecMounts(spec)) {
+    if (!isDeclaredScratch(spec, mount.target) && mayBeLocal(mount, running))
+      return `${mount.type} ${mount.source}`
+  }
   const [anonymous] = anonymousTargets(spec, running)
   return anonymous && `volume ${anonymous}`
+}
+
+/** Running tasks report which of their mounts are local to the node. Without a report, every mount counts as local. */
+function mayBeLocal({ index }: LocalMount, running: readonly Task[]): boolean {
+  if (running.length === 0) return true
+  return running.some(({ status }) => status.data?.localMounts?.includes(index) ?? true)
 }
