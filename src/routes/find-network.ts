@@ -42,14 +42,14 @@ export function findNetworkToInspect(
   term: string,
   scope: string,
 ): Found {
-  const all = union(local, view).filter(({ network }) => scope === '' || network.Scope === scope)
-  const whole = withId(all, term)
-  if (whole !== undefined) return whole
-  const direct = swarmNetwork(view, term, scope === 'swarm')
-  if (direct !== undefined) {
-    return withId(all, direct.id) ?? { network: toNetworkInspect(direct), owner: 'swarm' }
+  const networks = union(local, view).filter(({ network }) => scope === '' || network.Scope === scope)
+  const byFullId = withId(networks, term)
+  if (byFullId !== undefined) return byFullId
+  const stored = swarmNetwork(view, term, scope === 'swarm')
+  if (stored !== undefined) {
+    return withId(networks, stored.id) ?? { network: toNetworkInspect(stored), owner: 'swarm' }
   }
-  return unique(all, term, (matches) => `${matches}: network ${term} is ambiguous`)
+  return unique(networks, term, (matches) => `${matches}: network ${term} is ambiguous`)
 }
 
 /**
@@ -61,19 +61,19 @@ export function findNetworkToRemove(
   view: View | undefined,
   term: string,
 ): Found {
-  const all = union(local, view)
-  const whole = withId(all, term)
-  if (whole !== undefined) return whole
-  const own = view?.networks.get(term)
-  if (own !== undefined) return { network: toNetworkInspect(own), owner: 'swarm' }
-  return unique(all, term, (matches) => `network ${term} is ambiguous (${matches})`)
+  const networks = union(local, view)
+  const byFullId = withId(networks, term)
+  if (byFullId !== undefined) return byFullId
+  const stored = view?.networks.get(term)
+  if (stored !== undefined) return { network: toNetworkInspect(stored), owner: 'swarm' }
+  return unique(networks, term, (matches) => `network ${term} is ambiguous (${matches})`)
 }
 
 /** Finds a cluster network by ID, by unique ID prefix or, if `byName` is set, by name. */
 function swarmNetwork(view: View | undefined, term: string, byName: boolean): Network | undefined {
   if (view === undefined || term === '') return undefined
-  const whole = view.networks.get(term)
-  if (whole !== undefined) return whole
+  const byFullId = view.networks.get(term)
+  if (byFullId !== undefined) return byFullId
   const named = view.networks.by('name', term.toLowerCase()).filter(({ spec }) => spec.Name === term)
   if (named.length > 0) return byName ? named[0] : undefined
   const matches = view.networks.byIdPrefix(term)
@@ -87,18 +87,21 @@ function swarmNetwork(view: View | undefined, term: string, byName: boolean): Ne
 export function union(local: readonly LocalNetwork[], view: View | undefined): readonly Found[] {
   // If the engine has both a fallback bridge and its successor, the later one wins.
   const backingNetworks = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))
-  const shared = visibleNetworks(view).map((network): Found => {
+  const networks = visibleNetworks(view).map((network): Found => {
     const engineId = backingNetworks.get(network.id)
     return { network: toNetworkInspect(network), owner: 'swarm', ...(engineId !== undefined && { engineId }) }
   })
-  const others = local
-    .filter(({ network, engineId }) => backingNetworks.get(network.Id) === engineId)
-    .map((found) => ({ ...found, owner: found.network.Scope === 'swarm' ? 'swarm' : 'engine' }) as const)
-  return [...shared, ...others.filter(({ owner }) => owner === 'engine' || view === undefined)]
+  for (const entry of local) {
+    const isSuperseded = backingNetworks.get(entry.network.Id) !== entry.engineId
+    if (isSuperseded) continue
+    if (entry.network.Scope !== 'swarm') networks.push({ ...entry, owner: 'engine' })
+    else if (view === undefined) networks.push({ ...entry, owner: 'swarm' })
+  }
+  return networks
 }
 
-function withId(all: readonly Found[], id: string): Found | undefined {
-  return all.find(({ network, engineId }) => network.Id === id || engineId === id)
+function withId(networks: readonly Found[], id: string): Found | undefined {
+  return networks.find(({ network, engineId }) => network.Id === id || engineId === id)
 }
 
 function unique(candidates: readonly Found[], term: string, ambiguous: (matches: string) => string): Found {

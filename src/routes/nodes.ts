@@ -17,12 +17,14 @@ export function nodeRoutes(app: FastifyInstance): void {
   serve(app, operations.list, async (request, reply) => {
     const filters = Filters.parse(request.query, filterKeys)
     const manager = await request.access.read()
-    return sendList(reply, selectNodes(manager.view.nodes.list(), filters), encoder(manager))
+    const nodes = selectNodes(manager.view.nodes.list(), filters)
+    return sendList(reply, nodes, encoder(manager))
   })
 
   serve(app, operations.inspect, async (request, reply) => {
     const manager = await request.access.read()
-    return sendObject(reply, findNode(manager.view, request.params.id), encoder(manager))
+    const node = findNode(manager.view, request.params.id)
+    return sendObject(reply, node, encoder(manager))
   })
 
   serve(app, operations.update, async (request, reply) => {
@@ -34,7 +36,8 @@ export function nodeRoutes(app: FastifyInstance): void {
 
   serve(app, operations.remove, async (request, reply) => {
     const { control } = await request.access.manager()
-    await control.removeNode({ id: request.params.id, force: lenientBoolean(request.query, 'force') })
+    const force = lenientBoolean(request.query, 'force')
+    await control.removeNode({ id: request.params.id, force })
     return sendNothing(reply)
   })
 }
@@ -58,5 +61,6 @@ function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] 
       filters.allowsLabels('node.label', spec.Labels)
     )
   })
-  return filters.has('name') ? selected.sort(byText(({ description }) => description?.Hostname)) : selected
+  if (filters.has('name')) selected.sort(byText(({ description }) => description?.Hostname))
+  return selected
 }

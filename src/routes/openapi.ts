@@ -1,6 +1,6 @@
 import swagger from '@fastify/swagger'
 import swaggerUi from '@fastify/swagger-ui'
-import Fastify, { type FastifyInstance } from 'fastify'
+import Fastify, { type FastifyContextConfig, type FastifyInstance } from 'fastify'
 import type { RouteContext } from './context.js'
 import { schemaController, routerPath } from './serve.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
@@ -51,20 +51,25 @@ export async function createDocumentation(context: RouteContext): Promise<Docume
       servers: [{ url: '/' }],
       tags: [...tags],
     },
-    transform: ({ url, route: { config } }) => {
-      const definition = config?.definition
-      if (definition === undefined || !isOperation(definition)) return { url, schema: { hide: true } }
-      return { url: routerPath({ route: definition.route }), schema: documentedSchema(definition) }
+    transform: ({ url, route }) => describeRoute(url, route.config?.definition),
+    transformObject: (input) => {
+      if (!('openapiObject' in input)) return input.swaggerObject
+      return addExamples(hoistComponents(input.openapiObject))
     },
-    transformObject: (input) =>
-      'openapiObject' in input ? addExamples(hoistComponents(input.openapiObject)) : input.swaggerObject,
   })
   await page.register(swaggerUi, { routePrefix: '/docs', transformSpecification: describeSamples })
   // Register the API routes only for their schemas. This instance serves nothing but the documentation.
   await page.register(async (scope) => dockerRoutes(scope, context))
   declareEngineOperations(page)
   await page.ready()
-  return { document: Buffer.from(`${JSON.stringify(page.swagger(), undefined, 2)}\n`), page }
+  const json = JSON.stringify(page.swagger(), undefined, 2)
+  return { document: Buffer.from(`${json}\n`), page }
+}
+
+/** Returns a route's entry in the OpenAPI document. A route that is not a documented operation is hidden. */
+function describeRoute(url: string, definition: FastifyContextConfig['definition']) {
+  if (definition === undefined || !isOperation(definition)) return { url, schema: { hide: true } }
+  return { url: routerPath({ route: definition.route }), schema: documentedSchema(definition) }
 }
 
 /** Registers the engine's operations so that they appear in the OpenAPI document. Clients cannot call these routes. */

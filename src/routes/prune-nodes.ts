@@ -27,23 +27,32 @@ export function pruneNodesRoute(app: FastifyInstance, { backend: { swarm, daemon
     await swarm.resumeForRemoval?.()
     const { disk } = swarm
     const { nodeId } = swarm.status()
-    const own = disk && nodeId !== undefined ? local(disk, nodeId, daemon.hostname) : undefined
-    const isOwn = node === '' ? swarm.localManager() === undefined : [nodeId, daemon.hostname].includes(node)
-    if (own !== undefined && isOwn) return sendJson(reply, await pruneAll([own], dryRun))
+    const thisNode =
+      disk && nodeId !== undefined ? createLocalTarget(disk, nodeId, daemon.hostname) : undefined
+    // Without a node in the request, a worker prunes itself, and a manager prunes all nodes.
+    const isOnlyThisNode =
+      node === '' ? swarm.localManager() === undefined : node === nodeId || node === daemon.hostname
+    if (thisNode !== undefined && isOnlyThisNode) return sendJson(reply, await pruneAll([thisNode], dryRun))
+
     const { view } = await swarm.manager()
-    const nodes = (node === '' ? view.nodes.list() : [findNode(view, node)]).filter(({ witness }) => !witness)
-    // This node needs no tunnel, and a manager that has only just resumed has no session for one.
-    const targets = nodes.map((node) => (node.id === own?.nodeId ? own : remote(swarm, node)))
+    const nodes = node === '' ? view.nodes.list() : [findNode(view, node)]
+    const targets: Target[] = []
+    for (const candidate of nodes) {
+      if (candidate.witness) continue
+      // This node needs no tunnel, and a manager that has only just resumed has no session for one.
+      if (candidate.id === thisNode?.nodeId) targets.push(thisNode)
+      else targets.push(createRemoteTarget(swarm, candidate))
+    }
     return sendJson(reply, await pruneAll(targets, dryRun))
   })
 }
 
-function local(disk: Pick<Target, 'prune'>, nodeId: string, hostname: string): Target {
+function createLocalTarget(disk: Pick<Target, 'prune'>, nodeId: string, hostname: string): Target {
   const fail = (cause: unknown) => Promise.reject(new Error(`${hostname}: ${errorText(cause)}`, { cause }))
   return { nodeId, hostname, prune: (dryRun) => disk.prune(dryRun).catch(fail) }
 }
 
-function remote(swarm: SwarmBackend, { id, description, status }: Node): Target {
+function createRemoteTarget(swarm: SwarmBackend, { id, description, status }: Node): Target {
   const hostname = description?.Hostname ?? id
   return {
     nodeId: id,
@@ -58,18 +67,17 @@ function remote(swarm: SwarmBackend, { id, description, status }: Node): Target 
 async function pruneAll(targets: readonly Target[], dryRun: boolean): Promise<PruneResult> {
   const collator = new Intl.Collator('en', { numeric: true })
   const sorted = targets.toSorted((a, b) => collator.compare(a.hostname, b.hostname))
-  const results = await Promise.all(
-    mapLimit(sorted, nodesAtOnce, async ({ prune, ...node }) => {
-      try {
-        const { warnings, ...report } = await prune(dryRun)
-        return {
-          nodes: [{ ...report, ...node }],
-          errors: warnings.map((text) => `${node.hostname}: ${text}`),
-        }
-      } catch (error) {
-        return { nodes: [], errors: [errorText(error)] }
-      }
-    }),
-  )
+  const results = await Promise.all(mapLimit(sorted, nodesAtOnce, (target) => pruneNode(target, dryRun)))
   return { nodes: results.flatMap(({ nodes }) => nodes), errors: results.flatMap(({ errors }) => errors) }
+}
+
+/** Reports a failure in the result, so that one node does not stop the others. */
+async function pruneNode({ nodeId, hostname, prune }: Target, dryRun: boolean): Promise<PruneResult> {
+  try {
+    const { warnings, ...report } = await prune(dryRun)
+    const errors = warnings.map((text) => `${hostname}: ${text}`)
+    return { nodes: [{ ...report, nodeId, hostname }], errors }
+  } catch (error) {
+    return { nodes: [], errors: [errorText(error)] }
+  }
 }

@@ -22,26 +22,24 @@ const newSpaces = ['max-used-space', 'min-free-space']
  * through unchanged could delete too much.
  */
 export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
-  /**
-   * Compares two API versions with `since`: the one that the client requested, and the one that we use to talk to the
-   * engine. Returns, for each, whether it is older.
-   */
-  const ages = ({ apiVersion }: FastifyRequest, since: string) => {
-    const spoken = clampApiVersion(apiVersion, engine.minApiVersion, engine.apiVersion)
-    return { client: isOlderThan(apiVersion, since), engine: isOlderThan(spoken, since) }
+  /** Says whether the client's API version, and the one in which skepd calls the engine, are older than `since`. */
+  const compareVersions = ({ apiVersion }: FastifyRequest, since: string) => {
+    const engineVersion = clampApiVersion(apiVersion, engine.minApiVersion, engine.apiVersion)
+    return { client: isOlderThan(apiVersion, since), engine: isOlderThan(engineVersion, since) }
   }
 
   intercept(app, relayedRoutes.pruneVolumes, async (request, reply) => {
-    const isOld = ages(request, anonymousOnlySince)
+    const isOld = compareVersions(request, anonymousOnlySince)
     if (isOld.client === isOld.engine) return forwardToEngine(engine, request, reply)
     const filters = Filters.parse(request.query, ['all', 'label', 'label!'])
     if (isOld.engine) return sendUnchecked(reply, await pruneVolumes(engine, filters))
-    const all = filtersQuery({ ...filters.all, all: ['true'] })
-    return forwardToEngine(engine, request, reply, `/volumes/prune?${all}`)
+    // An old client expects that named volumes are removed too. A new engine does that only with `all`.
+    const query = filtersQuery({ ...filters.all, all: ['true'] })
+    return forwardToEngine(engine, request, reply, `/volumes/prune?${query}`)
   })
 
   intercept(app, relayedRoutes.pruneBuilds, async (request, reply) => {
-    const isOld = ages(request, reservedSpaceSince)
+    const isOld = compareVersions(request, reservedSpaceSince)
     const [path = '', search = ''] = request.url.split('?')
     const query = new URLSearchParams(search)
     const unknown = newSpaces.find((name) => !['', '0'].includes(query.get(name) ?? ''))
@@ -50,11 +48,13 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
         `${unknown} needs an engine with API ${reservedSpaceSince}, and this one has ${engine.apiVersion}: use reserved-space`,
       )
     }
-    const [from, to] = isOld.engine ? ['reserved-space', 'keep-storage'] : ['keep-storage', 'reserved-space']
-    const space = query.get(from)
-    if (isOld.client === isOld.engine || space === null) return forwardToEngine(engine, request, reply)
-    query.delete(from)
-    query.set(to, space)
+    if (isOld.client === isOld.engine) return forwardToEngine(engine, request, reply)
+    const clientName = isOld.client ? 'keep-storage' : 'reserved-space'
+    const engineName = isOld.engine ? 'keep-storage' : 'reserved-space'
+    const space = query.get(clientName)
+    if (space === null) return forwardToEngine(engine, request, reply)
+    query.delete(clientName)
+    query.set(engineName, space)
     return forwardToEngine(engine, request, reply, `${path}?${query.toString()}`)
   })
 }
@@ -71,13 +71,11 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
     'GET',
     `/volumes?${filtersQuery({ dangling: ['true'] })}`,
   )
-  const chosen = (Volumes ?? []).filter(
-    ({ Name, Driver, Labels, Options }) =>
-      Driver === 'local' &&
-      Object.keys(Options ?? {}).length === 0 &&
-      (isAll || /^[0-9a-f]{64}$/.test(Name)) &&
-      filters.selectsLabels(Labels),
-  )
+  const chosen = (Volumes ?? []).filter(({ Name, Driver, Labels, Options }) => {
+    const isPlain = Driver === 'local' && Object.keys(Options ?? {}).length === 0
+    const isAnonymous = /^[0-9a-f]{64}$/.test(Name)
+    return isPlain && (isAll || isAnonymous) && filters.selectsLabels(Labels)
+  })
   if (chosen.length === 0) return { VolumesDeleted: null, SpaceReclaimed: 0 }
   const usage = await client.read(diskUsageShape, 'GET', '/system/df')
   const sizes = new Map((usage.Volumes ?? []).map(({ Name, UsageData }) => [Name, UsageData?.Size ?? 0]))
@@ -85,7 +83,8 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
   for (const { Name } of chosen) {
     const removal = client.send('DELETE', `/volumes/${encodeURIComponent(Name)}`)
     // Ignore a volume that a container has started to use (409) or that is already gone (404).
-    if ((await tolerating([404, 409], removal)) !== undefined) deleted.push(Name)
+    const response = await tolerating([404, 409], removal)
+    if (response !== undefined) deleted.push(Name)
   }
   const SpaceReclaimed = deleted.reduce((sum, name) => sum + Math.max(0, sizes.get(name) ?? 0), 0)
   return { VolumesDeleted: deleted, SpaceReclaimed }

@@ -33,14 +33,13 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
       const sources = [view.tasks.list(), view.networks.list()] as const
       return wholeLists.send(reply, sources, () => selectTasks(view, filters), encoder(view))
     }
-    // Discovery hides a task's copy of its service's labels.
-    const labelsOf =
-      request.access.role === 'discover'
-        ? (task: Task) => view.services.get(task.serviceId)?.spec.Labels
-        : undefined
-    const tasks = selectTasks(view, filters, labelsOf)
-    const shown = clock && filters.has('_up-to-date') ? asProgress(view, tasks, clock.nowMs()) : tasks
-    return sendList(reply, shown, encoder(view))
+    // For a discovery client, the view hides the labels that a task copies from its service. Filter by the service's.
+    const getServiceLabels = (task: Task) => view.services.get(task.serviceId)?.spec.Labels
+    const isDiscovery = request.access.role === 'discover'
+    let tasks = selectTasks(view, filters, isDiscovery ? getServiceLabels : undefined)
+    // Docker's CLI sends this filter while it waits for a service to converge.
+    if (clock && filters.has('_up-to-date')) tasks = asProgress(view, tasks, clock.nowMs())
+    return sendList(reply, tasks, encoder(view))
   })
 
   serve(app, operations.inspect, async ({ access, params }, reply) => {
@@ -59,19 +58,19 @@ function encoder(view: View): (task: Task) => Buffer {
 }
 
 /**
- * Shows the tasks of a release on trial as STARTING, or Docker's CLI would report success before the verdict. Other
- * lists show them as RUNNING, because they get requests.
+ * Shows running tasks as STARTING while Skep has not yet decided whether their release works. Docker's CLI would
+ * otherwise report success too early. Other lists show these tasks as RUNNING, because they receive requests.
  */
 function asProgress(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
-  const services = new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
-  const onTrial = new Set(
-    [...services].filter((service) => awaitsFirstTask(view, service, nowMs)).map(({ id }) => id),
-  )
-  return tasks.map((task) =>
-    onTrial.has(task.serviceId ?? '') && runsAsDesired(task)
-      ? { ...task, status: { ...task.status, state: TaskState.Starting } }
-      : task,
-  )
+  const undecided = new Set<string | undefined>()
+  for (const serviceId of new Set(tasks.map((task) => task.serviceId))) {
+    const service = view.services.get(serviceId)
+    if (service !== undefined && awaitsFirstTask(view, service, nowMs)) undecided.add(serviceId)
+  }
+  return tasks.map((task) => {
+    if (!undecided.has(task.serviceId) || !runsAsDesired(task)) return task
+    return { ...task, status: { ...task.status, state: TaskState.Starting } }
+  })
 }
 
 /** Returns the tasks that match the filters. @param labelsOf returns the labels to match `label` filters against. */
@@ -100,16 +99,16 @@ function selectTasks(
       filters.allowsLabels('label', labelsOf(task)) &&
       (!filters.has('_up-to-date') || isUpToDate(task)),
   )
-  return filters.has('name') ? selected.sort(byText(taskName)) : selected
+  if (filters.has('name')) selected.sort(byText(taskName))
+  return selected
 }
 
 /** Looks up tasks by service or node. Prefers the service index, as a service usually has fewer tasks than a node. */
 function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
   if (serviceIds.length > 0) {
     const tasks = union(serviceIds.map((id) => view.tasks.by('service', id)))
-    return nodeIds.length === 0
-      ? tasks
-      : tasks.filter(({ nodeId }) => nodeId !== undefined && nodeIds.includes(nodeId))
+    if (nodeIds.length === 0) return tasks
+    return tasks.filter(({ nodeId }) => nodeId !== undefined && nodeIds.includes(nodeId))
   }
   if (nodeIds.length > 0) return union(nodeIds.map((id) => view.tasks.by('node', id)))
   return view.tasks.list()

@@ -34,19 +34,17 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     return sendJson(reply, user === undefined ? { name, role: 'admin', stacks: [] } : toUser(user))
   })
 
-  serve(app, operations.users, async ({ access }, reply) =>
-    sendJson(reply, { users: (await access.manager()).view.users.list().map(toUser) }),
-  )
+  serve(app, operations.users, async ({ access }, reply) => {
+    const { view } = await access.manager()
+    return sendJson(reply, { users: view.users.list().map(toUser) })
+  })
 
   serve(app, operations.add, async ({ access, body }, reply) => {
     const { name, role, stacks = [], lifetimeSeconds, csr: csrPem, replace = false } = body
     const { view, control } = await access.manager()
-    // This can be slow, so it comes first: a client that gave up later would lose the credential.
-    const inherited = await listStackContents(
-      access,
-      view,
-      stacks.filter((stack) => !view.users.get(name)?.stacks.includes(stack)),
-    )
+    const newStacks = stacks.filter((stack) => !view.users.get(name)?.stacks.includes(stack))
+    // This can be slow, so it comes before the write: a client that timed out afterwards would lose the credential.
+    const inherited = await listStackContents(access, view, newStacks)
     const { stackNeeds } = await import('../manager/access/needs.js')
     const needs = role === 'deploy' ? stacks.map((stack) => stackNeeds(view, stack)) : []
     const lifetimeMs = lifetimeSeconds * 1000
@@ -64,38 +62,38 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
   })
 
   serve(app, operations.remove, async ({ access, params }, reply) => {
-    await (await access.manager()).control.removeUser({ name: params.id })
+    const { control } = await access.manager()
+    await control.removeUser({ name: params.id })
     return sendNothing(reply)
   })
 
   serve(app, operations.grants, async ({ access }, reply) => {
-    const stacks = (await access.manager()).view.stacks.list().filter(({ grants }) => grants.length > 0)
+    const { view } = await access.manager()
+    const stacks = view.stacks.list().filter(({ grants }) => grants.length > 0)
     return sendJson(reply, { stacks: stacks.map(({ id, grants }) => ({ stackName: id, grants })) })
   })
 
-  serve(
-    app,
-    operations.grant,
-    async ({ access, params: { id: stack }, body: { add = [], remove = [] } }, reply) => {
-      const { control } = await access.manager()
-      return sendJson(reply, { stackName: stack, ...(await control.changeGrants({ stack, add, remove })) })
-    },
-  )
+  serve(app, operations.grant, async ({ access, params, body }, reply) => {
+    const { add = [], remove = [] } = body
+    const { control } = await access.manager()
+    const result = await control.changeGrants({ stack: params.id, add, remove })
+    return sendJson(reply, { stackName: params.id, ...result })
+  })
 
   serve(app, operations.audit, async ({ access, query }, reply) => {
     const { stack = '', user = '', since, limit = defaultAuditLimit } = query
-    const records = (await access.manager()).view.audit
-      .unsorted()
-      .filter(
-        (record) =>
-          record.version > (since ?? 0) &&
-          (stack === '' || record.stack === stack || record.concernsAllStacks) &&
-          (user === '' || [user, loginCallerName(user)].includes(record.user)),
-      )
-      .sort(oldestFirst)
+    const { view } = await access.manager()
+    const matches = (record: AuditRecord) => {
+      if (record.version <= (since ?? 0)) return false
+      if (stack !== '' && record.stack !== stack && !record.concernsAllStacks) return false
+      return user === '' || record.user === user || record.user === loginCallerName(user)
+    }
+    const records = view.audit.unsorted().filter(matches).sort(oldestFirst)
+    // A client with `since` pages forward, and gets the oldest records. Any other gets the newest.
     const end = since === undefined ? records.length : Math.min(limit, records.length)
-    const head = `{"version":${records[end - 1]?.version ?? since ?? 0},"records":[`
-    return sendList(reply, records.slice(Math.max(0, end - limit), end), encodeRecord, [head, ']}\n'])
+    const page = records.slice(Math.max(0, end - limit), end)
+    const version = records[end - 1]?.version ?? since ?? 0
+    return sendList(reply, page, encodeRecord, [`{"version":${version},"records":[`, ']}\n'])
   })
 }
 
@@ -125,14 +123,15 @@ function encodeRecord(record: AuditRecord): Buffer {
 function portAddress(view: View, nodeAddr: string): string {
   const { Labels } = existingCluster(view).spec
   const { host: bound = '', port = 0 } = readLabel(Labels, 'skep.access.listen') ?? {}
-  const [host = /^(0\.0\.0\.0|::|)$/.test(bound) ? nodeAddr : bound] =
-    readLabel(Labels, 'skep.access.names') ?? []
+  const publicNames = readLabel(Labels, 'skep.access.names') ?? []
+  const listensEverywhere = ['', '0.0.0.0', '::'].includes(bound)
+  const host = publicNames[0] ?? (listensEverywhere ? nodeAddr : bound)
   return `tcp://${isIPv6(host) ? `[${host}]` : host}:${port}`
 }
 
 /**
- * Lists what a stack's name already has. A new user of that name gets all of it, even if it comes from an earlier
- * owner, because `docker stack rm` keeps data, grants and history.
+ * Lists the objects and data that already exist under a stack's name. A user who is given the stack gets access to all
+ * of them, even those of an earlier owner: `docker stack rm` keeps data, grants and history.
  * @param volumes those of all nodes. A stack may mount every volume that is named after it.
  */
 function stackContents(
@@ -143,8 +142,9 @@ function stackContents(
   const listNames = (table: 'services' | 'networks' | 'secrets' | 'configs') =>
     view[table].by('stack', stack).map(({ spec }) => spec.Name)
   const isOwnReplica = (replica: string) => isNamedAfter(stack, replica)
-  const { grants = [], images = [] } = view.stacks.get(stack) ?? {}
-  const some = (count: number, noun: string) => (count === 0 ? [] : [counted(count, noun)])
+  const grants = view.stacks.get(stack)?.grants ?? []
+  const backups = view.backups.list().filter(({ repository }) => repository === getRepository('', stack))
+  const stackUsers = view.users.list().filter(({ stacks }) => stacks.includes(stack))
   const contents = {
     services: listNames('services'),
     networks: listNames('networks'),
@@ -153,22 +153,27 @@ function stackContents(
     volumes: volumes
       .filter(({ name, users }) => isNamedAfter(stack, name) || users.some(isOwnReplica))
       .map(({ name, hostname }) => `${name} on ${hostname}`),
-    backups: view.backups
-      .list()
-      .flatMap(({ repository, volumes: saved }) => (repository === getRepository('', stack) ? saved : [])),
+    backups: backups.flatMap((backup) => backup.volumes),
     grants,
-    users: view.users.list().flatMap(({ id, stacks }) => (stacks.includes(stack) ? id : [])),
-    history: [
-      ...some(view.deployments.countBy('stack', stack), 'deployment'),
-      ...some(
-        view.removedServices.unsorted().filter((service) => getStackName(service) === stack).length,
-        'removed service',
-      ),
-      ...some(images.length, 'uploaded image'),
-      ...some(view.audit.unsorted().filter((record) => record.stack === stack).length, 'audit record'),
-    ],
+    users: stackUsers.map(({ id }) => id),
+    history: describeHistory(view, stack),
   }
-  return Object.entries(contents).flatMap(([kind, names]) =>
-    names.length === 0 ? [] : { stackName: stack, kind, names: [...new Set(names)].sort() },
-  )
+  return Object.entries(contents)
+    .filter(([, names]) => names.length > 0)
+    .map(([kind, names]) => ({ stackName: stack, kind, names: [...new Set(names)].sort() }))
+}
+
+/** Counts the records that a stack has left behind, in texts such as `3 deployments`. */
+function describeHistory(view: View, stack: string): readonly string[] {
+  const removedServices = view.removedServices.unsorted().filter((service) => getStackName(service) === stack)
+  const auditRecords = view.audit.unsorted().filter((record) => record.stack === stack)
+  const counts = {
+    deployment: view.deployments.countBy('stack', stack),
+    'removed service': removedServices.length,
+    'uploaded image': view.stacks.get(stack)?.images?.length ?? 0,
+    'audit record': auditRecords.length,
+  }
+  return Object.entries(counts)
+    .filter(([, count]) => count > 0)
+    .map(([noun, count]) => counted(count, noun))
 }

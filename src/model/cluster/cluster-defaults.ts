@@ -36,20 +36,26 @@ export function mergedSwarmSpec(
   requested: SwarmSpec | undefined,
   autoLock: boolean,
 ): SwarmSpec {
-  const section = <T extends object>(present: T | undefined, given: T | undefined): T =>
-    ({ ...present, ...nonZero(given) }) as T
-  const isEmpty = (labels: object | undefined) => Object.keys(labels ?? {}).length === 0
-  const isLocked = (of: SwarmSpec | undefined) => of?.EncryptionConfig?.AutoLockManagers ?? false
+  const hasNewLabels = Object.keys(requested?.Labels ?? {}).length > 0
+  const labels = hasNewLabels ? requested?.Labels : spec.Labels
   return {
     ...spec,
-    Labels: { ...(isEmpty(requested?.Labels) ? spec.Labels : requested?.Labels) },
-    Orchestration: section(spec.Orchestration, requested?.Orchestration),
-    Raft: section(spec.Raft, requested?.Raft),
-    Dispatcher: section(spec.Dispatcher, requested?.Dispatcher),
-    CAConfig: section(spec.CAConfig, requested?.CAConfig),
-    TaskDefaults: section(spec.TaskDefaults, requested?.TaskDefaults),
-    EncryptionConfig: { AutoLockManagers: autoLock || isLocked(requested) || isLocked(spec) },
+    Labels: { ...labels },
+    Orchestration: mergeSection(spec.Orchestration, requested?.Orchestration),
+    Raft: mergeSection(spec.Raft, requested?.Raft),
+    Dispatcher: mergeSection(spec.Dispatcher, requested?.Dispatcher),
+    CAConfig: mergeSection(spec.CAConfig, requested?.CAConfig),
+    TaskDefaults: mergeSection(spec.TaskDefaults, requested?.TaskDefaults),
+    EncryptionConfig: { AutoLockManagers: autoLock || hasAutoLock(requested) || hasAutoLock(spec) },
   }
+}
+
+function hasAutoLock(spec: SwarmSpec | undefined): boolean {
+  return spec?.EncryptionConfig?.AutoLockManagers ?? false
+}
+
+function mergeSection<T extends object>(current: T | undefined, requested: T | undefined): T {
+  return { ...current, ...nonZero(requested) } as T
 }
 
 function nonZero(given: object | undefined): object {

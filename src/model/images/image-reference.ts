@@ -31,44 +31,58 @@ export const parseImageReference = memoize((text: string): ImageReference | unde
   const [beforeDigest = '', digest, ...more] = text.split('@')
   if (more.length > 0 || (digest !== undefined && !isDigest(digest))) return undefined
 
-  // The first component is a registry if it cannot be part of a repository's name.
-  const slash = beforeDigest.indexOf('/')
-  const first = slash < 0 ? '' : beforeDigest.slice(0, slash)
-  const isDomain = /[.:]/.test(first) || first === 'localhost' || first.toLowerCase() !== first
-  const domain = isDomain ? first : 'docker.io'
-  const rest = isDomain ? beforeDigest.slice(slash + 1) : beforeDigest
-
-  const colon = rest.lastIndexOf(':')
-  const name = colon < 0 ? rest : rest.slice(0, colon)
-  const tag = colon < 0 ? undefined : rest.slice(colon + 1)
-  const isOfficial = (domain === 'docker.io' || domain === 'index.docker.io') && !name.includes('/')
+  const { domain: writtenDomain, rest } = splitDomain(beforeDigest)
+  const domain = writtenDomain === 'index.docker.io' ? 'docker.io' : writtenDomain
+  const { name, tag } = splitTag(rest)
+  const isOfficial = domain === 'docker.io' && !name.includes('/')
   const path = isOfficial ? `library/${name}` : name
 
   if (!domainPattern.test(domain) || !pathPattern.test(path)) return undefined
   if (tag !== undefined && !tagPattern.test(tag)) return undefined
-  if (domain.length + 1 + path.length > 255) return undefined
+  if (writtenDomain.length + 1 + path.length > 255) return undefined
   return {
-    domain: domain === 'index.docker.io' ? 'docker.io' : domain,
+    domain,
     path,
     ...(tag !== undefined && { tag }),
     ...(digest !== undefined && { digest }),
   }
 })
 
+/** Splits off the registry. The first component is one if it cannot be part of a repository's name. */
+function splitDomain(text: string): { readonly domain: string; readonly rest: string } {
+  const slash = text.indexOf('/')
+  const first = slash < 0 ? '' : text.slice(0, slash)
+  const isDomain = /[.:]/.test(first) || first === 'localhost' || first.toLowerCase() !== first
+  if (!isDomain) return { domain: 'docker.io', rest: text }
+  return { domain: first, rest: text.slice(slash + 1) }
+}
+
+function splitTag(text: string): { readonly name: string; readonly tag?: string } {
+  const colon = text.lastIndexOf(':')
+  if (colon < 0) return { name: text }
+  return { name: text.slice(0, colon), tag: text.slice(colon + 1) }
+}
+
 /** Returns one spelling for all references to an image: `DOMAIN/PATH@DIGEST`, or without a digest `DOMAIN/PATH:TAG`. */
 export function imageKey(text: string): string {
-  const { domain, path, digest, tag = 'latest' } = parseImageReference(text) ?? {}
-  if (path === undefined) return text
-  return digest === undefined ? `${domain}/${path}:${tag}` : `${domain}/${path}@${digest}`
+  const reference = parseImageReference(text)
+  if (reference === undefined) return text
+  const { domain, path, digest, tag = 'latest' } = reference
+  if (digest !== undefined) return `${domain}/${path}@${digest}`
+  return `${domain}/${path}:${tag}`
 }
 
 /** Whether two references name the same repository and tag, whatever their digests. */
 export function isSameTag(a: string, b: string): boolean {
-  const [left, right] = [a, b].map((text) => {
-    const { domain, path, digest, tag = digest ?? 'latest' } = parseImageReference(text) ?? {}
-    return path === undefined ? text : `${domain}/${path}:${tag}`
-  })
-  return left === right
+  return normalizeTag(a) === normalizeTag(b)
+}
+
+/** Returns `DOMAIN/PATH:TAG`. In a reference that has only a digest, the digest takes the place of the tag. */
+function normalizeTag(text: string): string {
+  const reference = parseImageReference(text)
+  if (reference === undefined) return text
+  const tag = reference.tag ?? reference.digest ?? 'latest'
+  return `${reference.domain}/${reference.path}:${tag}`
 }
 
 function isDigest(text: string): boolean {
@@ -80,6 +94,7 @@ function isDigest(text: string): boolean {
 
 /** Returns the registry and the path of a service's image, without its tag and digest. */
 export function repositoryOfImage(spec?: ServiceSpec): string {
-  const { domain, path } = parseImageReference(spec?.TaskTemplate?.ContainerSpec?.Image ?? '') ?? {}
+  const image = spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const { domain, path } = parseImageReference(image) ?? {}
   return `${domain}/${path}`
 }

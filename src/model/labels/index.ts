@@ -13,14 +13,19 @@ export type LabelValue<Name extends LabelName> =
 export const labelDefinitions: ReadonlyMap<string, LabelDefinition> = new Map(Object.entries(labelTable))
 
 export function listLabelNames(scope: LabelScope): readonly string[] {
-  return [...labelDefinitions].filter(([, { of }]) => of.includes(scope)).map(([name]) => name)
+  const names: string[] = []
+  for (const [name, definition] of labelDefinitions) {
+    if (definition.of.includes(scope)) names.push(name)
+  }
+  return names
 }
 
 /** Parses a label, or its default. @throws {SwarmError} InvalidArgument if it is malformed. */
 export function readLabel<Name extends LabelName>(labels: Labels, name: Name): LabelValue<Name> {
   const definition: LabelDefinition = labelTable[name]
   const text = labels?.[name] ?? definition.default
-  return (text === undefined ? undefined : parse(name, definition, text)) as LabelValue<Name>
+  const value = text === undefined ? undefined : parse(name, definition, text)
+  return value as LabelValue<Name>
 }
 
 /** Like `readLabel`, but treats a malformed value as not set. Use it where one bad service must not stop the others. */
@@ -38,8 +43,10 @@ export function checkLabels(scope: LabelScope, labels: Labels): void {
   for (const [name, text] of Object.entries(labels ?? {})) {
     if (!name.startsWith('skep.')) continue
     const definition = labelDefinitions.get(name)
-    if (!definition?.of.includes(scope))
-      throw badLabel(name, explainRefusal(name, scope, definition?.of[0]), scope)
+    if (!definition?.of.includes(scope)) {
+      const reason = explainRefusal(name, scope, definition?.of[0])
+      throw badLabel(name, reason, scope)
+    }
     parse(name, definition, text, scope)
   }
 }
@@ -77,7 +84,8 @@ function explainRefusal(name: string, scope: LabelScope, rightScope: LabelScope 
   if (rightScope !== undefined)
     return `${name} is a label of ${owners[rightScope]}: ${whereToSet[rightScope]}`
   const stripPrefix = (label: string) => label.slice('skep.'.length)
-  const [closest] = nearest(stripPrefix(name), [...labelDefinitions.keys()].map(stripPrefix))
+  const knownNames = [...labelDefinitions.keys()].map(stripPrefix)
+  const [closest] = nearest(stripPrefix(name), knownNames)
   const hint = closest === undefined ? '' : ` Did you mean skep.${closest}?`
   const page = scope === 'container' ? 'simulated' : 'labels'
   return `unknown label ${name}.${hint} docs/reference/${page}.md lists the labels of ${owners[scope]}`

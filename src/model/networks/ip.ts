@@ -24,9 +24,10 @@ export function parseIp(text: string): IpAddress | undefined {
   if (family === 4) return { family, value: joinParts(text.split('.').map(BigInt), 8n) }
   if (family !== 6) return undefined
   const [left = [], right] = text.split('::').map(parseGroups)
-  const missing = 8 - left.length - (right?.length ?? 0)
-  const groups = right === undefined ? left : [...left, ...Array<bigint>(missing).fill(0n), ...right]
-  return { family, value: joinParts(groups, 16n) }
+  if (right === undefined) return { family, value: joinParts(left, 16n) }
+  // `::` stands for as many groups of zeros as are missing.
+  const zeros = Array<bigint>(8 - left.length - right.length).fill(0n)
+  return { family, value: joinParts([...left, ...zeros, ...right], 16n) }
 }
 
 /** Formats an address in its canonical short form (RFC 5952 for IPv6). */
@@ -97,9 +98,8 @@ export function subnetsWithout(subnet: IpSubnet, addresses: readonly IpAddress[]
   if (inside.length === 0) return [subnet]
   if (countAddresses(subnet) === 1n) return []
   const lower = { ...subnet, prefixLength: subnet.prefixLength + 1 }
-  return [lower, { ...lower, base: lower.base + countAddresses(lower) }].flatMap((half) =>
-    subnetsWithout(half, inside),
-  )
+  const upper = { ...lower, base: lower.base + countAddresses(lower) }
+  return [...subnetsWithout(lower, inside), ...subnetsWithout(upper, inside)]
 }
 
 function getAddressBits(family: IpFamily): number {
@@ -124,22 +124,25 @@ function parseGroups(side: string): readonly bigint[] {
 export const withoutPrefix = (cidr: string): string => cidr.split('/')[0] ?? ''
 
 /**
- * Returns the addresses and subnets that both lists cover. It is one of the lists if the other covers it, preferably the
- * first.
+ * Returns the intersection of two lists of addresses and subnets. If one list lies entirely within the other, returns
+ * that same array, preferably `first`.
  */
 export function commonSubnets(first: readonly string[], second: readonly string[]): readonly string[] {
-  /** Lists the items of `list` that `other` covers entirely. Two subnets never overlap in any other way. */
-  const within = (list: readonly string[], other: readonly string[]) => {
-    const covered = other.flatMap((item) => parseIpOrSubnet(item) ?? [])
-    return list.filter((item) => {
-      const subnet = parseIpOrSubnet(item)
-      return subnet !== undefined && covered.some((range) => isSubnetWithin(range, subnet))
-    })
-  }
-  const [ofFirst, ofSecond] = [within(first, second), within(second, first)]
-  if (ofFirst.length === first.length) return first
-  if (ofSecond.length === second.length) return second
-  return [...ofFirst, ...ofSecond]
+  // Two subnets overlap only if one contains the other, so the intersection needs no new subnets.
+  const fromFirst = selectCovered(first, second)
+  if (fromFirst.length === first.length) return first
+  const fromSecond = selectCovered(second, first)
+  if (fromSecond.length === second.length) return second
+  return [...fromFirst, ...fromSecond]
+}
+
+/** Returns the addresses and subnets of `items` that lie within one of `ranges`. */
+function selectCovered(items: readonly string[], ranges: readonly string[]): readonly string[] {
+  const outerSubnets = ranges.map(parseIpOrSubnet).filter((subnet) => subnet !== undefined)
+  return items.filter((item) => {
+    const subnet = parseIpOrSubnet(item)
+    return subnet !== undefined && outerSubnets.some((outer) => isSubnetWithin(outer, subnet))
+  })
 }
 
 /** Ranges that the internet does not route: private, shared (as in Tailscale), loopback and link-local. */

@@ -13,7 +13,7 @@ export function parseStoredConstraints(placement: TaskSpec['Placement']): readon
   return tryOr([], () => (placement?.Constraints ?? []).map(parseConstraint))
 }
 
-/** Returns the IDs or host names, in lower case, with which a service's constraints require one node. */
+/** Returns the node IDs and host names, in lower case, that a service's `==` constraints name. */
 export function requiredNodes(
   { TaskTemplate: task }: ServiceSpec,
   keys: readonly string[] = ['node.id', 'node.hostname'],
@@ -32,7 +32,7 @@ export function nodeMatches(constraints: readonly Constraint[], node: Constraine
 export function matchesConstraint(constraint: Constraint, node: ConstrainedNode): boolean {
   const actual = constrainedValue(constraint.key, node)
   if (actual === undefined) return false
-  if (hasKey(constraint, 'node.ip')) return addressCompares(constraint, actual)
+  if (hasKey(constraint, 'node.ip')) return matchesAddress(constraint, actual)
   return valueSatisfies(constraint, actual)
 }
 
@@ -60,15 +60,23 @@ export function constrainedValue(key: string, node: ConstrainedNode): string | u
   }
 }
 
-function addressCompares({ operator, value }: Constraint, address: string): boolean {
-  const [network = '', prefix, ...rest] = value.split('/')
+/** Evaluates a `node.ip` constraint, whose value is an address or a subnet. An invalid value never matches. */
+function matchesAddress({ operator, value }: Constraint, address: string): boolean {
+  const subnet = parseSubnet(value)
+  if (subnet === undefined) return false
+  const family = isIP(address)
+  const isInside = family !== 0 && subnet.check(address, family === 4 ? 'ipv4' : 'ipv6')
+  return operator === '==' ? isInside : !isInside
+}
+
+function parseSubnet(text: string): BlockList | undefined {
+  const [network = '', prefix, ...rest] = text.split('/')
   const family = isIP(network)
-  if (family === 0 || rest.length > 0) return false
-  const bits = prefix === undefined ? (family === 4 ? 32 : 128) : Number(prefix)
-  if (prefix === '' || !Number.isInteger(bits) || bits < 0 || bits > (family === 4 ? 32 : 128)) return false
-  const list = new BlockList()
-  list.addSubnet(network, bits, family === 4 ? 'ipv4' : 'ipv6')
-  const actual = isIP(address)
-  const inside = actual !== 0 && list.check(address, actual === 4 ? 'ipv4' : 'ipv6')
-  return inside === (operator === '==')
+  if (family === 0 || prefix === '' || rest.length > 0) return undefined
+  const maxBits = family === 4 ? 32 : 128
+  const bits = prefix === undefined ? maxBits : Number(prefix)
+  if (!Number.isInteger(bits) || bits < 0 || bits > maxBits) return undefined
+  const subnet = new BlockList()
+  subnet.addSubnet(network, bits, family === 4 ? 'ipv4' : 'ipv6')
+  return subnet
 }

@@ -1,21 +1,25 @@
 interface ProblemTraits {
   /**
-   * A deployment's reaction to the problem once its services run:
-   * - `reports`: its outcome is `troubled`.
-   * - `waits`: the same, but only after a slow start can no longer explain the problem.
-   * - `ignores`: it shows the problem and succeeds, because no deployment can repair it.
-   * - `judges`: its own verdict on the services replaces the problem.
+   * What a deployment does if the problem exists after its services have started:
+   * - `reports`: it ends with the outcome `troubled`.
+   * - `waits`: it first waits, because the service may only be slow to start, and then reports the problem.
+   * - `ignores`: it shows the problem and succeeds, because no deployment can fix it.
+   * - `judges`: it leaves the problem out, because the deployment has its own verdict on these services.
    */
   readonly deployment: 'reports' | 'waits' | 'ignores' | 'judges'
   /**
-   * - `lasts`: an acknowledgement holds until the problem ends.
-   * - `expires`: it holds for `acknowledgedForMs`, because the problem gets worse with time.
-   * - `none`: Skep does not offer one.
+   * How long the problem stays silent after a user acknowledges it:
+   * - `lasts`: until the problem ends.
+   * - `expires`: for `acknowledgedForMs`, because the problem gets worse with time.
+   * - `none`: the problem cannot be acknowledged.
    */
   readonly acknowledgement: 'lasts' | 'expires' | 'none'
   /** False if the problem only says that work is in progress. */
   readonly needsAction: boolean
-  /** Set if the problem can keep running replicas from serving. A start, a restart or a scaling reports no other. */
+  /**
+   * Set if the problem can keep requests from reaching running replicas. Starting, restarting or scaling a service
+   * reports only these problems.
+   */
   readonly blocksTraffic?: true
 }
 
@@ -73,7 +77,7 @@ export function getTraits(kind: ProblemKind): ProblemTraits {
   return problemTraits[kind] ?? { deployment: 'reports', acknowledgement: 'lasts', needsAction: true }
 }
 
-/** Returns a problem's remedies up to the first command. The sentences before it name what only a person can do. */
+/** Returns a problem's remedies up to and including the first command. The remedies before it are manual steps. */
 export function pickNextStep<T extends { readonly command?: unknown }>(remedies: readonly T[]): readonly T[] {
   const first = remedies.findIndex(({ command }) => command !== undefined)
   return first === -1 ? remedies : remedies.slice(0, first + 1)

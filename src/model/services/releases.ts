@@ -8,7 +8,10 @@ export function getFallbackRelease({ good, specVersion }: Releases): GoodRelease
   return good?.specVersion === specVersion ? undefined : good
 }
 
-/** Returns the releases besides the spec that may get new tasks. A return to the good release gives up all others. */
+/**
+ * Returns the older releases that may still get new tasks. There are none once the service is back at its last good
+ * release.
+ */
 export function earlierReleases({ good, slotReleases = [], specVersion }: Releases): readonly Release[] {
   if (good === undefined) return slotReleases
   return good.specVersion === specVersion ? [] : [...slotReleases, good]
@@ -19,27 +22,27 @@ export function liveReleases(service: Releases): readonly Release[] {
   return [service, ...earlierReleases(service)]
 }
 
-/** Returns the specs that the service may run without another change: after healing, or after a rollback. */
+/** Returns the specs that the service may run: those of its live releases, and the one that a rollback restores. */
 export function storedSpecs(service: Service): readonly Release['spec'][] {
-  return [liveReleases(service).map(({ spec }) => spec), service.previousSpec ?? []].flat()
+  const specs = liveReleases(service).map(({ spec }) => spec)
+  if (service.previousSpec !== undefined) specs.push(service.previousSpec)
+  return specs
 }
 
 /**
- * Returns the live release that a task names. Any other version means the last good release, or else the spec, because
- * scaling a settled service changes its version and keeps its tasks.
+ * Returns the live release with a task's `specVersion`. If there is none, returns the last good release, or else the
+ * current spec. That happens after a scaling, which changes the service's version but keeps its tasks.
  */
 export function getRelease(
   service: Service,
   { specVersion }: { readonly specVersion?: number | undefined },
 ): Release {
-  return (
-    liveReleases(service).find((release) => release.specVersion === specVersion) ??
-    getFallbackRelease(service) ??
-    service
-  )
+  const matching = liveReleases(service).find((release) => release.specVersion === specVersion)
+  if (matching !== undefined) return matching
+  return getFallbackRelease(service) ?? service
 }
 
-/** Whether the task belongs to a release that has followed the last good one. */
+/** Whether the task belongs to a release that is newer than the last good one. */
 export function isUnproven(service: Service, task: Task): boolean {
   const good = getFallbackRelease(service)
   return good !== undefined && getRelease(service, task) !== good
@@ -64,5 +67,6 @@ export function getDependencyWait(
   task: Omit<Task, 'version'>,
 ): string | undefined {
   if (service?.waitsFor === undefined || getRelease(service, task) !== service) return undefined
-  return task.specVersion === service.good?.specVersion ? undefined : service.waitsFor
+  if (task.specVersion === service.good?.specVersion) return undefined
+  return service.waitsFor
 }

@@ -13,7 +13,7 @@ export const proxyName = 'skep-http'
 export const defaultProxyMemoryBytes = 512 * 2 ** 20
 /** Where a proxy finds its routes. */
 export const proxyDirectory = '/etc/skep-http'
-/** The port at a proxy's address in the proxy network on which skepd answers ACME challenges. */
+/** The port on which skepd responds to ACME challenges, at a proxy's address in the proxy network. */
 export const challengePort = 61080
 /** Precedes the token in the URL of a challenge. Source: RFC 8555, section 8.3. */
 export const challengePath = '/.well-known/acme-challenge/'
@@ -28,13 +28,17 @@ export const getAuthSecret = (labels: Labels): string | undefined => readValidLa
 
 /** Lists the secrets that the proxies get for a site, each with the label that names it. */
 export function siteSecrets(labels: Labels): readonly { readonly label: string; readonly name: string }[] {
-  const names = { 'skep.http.tls': getTlsSecret(labels), 'skep.http.auth': getAuthSecret(labels) }
-  return Object.entries(names).flatMap(([label, name]) => (name === undefined ? [] : { label, name }))
+  const secrets = []
+  const tlsSecret = getTlsSecret(labels)
+  if (tlsSecret !== undefined) secrets.push({ label: 'skep.http.tls', name: tlsSecret })
+  const authSecret = getAuthSecret(labels)
+  if (authSecret !== undefined) secrets.push({ label: 'skep.http.auth', name: authSecret })
+  return secrets
 }
 
-/** A host name and path at which the proxies answer for a site. */
+/** A host name and path under which the proxies serve a site. */
 export interface UrlPrefix extends Pick<Route, 'host' | 'path'> {
-  /** The host name to which they redirect. Absent for a route. */
+  /** The host name that the proxies redirect to. Absent if they pass the requests on to the site. */
   readonly redirectTo?: string
 }
 
@@ -53,8 +57,7 @@ export const toWildcard = (host: string): string => host.replace(/^[^.]+/, '*')
 export const matchesHost = (pattern: string, host: string): boolean =>
   pattern === host || (isWildcardHost(pattern) && pattern === toWildcard(host))
 
-/** The labels `skep.http.*` that keep clients out. */
-/** The access rules of a site: its allow list and its passwords. */
+/** The access rules of a site: its allow list and its passwords. Each is a label, such as `skep.http.allow`. */
 export const accessRuleKinds = ['allow', 'auth'] as const
 export type AccessRule = (typeof accessRuleKinds)[number]
 export const listAccessRules = (labels: Labels): readonly AccessRule[] =>
@@ -69,8 +72,11 @@ export const listAccessRuleIds = (labels: Labels): readonly string[] =>
   listAccessRules(labels).map((rule) => hashAccessRule(rule, labels))
 
 /** Returns the address of a route of the service with these labels. */
-export const formatSiteUrl = ({ host, path }: UrlPrefix, labels: Labels): string =>
-  `${parseTls(labels).mode === 'off' ? 'http' : 'https'}://${host}${path}`
+export function formatSiteUrl({ host, path }: UrlPrefix, labels: Labels): string {
+  const scheme = parseTls(labels).mode === 'off' ? 'http' : 'https'
+  return `${scheme}://${host}${path}`
+}
+
 export const isSite = (labels: Labels): boolean => labels?.['skep.http'] !== undefined
 export const isProxy = (labels: Labels): boolean => labels?.['skep.http.proxy'] === 'true'
 export const joinsProxyNetwork = (labels: Labels): boolean => isSite(labels) || isProxy(labels)
@@ -79,7 +85,10 @@ export const isSamePrefix = (a: UrlPrefix, b: UrlPrefix): boolean => a.host === 
 export const hasRoute = (routes: readonly Route[], prefix: UrlPrefix): boolean =>
   routes.some((route) => isSamePrefix(route, prefix))
 
-/** Whether a plain name's route takes a wildcard's longer path, as `www.example.org` takes `*.example.org/admin`. */
+/**
+ * Whether the route of an exact host name captures requests that a wildcard route with a longer path also matches. For
+ * example, `www.example.org` shadows `*.example.org/admin`.
+ */
 export const shadows = ({ host, path, redirectTo }: UrlPrefix, wildcard: UrlPrefix): boolean =>
   redirectTo === undefined &&
   host !== wildcard.host &&
@@ -88,9 +97,8 @@ export const shadows = ({ host, path, redirectTo }: UrlPrefix, wildcard: UrlPref
 
 /** Returns a route whose port clients can also reach without the proxy. */
 export function publishedRoute({ Labels, EndpointSpec: endpoint }: ServiceSpec): Route | undefined {
-  return parseRoutes(Labels).find(({ port }) =>
-    endpoint?.Ports?.some(({ TargetPort, Protocol }) => TargetPort === port && (Protocol || 'tcp') === 'tcp'),
-  )
+  const tcpPorts = (endpoint?.Ports ?? []).filter(({ Protocol }) => (Protocol || 'tcp') === 'tcp')
+  return parseRoutes(Labels).find(({ port }) => tcpPorts.some(({ TargetPort }) => TargetPort === port))
 }
 
 /** A certificate with its intermediates, and its private key. */
@@ -105,20 +113,20 @@ export interface ServedSite {
   readonly name: string
   readonly prefixes: readonly UrlPrefix[]
   readonly tls: Tls['mode']
-  /** The addresses and subnets that may enter, possibly none. Absent if all may. */
+  /** The client addresses and subnets that are allowed. An empty list allows nobody. Absent if everybody is allowed. */
   readonly allow?: readonly string[]
   /** Lines of the form `USER:HASH`. Empty if the secret is unusable, and absent if the site needs no password. */
   readonly auth?: readonly string[]
   /**
-   * The IDs of the access rules that `allow` and `auth` satisfy. A task with any other gets no requests. Absent if
-   * there are none.
+   * The IDs of the access rules that `allow` and `auth` enforce. A task whose spec requires another rule gets no
+   * requests. Absent if there are none.
    */
   readonly accessRules?: readonly string[]
   /** `uneven` gives the tasks unequal weights while a canary is being evaluated. See `unevenWeights`. */
   readonly balancing: 'roundrobin' | 'sourcehash' | 'uneven'
 }
 
-/** How many requests of visitors the proxies have answered, and how many of those have failed. */
+/** The number of visitors' requests that the proxies have handled, and how many of those failed. */
 export interface Traffic {
   readonly requests: number
   readonly errors: number
@@ -130,7 +138,7 @@ export const maxProtections = 10_000
 /** The routes and certificates for a node with a proxy. The network table has the tasks' addresses and ports. */
 export interface Sites {
   readonly services: readonly ServedSite[]
-  /** The addresses and subnets whose `X-Forwarded-For` the proxies believe. */
+  /** The addresses and subnets from which the proxies trust `X-Forwarded-For`. */
   readonly trusted: readonly string[]
   /**
    * A hash for each password and allow list of each site. A proxy that has loaded these sites reports them in its
@@ -138,7 +146,7 @@ export interface Sites {
    */
   readonly protections: readonly string[]
   readonly certificates: readonly ChainAndKey[]
-  /** Identifies the swarm's ACME account in the answer to a challenge. Empty until the first order. */
+  /** Identifies the swarm's ACME account in the response to a challenge. Empty until the first order. */
   readonly thumbprint: string
 }
 
@@ -162,18 +170,18 @@ export interface CertificateState {
 /** How long a deployment waits for a site or a proxy that runs, but does not serve. It may only be slow. */
 export const slowStartMs = 60_000
 
-/** Whether an HTTP status says that the application is not up, by its own word or by that of a web server before it. */
+/** Whether an HTTP status means that the application is not up. A web server in front of it may send these too. */
 export function isUnavailable(status: number | undefined): boolean {
   return status === 502 || status === 503 || status === 504
 }
 
-/** A site keeps answering with 5xx. */
+/** A period in which a site keeps responding with 5xx. */
 export interface SiteOutage {
   /** When the leader declared it, in cluster time. */
   readonly sinceMs: number
   /** The failed response to the leader's probe. Absent if only visitors' requests fail. */
   readonly response?: { readonly url: string; readonly status: number }
-  /** Set once it has failed a deployment. It then fails the later ones too, so that none counts as good. */
+  /** Set once the outage has made a deployment fail. Later deployments then fail too, so that none counts as good. */
   readonly followsDeployment?: true
 }
 
@@ -190,7 +198,7 @@ export type SiteState = CertificateState & {
   readonly errorStatus?: number
 }
 
-/** Returns a site that refuses every client. Without its routes, another site could answer for its protected paths. */
+/** Returns a site that refuses every client. It keeps its routes, or another site could serve its protected paths. */
 export function closedSite({
   serviceId,
   name,

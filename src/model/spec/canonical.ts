@@ -28,7 +28,8 @@ const writerOf = memoize((schema: SchemaNode): Writer => {
 /** Sorts a map by key. Returns an already sorted map (such as a stored one) as is, because copying is slow. */
 function sorted(map: Readonly<Record<string, unknown>>): object {
   const names = Object.keys(map)
-  if (names.every((name, at) => at === 0 || (names[at - 1] ?? '') < name)) return map
+  const isSorted = names.every((name, index) => index === 0 || (names[index - 1] ?? '') < name)
+  if (isSorted) return map
   return Object.fromEntries(names.sort().map((name) => [name, map[name]]))
 }
 

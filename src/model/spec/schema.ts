@@ -45,8 +45,8 @@ export function struct<P extends TProperties>(
 
 /** Returns the name of a struct's OpenAPI component. */
 export function componentName(schema: TSchema): string | undefined {
-  const { componentName: own, title } = schema as { componentName?: string; title?: string }
-  return own ?? title
+  const names = schema as { componentName?: string; title?: string }
+  return names.componentName ?? names.title
 }
 
 /**
@@ -93,7 +93,10 @@ export const nanoseconds = (description: string, presence?: Presence) =>
 export const example = <S extends TSchema>(value: unknown, schema: S): S => ({ ...schema, example: value })
 
 function noted(description?: string, presence?: Presence): { description?: string; presence?: Presence } {
-  return { ...(description !== undefined && { description }), ...(presence !== undefined && { presence }) }
+  const annotations: { description?: string; presence?: Presence } = {}
+  if (description !== undefined) annotations.description = description
+  if (presence !== undefined) annotations.presence = presence
+  return annotations
 }
 
 /** The keywords of JSON Schema, for code that walks a schema. */

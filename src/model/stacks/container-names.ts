@@ -1,4 +1,4 @@
-// The names and labels by which programs that were written for Compose find a project's containers.
+// The names and labels that tools written for Compose use to find a project's containers.
 import { ownValue } from '../../env/own.js'
 import { confinedLabel, isNamedAfter } from '../access/access.js'
 import { containerNameLabel } from '../networks/network-labels.js'

@@ -28,12 +28,12 @@ export interface DataFacts {
   readonly writer?: string
 }
 
-/** Whether there are files, or may be. */
+/** Whether the path exists and is not known to be empty. */
 export function mayHaveData({ exists, hasFiles }: DataFacts): boolean {
   return exists && hasFiles !== false
 }
 
-/** Returns the marker that describes the facts, without changing them. */
+/** Returns the marker that the managers record for data in this state. */
 export function toMarker({ marker, hasFiles }: DataFacts): DataMarker {
   return { atMs: 0, ...marker, ...(hasFiles !== undefined && { hasFiles }) }
 }
@@ -50,7 +50,8 @@ export function mismatchText(
 ): string | undefined {
   if (!facts.isLocal) return undefined
   const subject = `${volumeKey(volume)} on ${hostname}`
-  // A volume is on a share only if it binds a path. One that is missing will be created from the spec.
+  // Only a host path, or a volume that binds one, can be on a share. The engine recreates a missing volume from the
+  // spec.
   const isPath = volume.type === 'bind' || (facts.exists && facts.isPlain !== true)
   if (expected.wasOnShare && isPath && !mayHaveData(facts))
     return `${subject} has no files, but was on a network share: mount the share, or put a file there to start without it`
@@ -64,18 +65,26 @@ export function mismatchText(
 }
 
 /**
- * Like `describeDifference`, but returns only the differences that keep a task from starting. Files without a marker are the user's
- * will, such as a fresh clone or an unpacked archive. A directory that had no files has lost none.
+ * Like `describeDifference`, but returns only the differences that keep a task from starting.
+ * @param marker what the managers have recorded.
  */
 export function findBlockingDifference(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
-  if (facts.marker === undefined && (facts.isBlank === false || marker?.hasFiles === false)) return undefined
-  const isReplaced = marker?.id !== undefined && facts.marker?.id === replacementId(marker.id)
-  return describeDifference(facts, isReplaced ? { ...marker, id: replacementId(marker.id) } : marker)
+  if (facts.marker === undefined) {
+    // A user has put these files there on purpose, such as a fresh clone or an unpacked archive.
+    if (facts.isBlank === false) return undefined
+    // The directory was empty, so no data is lost.
+    if (marker?.hasFiles === false) return undefined
+  } else if (marker?.id !== undefined && facts.marker.id === replacementId(marker.id)) {
+    // This node has already accepted the directory as a replacement for the recorded one.
+    return describeDifference(facts, { ...marker, id: facts.marker.id })
+  }
+  return describeDifference(facts, marker)
 }
 
 /**
- * Returns the marker ID for a directory that has taken the place of another. Tasks that still expect the former
- * directory recognise it, so neither a second replica nor a crash before the node's report leads to a wait.
+ * Derives the marker ID of a directory from that of the directory that it replaces. A task that still expects the old
+ * directory can then recognise the new one and start. This matters for a second replica, and after a crash before the
+ * node has reported the new ID.
  */
 export function replacementId(formerId: string): string {
   return createHash('sha256').update(formerId).digest('hex').slice(0, 25)
@@ -85,15 +94,16 @@ export function replacementId(formerId: string): string {
 export function describeDifference(facts: DataFacts, marker: DataMarker | undefined): string | undefined {
   if (marker === undefined) return undefined
   if (!facts.exists) return 'no longer exists'
-  const found = facts.marker
-  if (found?.oldSinceMs !== undefined && found.oldSinceMs !== marker.oldSinceMs)
-    return `is an old copy from ${formatSecond(found.oldSinceMs)}`
+  const onDisk = facts.marker
+  if (onDisk?.oldSinceMs !== undefined && onDisk.oldSinceMs !== marker.oldSinceMs)
+    return `is an old copy from ${formatSecond(onDisk.oldSinceMs)}`
   const isEmptied = marker.hasFiles === true && facts.hasFiles === false
-  if (isEmptied && (marker.id === undefined || found?.id !== marker.id)) return 'is empty, but had files'
+  const isSameDirectory = marker.id !== undefined && onDisk?.id === marker.id
+  if (isEmptied && !isSameDirectory) return 'is empty, but had files'
   if (marker.id === undefined) return undefined
-  if (found?.id !== marker.id) return 'is not the directory that was used before'
-  if (found.atMs >= marker.atMs) return undefined
-  return `has data from ${formatSecond(found.atMs)}, but was in use until ${formatSecond(marker.atMs)}`
+  if (onDisk?.id !== marker.id) return 'is not the directory that was used before'
+  if (onDisk.atMs >= marker.atMs) return undefined
+  return `has data from ${formatSecond(onDisk.atMs)}, but was in use until ${formatSecond(marker.atMs)}`
 }
 
 /** Explains that a container outside the swarm writes to a task's data, with the remedy. */

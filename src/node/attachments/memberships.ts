@@ -40,11 +40,13 @@ export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
  */
 export function resolveSwarmNetwork(ref: string, networks: readonly NetworkSummary[]): string | undefined {
   if (builtInModes.test(ref)) return undefined
-  const found =
-    networks.find(({ Name }) => Name === ref) ??
-    // Match only long ID prefixes, because a short name such as `db` could also be the start of an ID.
-    networks.find(({ Id }) => ref.length >= shortIdLength && Id.startsWith(ref))
-  return found === undefined ? ref : found.Labels?.[swarmNetworkNameLabel]
+  let network = networks.find(({ Name }) => Name === ref)
+  // Match only long ID prefixes, because a short name such as `db` could also be the start of an ID.
+  if (network === undefined && ref.length >= shortIdLength) {
+    network = networks.find(({ Id }) => Id.startsWith(ref))
+  }
+  if (network === undefined) return ref
+  return network.Labels?.[swarmNetworkNameLabel]
 }
 
 /** Whether an entry in the container list might be on a swarm network, and so is worth a full inspect. */
@@ -53,11 +55,9 @@ export function mayBeMember(
   networks: readonly NetworkSummary[],
 ): boolean {
   if (Labels?.[taskIdLabel] !== undefined) return false
+  if (Labels?.[requestLabel] !== undefined) return true
   const names = Object.keys(NetworkSettings?.Networks ?? {})
-  return (
-    Labels?.[requestLabel] !== undefined ||
-    names.some((name) => resolveSwarmNetwork(name, networks) !== undefined)
-  )
+  return names.some((name) => resolveSwarmNetwork(name, networks) !== undefined)
 }
 
 /**
@@ -66,7 +66,7 @@ export function mayBeMember(
  * proof, because `docker commit` copies labels into images, so this checks the network mode too.
  */
 export function getNamespaceRequest({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
-  // A task has such a namespace too, and its image may come from a deployer.
+  // A task also runs in such a namespace. Do not trust its label, which a deployer could have put into the image.
   if (Config.Labels?.[taskIdLabel] !== undefined) return undefined
   const request = parseContainerRequest(Config.Labels)
   if (request?.namespaceId === undefined) return undefined
@@ -96,7 +96,8 @@ export function listMemberships(
     }
     const network = resolveSwarmNetwork(name, networks)
     if (network === undefined || isTask) continue
-    memberships.push({ network, settings: labelled.get(network) ?? chosenSettings(settings), endpoint })
+    const requested = labelled.get(network) ?? chosenSettings(settings)
+    memberships.push({ network, settings: requested, endpoint })
   }
   return memberships
 }
@@ -139,16 +140,17 @@ export function dnsNames(
 
 /** Whether the engine failed to restart the container because its network was missing or its address taken. */
 export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
-  return (
-    State.Status === 'exited' &&
-    ['always', 'unless-stopped'].includes(HostConfig?.RestartPolicy?.Name ?? '') &&
-    /network \S+ not found|Address already in use/.test(State.Error)
-  )
+  if (State.Status !== 'exited') return false
+  const policy = HostConfig?.RestartPolicy?.Name
+  if (policy !== 'always' && policy !== 'unless-stopped') return false
+  return /network \S+ not found|Address already in use/.test(State.Error)
 }
 
 /** Returns the container of an engine event, and whether the event is the start of a container that is not a task. */
 export function parseContainerEvent({ Action, Actor }: ReceivedEvent) {
+  // A `disconnect` event is about the network, and names the container in an attribute.
   const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
-  const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined
-  return containerId === undefined ? undefined : { containerId, isStandaloneStart }
+  if (containerId === undefined) return undefined
+  const isTask = Actor?.Attributes?.[taskIdLabel] !== undefined
+  return { containerId, isStandaloneStart: Action === 'start' && !isTask }
 }

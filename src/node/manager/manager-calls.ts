@@ -49,21 +49,23 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
   return [
     handle(probeCall, () => ({ nodeId: identity.nodeId })),
     onLeader(rootCaCall, (_request, { caServer }) => ({ rootPem: caServer.rootPem() })),
-    onLeader(certificateCall, async (request, { caServer, dispatcher }, caller) => ({
-      ...(await repeatable(() => caServer.issue(request, caller.identity))),
-      managers: dispatcher.managers,
-    })),
+    onLeader(certificateCall, async (request, { caServer, dispatcher }, caller) => {
+      const issued = await repeatable(() => caServer.issue(request, caller.identity))
+      return { ...issued, managers: dispatcher.managers }
+    }),
     onLeader(joinRaftCall, (request, { members }, caller) => {
       const member = { identity: requireNode(caller), remoteAddress: caller.remoteAddress }
-      return repeatable(() => members.join(request, member, (addr, nodeId) => probe(env, keys, addr, nodeId)))
+      const probeMember = (addr: string, nodeId: string) => probe(env, keys, addr, nodeId)
+      return repeatable(() => members.join(request, member, probeMember))
     }),
     onLeader(leaveRaftCall, async (_request, manager, caller) => {
       await repeatable(() => manager.resign(requireNode(caller).nodeId))
       return null
     }),
-    onLeader(writeCall, async (write, { controlFor }) => ({
-      result: await applyForwarded((find) => controlFor(find, write.caller), write),
-    })),
+    onLeader(writeCall, async (write, { controlFor }) => {
+      const result = await applyForwarded((find) => controlFor(find, write.caller), write)
+      return { result }
+    }),
     onLeader(tunnelCall, (request, manager, caller) => {
       manager.openTunnel(request, requireNode(caller).nodeId)
       return null
@@ -87,9 +89,11 @@ function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
   const { find, attach, rename, detach, list } = attachmentCalls
   return [
     onLeader(find, ({ network }, { attachments }) => attachments.find(network)),
-    onLeader(attach, async (request, { attachments, view }, caller) =>
-      taskAssignment(view, await attachments.attach({ ...request, nodeId: requireNode(caller).nodeId })),
-    ),
+    onLeader(attach, async (request, { attachments, view }, caller) => {
+      const { nodeId } = requireNode(caller)
+      const task = await attachments.attach({ ...request, nodeId })
+      return taskAssignment(view, task)
+    }),
     onLeader(rename, async ({ id, containerId, names }, { attachments }, caller) => {
       await attachments.rename(requireNode(caller).nodeId, id, containerId, names)
       return null
@@ -98,9 +102,10 @@ function attachmentHandlers(onLeader: OnLeader): readonly Handler[] {
       await attachments.detach(requireNode(caller).nodeId, id)
       return null
     }),
-    onLeader(list, ({ containerId }, { attachments, view }, caller) =>
-      attachments.list(requireNode(caller).nodeId, containerId).map((task) => taskAssignment(view, task)),
-    ),
+    onLeader(list, ({ containerId }, { attachments, view }, caller) => {
+      const tasks = attachments.list(requireNode(caller).nodeId, containerId)
+      return tasks.map((task) => taskAssignment(view, task))
+    }),
   ]
 }
 
@@ -119,7 +124,7 @@ function leaderOnly({ running, leader }: ManagerCallOptions): OnLeader {
     })
 }
 
-/** Returns the caller of a call that is not open to anyone. */
+/** Returns the identity of the calling node. Use it only in calls that require a node's certificate. */
 export function requireNode({ identity }: Caller): NodeIdentity {
   if (identity === undefined) throw new TypeError('the call has no authenticated caller')
   return identity

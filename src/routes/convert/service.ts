@@ -28,17 +28,19 @@ export function encodeServiceWithStatus(service: Service, status: ServiceStatus)
 
 /** Encodes a service with `spec` in place of its stored spec, to show the spec with defaults filled in. */
 export function encodeServiceWithSpec(service: Service, spec: ServiceSpec): Buffer {
-  return Buffer.concat(
-    encode({ ...service, spec: { Name: service.spec.Name, ...canonical(ServiceSpecSchema, spec) } }),
-  )
+  const shownSpec = { Name: service.spec.Name, ...canonical(ServiceSpecSchema, spec) }
+  return Buffer.concat(encode({ ...service, spec: shownSpec }))
 }
 
 /**
- * Whether Docker's clients see no paused update, because their CLI would report a successful scaling as failed. Docker
- * clears the status at each write. `/skep/v1` still reports the pause.
+ * Whether Docker's API hides that the service's update is paused. It does so after a scaling, which Docker's CLI would
+ * otherwise report as failed: Docker clears the update status at each write. `/skep/v1` still reports the pause.
  */
-export const hidesPause = (service: Service): boolean =>
-  isPaused(service) && (service.updateStatus?.isScaled ?? service.spec.Mode?.Replicated?.Replicas === 0)
+export function hidesPause(service: Service): boolean {
+  if (!isPaused(service)) return false
+  const hasNoReplicas = service.spec.Mode?.Replicated?.Replicas === 0
+  return service.updateStatus?.isScaled ?? hasNoReplicas
+}
 
 /** A service's JSON, split at the position of the `ServiceStatus` field. */
 const parts = memoize(encode)
@@ -53,9 +55,11 @@ function encode(service: Service): readonly [before: Buffer, after: Buffer] {
     Endpoint: toEndpoint(service.endpoint),
     ...omitEmpty({ UpdateStatus: update && toUpdateStatus(update) }),
   }
-  const jobStatus =
-    service.jobStatus === undefined ? '' : `,"JobStatus":${stringifyExact(toJobStatus(service.jobStatus))}`
-  return [Buffer.from(stringifyExact(first).slice(0, -1)), Buffer.from(`${jobStatus}}`)]
+  const before = stringifyExact(first).slice(0, -'}'.length)
+  let after = '}'
+  if (service.jobStatus !== undefined)
+    after = `,"JobStatus":${stringifyExact(toJobStatus(service.jobStatus))}}`
+  return [Buffer.from(before), Buffer.from(after)]
 }
 
 function toUpdateStatus({ state, startedAtMs, completedAtMs, message }: UpdateStatus): object {

@@ -12,21 +12,21 @@ import { ownValue } from '../../env/own.js'
 /** A parameter of the query, or a path in the body such as `services[0].Name`. The body itself has the empty path. */
 type InputLocation = { readonly parameter: string } | { readonly field: string }
 
-/** Errors quote only so many characters of a name. */
+/** An error quotes at most this many characters of a name. */
 const longestName = 200
 
 export function invalidInput(location: InputLocation, reason: ErrorReason, fault: string): SwarmError {
-  const subject =
-    'parameter' in location
-      ? `the parameter ${location.parameter}`
-      : location.field === ''
-        ? 'the body'
-        : `the member ${location.field}`
-  return new SwarmError('InvalidArgument', `${subject} ${fault}`, { details: { reason, ...location } })
+  const message = `${describeLocation(location)} ${fault}`
+  return new SwarmError('InvalidArgument', message, { details: { reason, ...location } })
+}
+
+function describeLocation(location: InputLocation): string {
+  if ('parameter' in location) return `the parameter ${location.parameter}`
+  return location.field === '' ? 'the body' : `the member ${location.field}`
 }
 
 /**
- * Parses the query of a URL. An absent flag is false, unless it has a default. A list of texts repeats its parameter.
+ * Parses the query of a URL. An absent boolean is false, unless it has a default. A list is written as `a=1&a=2`.
  * @throws {SwarmError} InvalidArgument, with the parameter in its details.
  */
 export function decodeQuery<O extends Operation>(operation: O, url: string): QueryOf<O>
@@ -34,22 +34,34 @@ export function decodeQuery({ query = {}, required = [] }: Operation, url: strin
   const given = new URLSearchParams(/\?.*/s.exec(url)?.[0])
   for (const name of given.keys())
     if (!Object.hasOwn(query, name)) throw unknownName({ parameter: name.slice(0, longestName) }, name, query)
-  const entries = Object.entries<SchemaNode>(query).map(([parameter, schema]) => {
-    if (schema.type === 'array') return [parameter, given.getAll(parameter)] as const
-    const [text, again] = given.getAll(parameter)
-    if (again !== undefined) throw invalidInput({ parameter }, 'repeated', 'is repeated')
-    if (!text && required.includes(parameter)) throw invalidInput({ parameter }, 'missing', 'is required')
-    if (text === undefined)
-      return [parameter, schema.default ?? (schema.type === 'boolean' ? false : undefined)] as const
-    const value =
-      schema.type === 'string'
-        ? text
-        : schema.type === 'boolean'
-          ? (parseGoBoolean(text) ?? text)
-          : new JsonNumber(text)
-    return [parameter, scalar(schema, value, { parameter })] as const
+  const entries = Object.entries<SchemaNode>(query).map(([name, schema]) => {
+    const value = decodeParameter(name, schema, given.getAll(name), required.includes(name))
+    return [name, value] as const
   })
   return Object.fromEntries(entries)
+}
+
+/** @param texts the parameter's values in the URL, one for each time that it appears. */
+function decodeParameter(
+  parameter: string,
+  schema: SchemaNode,
+  texts: readonly string[],
+  isRequired: boolean,
+): unknown {
+  if (schema.type === 'array') return texts
+  if (texts.length > 1) throw invalidInput({ parameter }, 'repeated', 'is repeated')
+  const [text] = texts
+  if (!text && isRequired) throw invalidInput({ parameter }, 'missing', 'is required')
+  if (text !== undefined) return scalar(schema, toJsonValue(text, schema), { parameter })
+  if (schema.type === 'boolean') return schema.default ?? false
+  return schema.default
+}
+
+/** Converts a parameter to the value that a JSON body would have, so that both go through the same checks. */
+function toJsonValue(text: string, { type }: SchemaNode): JsonValue {
+  if (type === 'string') return text
+  if (type === 'boolean') return parseGoBoolean(text) ?? text
+  return new JsonNumber(text)
 }
 
 /**
@@ -71,25 +83,30 @@ function read(schema: SchemaNode, value: JsonValue, field: string): unknown {
 }
 
 function members(schema: SchemaNode, { fields }: JsonObject, parent: string): object {
-  const {
-    properties = {},
-    required = [],
-    additionalProperties: others = schema.properties === undefined,
-  } = schema
+  const { properties = {}, required = [] } = schema
+  const extraSchema = getExtraMemberSchema(schema)
   const joinPath = (name: string) => (parent === '' ? name : `${parent}.${name}`)
-  const found = new Map<string, unknown>()
+  const decoded = new Map<string, unknown>()
   for (const [name, value] of fields) {
     const declared = ownValue(properties, name)
     const shown = name.slice(0, longestName)
-    const field = declared === undefined && others !== false ? `${parent}[${shown}]` : joinPath(shown)
-    if (found.has(name)) throw invalidInput({ field }, 'repeated', 'is repeated')
-    if (declared !== undefined) found.set(name, value === null ? undefined : read(declared, value, field))
-    else if (others !== false) found.set(name, read(others === true ? {} : others, value, field))
+    const isMapKey = declared === undefined && extraSchema !== undefined
+    const field = isMapKey ? `${parent}[${shown}]` : joinPath(shown)
+    if (decoded.has(name)) throw invalidInput({ field }, 'repeated', 'is repeated')
+    if (declared !== undefined) decoded.set(name, value === null ? undefined : read(declared, value, field))
+    else if (extraSchema !== undefined) decoded.set(name, read(extraSchema, value, field))
     else throw unknownName({ field }, name, properties)
   }
-  const missing = required.find((name) => found.get(name) === undefined)
+  const missing = required.find((name) => decoded.get(name) === undefined)
   if (missing !== undefined) throw invalidInput({ field: joinPath(missing) }, 'missing', 'is required')
-  return Object.fromEntries([...found].filter(([, value]) => value !== undefined))
+  return Object.fromEntries([...decoded].filter(([, value]) => value !== undefined))
+}
+
+/** Returns the schema for members that an object does not declare, or undefined if it allows none. */
+function getExtraMemberSchema({ properties, additionalProperties }: SchemaNode): SchemaNode | undefined {
+  if (typeof additionalProperties === 'object') return additionalProperties
+  const allowsAny = additionalProperties ?? properties === undefined
+  return allowsAny ? {} : undefined
 }
 
 function scalar(schema: SchemaNode, value: JsonValue, location: InputLocation): unknown {
@@ -122,12 +139,13 @@ function scalar(schema: SchemaNode, value: JsonValue, location: InputLocation): 
 }
 
 function unknownName(location: InputLocation, name: string, declared: object): SwarmError {
-  const known = Object.keys(declared)
-  const meant = known.find((other) => other.toLowerCase() === name.toLowerCase()) ?? nearest(name, known)[0]
-  const choice = known.length === 0 ? 'this request takes none' : `use one of ${known.join(', ')}`
-  return invalidInput(
-    location,
-    'unknown',
-    `is unknown: ${meant === undefined ? choice : `did you mean ${meant}?`}`,
-  )
+  return invalidInput(location, 'unknown', `is unknown: ${suggestName(name, Object.keys(declared))}`)
+}
+
+function suggestName(name: string, known: readonly string[]): string {
+  const inOtherCase = known.find((other) => other.toLowerCase() === name.toLowerCase())
+  const meant = inOtherCase ?? nearest(name, known)[0]
+  if (meant !== undefined) return `did you mean ${meant}?`
+  if (known.length === 0) return 'this request takes none'
+  return `use one of ${known.join(', ')}`
 }

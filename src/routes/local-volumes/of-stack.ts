@@ -12,11 +12,13 @@ export type ListedVolume = NodeVolumeList['volumes'][number]
 
 /** Returns the specs that show which volumes a stack declares: those of its services, and of its removed ones. */
 export function specsOfStack(view: View, stack: string): readonly WithName<ServiceSpec>[] {
-  const removed = view.removedServices.unsorted().filter(({ id }) => view.services.countBy('name', id) === 0)
-  return [
-    ...view.services.by('stack', stack).flatMap(liveReleases),
-    ...removed.filter((service) => getStackName(service) === stack),
-  ].map(({ spec }) => spec)
+  const current = view.services.by('stack', stack).flatMap(liveReleases)
+  // The ID of a removed service's record is the service's name, which a new service may have taken.
+  const removed = view.removedServices
+    .unsorted()
+    .filter(({ id }) => view.services.countBy('name', id) === 0)
+    .filter((service) => getStackName(service) === stack)
+  return [...current, ...removed].map(({ spec }) => spec)
 }
 
 export interface VolumeOwner {
@@ -27,32 +29,55 @@ export interface VolumeOwner {
 }
 
 /**
- * A volume belongs to a stack that has created it, or that declares it and has used it on that node. Its name alone
- * proves nothing.
- * @returns undefined if the stack has nothing to do with it.
+ * Decides whether the removal of a stack deletes a volume. A volume belongs to a stack that created it, or that
+ * declares it and has used it on that node. A matching name is not enough.
+ * @returns undefined if the volume is unrelated to the stack.
  */
 export function decideVolumeAction(
   view: View,
-  { stack, specs, isConfined }: VolumeOwner,
-  { name, stackName, users, containers, driver, absence }: ListedVolume,
+  owner: VolumeOwner,
+  volume: ListedVolume,
 ): Pick<StackVolume, 'action' | 'note'> | undefined {
-  const isOwn = (replica: string) => specs.some(({ Name }) => Name === parseServiceName(replica))
-  if ((stackName !== stack && !users.some(isOwn)) || name.includes('{{')) return undefined
-  const leave = (note: string) => ({ action: 'leave', note }) as const
-  if (driver === 'bind') return leave('it is a path of the host')
-  if (absence === 'node removed') return leave('its node has left the swarm')
-  const mounts = specs.flatMap((spec) => listMounts(spec, name))
-  // One mount is enough, because a removed service may have declared a volume that is external by now.
+  const isCreatedByStack = volume.stackName === owner.stack
+  const isUsedByStack = volume.users.some((replica) => isReplicaOfStack(replica, owner))
+  if (!isCreatedByStack && !isUsedByStack) return undefined
+  const isTemplate = volume.name.includes('{{')
+  if (isTemplate) return undefined
+
+  const note = findReasonToKeep(view, owner, volume)
+  return note === undefined ? { action: 'remove' } : { action: 'leave', note }
+}
+
+function findReasonToKeep(view: View, owner: VolumeOwner, volume: ListedVolume): string | undefined {
+  const { stack, specs, isConfined } = owner
+  if (volume.driver === 'bind') return 'it is a path of the host'
+  if (volume.absence === 'node removed') return 'its node has left the swarm'
+
+  const mounts = specs.flatMap((spec) => listMounts(spec, volume.name))
+  // One external mount is enough: the spec of a removed service may still declare a volume that is external now.
   const isExternal = mounts.some(({ VolumeOptions }) => VolumeOptions?.Labels?.[stackLabel] !== stack)
-  if (isExternal) return leave('it is external')
-  if (mounts.length === 0 && (stackName !== stack || !isNamedAfter(stack, name)))
-    return leave('the stack no longer declares it')
-  if (isConfined && !isNamedAfter(stack, name)) return leave('only an administrator can delete it')
-  const isShared = servicesMounting(view, name).some((service) => getStackName(service) !== stack)
-  const hasOtherUsers = users.some((replica) => !isOwn(replica) && !isNamedAfter(stack, replica))
-  if (isShared || hasOtherUsers || (stackName ?? stack) !== stack)
-    return leave('it is shared outside the stack')
-  return containers.length > 0 ? leave('a container outside the stack has it') : { action: 'remove' }
+  if (isExternal) return 'it is external'
+
+  const hasStackPrefix = isNamedAfter(stack, volume.name)
+  const hasStackLabel = volume.stackName === stack
+  if (mounts.length === 0 && !(hasStackLabel && hasStackPrefix)) return 'the stack no longer declares it'
+  if (isConfined && !hasStackPrefix) return 'only an administrator can delete it'
+  if (isShared(view, owner, volume)) return 'it is shared outside the stack'
+  if (volume.containers.length > 0) return 'a container outside the stack has it'
+  return undefined
+}
+
+/** Whether another stack created the volume, or a service outside this stack mounts it or has used it. */
+function isShared(view: View, owner: VolumeOwner, { name, stackName, users }: ListedVolume): boolean {
+  const { stack } = owner
+  if ((stackName ?? stack) !== stack) return true
+  if (servicesMounting(view, name).some((service) => getStackName(service) !== stack)) return true
+  return users.some((replica) => !isReplicaOfStack(replica, owner) && !isNamedAfter(stack, replica))
+}
+
+function isReplicaOfStack(replica: string, { specs }: VolumeOwner): boolean {
+  const serviceName = parseServiceName(replica)
+  return specs.some(({ Name }) => Name === serviceName)
 }
 
 /** Returns the services that mount a volume in any release that may still run. */
@@ -62,13 +87,20 @@ export function servicesMounting(view: View, name: string) {
     .filter((service) => liveReleases(service).some(({ spec }) => listMounts(spec, name).length > 0))
 }
 
-/** Returns the mounts that may mean this volume. A template for a slot, a node or a task stands for any text. */
-function listMounts({ Name, TaskTemplate: task }: WithName<ServiceSpec>, name: string): readonly Mount[] {
-  return (task?.ContainerSpec?.Mounts ?? []).filter(({ Type, Source = '' }) => {
-    if (Type !== 'volume' || !Source.includes('{{')) return Type === 'volume' && Source === name
-    const [start = '', ...rest] = Source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, Name)
-      .replaceAll(/\{\{\s*\.Task\.Name/g, `${Name}.{{`)
-      .split(/\{\{[^{}]*\}\}/)
-    return name.startsWith(start) && name.endsWith(rest.at(-1) ?? '')
-  })
+/** Returns the mounts of a service that may refer to the volume `name`. */
+function listMounts(spec: WithName<ServiceSpec>, name: string): readonly Mount[] {
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  return mounts.filter(({ Type, Source = '' }) => Type === 'volume' && mayExpandTo(Source, name, spec.Name))
+}
+
+/** Whether a mount's source can expand to `name`. A placeholder such as `{{.Task.Slot}}` matches any text. */
+function mayExpandTo(source: string, name: string, serviceName: string): boolean {
+  if (!source.includes('{{')) return source === name
+  // The service's name is known, and each task's name starts with it.
+  const template = source
+    .replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, serviceName)
+    .replaceAll(/\{\{\s*\.Task\.Name/g, `${serviceName}.{{`)
+  const [prefix = '', ...rest] = template.split(/\{\{[^{}]*\}\}/)
+  const suffix = rest.at(-1) ?? ''
+  return name.startsWith(prefix) && name.endsWith(suffix)
 }

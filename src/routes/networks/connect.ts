@@ -23,9 +23,8 @@ export function connectRoutes(
     try {
       const local = await localNetworks(env, engine)
       const { owner, network } = findNetworkToInspect(local, undefined, ref, '')
-      return local.flatMap((entry) =>
-        owner === 'swarm' && entry.network.Id === network.Id ? entry.engineId : [],
-      )
+      if (owner !== 'swarm') return []
+      return local.filter((entry) => entry.network.Id === network.Id).map(({ engineId }) => engineId)
     } catch (error) {
       if (error instanceof SwarmError) return []
       throw error
@@ -33,19 +32,17 @@ export function connectRoutes(
   }
 
   /**
-   * Finds which of these engine networks the container is on. There are several while a fallback bridge is still in
-   * use.
+   * Chooses the backing network that the container is on, or else the last one. A swarm network has several while its
+   * fallback bridge is still in use.
    */
-  const findBackingNetwork = async (
-    container: string,
-    backingNetworks: readonly string[],
-  ): Promise<string | undefined> => {
-    if (backingNetworks.length === 1) return undefined
+  const chooseBackingNetwork = async (container: string | undefined, ids: readonly string[]) => {
+    if (!container || ids.length === 1) return ids.at(-1)
     const api = new EngineApi(engine)
-    const joined = (await api.findContainer(container))?.NetworkSettings.Networks ?? {}
-    return (await api.listNetworks()).find(
-      ({ Id, Name }) => backingNetworks.includes(Id) && Object.hasOwn(joined, Name),
-    )?.Id
+    const inspected = await api.findContainer(container)
+    const joined = inspected?.NetworkSettings.Networks ?? {}
+    const networks = await api.listNetworks()
+    const network = networks.find(({ Id, Name }) => ids.includes(Id) && Object.hasOwn(joined, Name))
+    return network?.Id ?? ids.at(-1)
   }
 
   /** Reads the body of a request, and resolves a Compose name in it. */
@@ -59,10 +56,12 @@ export function connectRoutes(
 
   const connect = async (request: RequestOf<typeof networkOperations.connect>, reply: FastifyReply) => {
     const { bytes, body } = await readRequest(request)
-    const isConnected =
-      connectBodyShape.validate(body) &&
-      (await swarm.attachments?.connect(body.Container, request.params.id, body.EndpointConfig ?? {}))
-    return isConnected === true ? sendNothing(reply) : forwardWithBody(engine, request, reply, bytes)
+    if (connectBodyShape.validate(body)) {
+      const { Container, EndpointConfig } = body
+      const isConnected = await swarm.attachments?.connect(Container, request.params.id, EndpointConfig ?? {})
+      if (isConnected === true) return sendNothing(reply)
+    }
+    return forwardWithBody(engine, request, reply, bytes)
   }
 
   const disconnect = async (request: RequestOf<typeof networkOperations.disconnect>, reply: FastifyReply) => {
@@ -70,11 +69,13 @@ export function connectRoutes(
     const { bytes, body } = await readRequest(request)
     if (backingNetworks.length === 0) return forwardWithBody(engine, request, reply, bytes)
     const container = connectBodyShape.validate(body) ? body.Container : undefined
-    const backingNetwork =
-      (container && (await findBackingNetwork(container, backingNetworks))) || backingNetworks.at(-1)
-    const call = () => engine.call({ method: 'POST', path: `/networks/${backingNetwork}/disconnect`, body })
-    const response = container === undefined ? undefined : await swarm.attachments?.update(container, call)
-    return relay(reply, response ?? (await call()))
+    const networkId = await chooseBackingNetwork(container, backingNetworks)
+    const callEngine = () => engine.call({ method: 'POST', path: `/networks/${networkId}/disconnect`, body })
+    if (container !== undefined) {
+      const response = await swarm.attachments?.update(container, callEngine)
+      if (response !== undefined) return relay(reply, response)
+    }
+    return relay(reply, await callEngine())
   }
 
   intercept(app, networkOperations.connect, connect)

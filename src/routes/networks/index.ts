@@ -41,10 +41,10 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
       const dangling = wantsDangling(filters)
       const local = await listLocal(access, filters.toQuery(['dangling']))
       // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
-      const all = union(local, await viewIfManager(access))
+      const networks = union(local, await viewIfManager(access))
         .filter(({ engineId }) => engineId !== undefined || dangling !== false)
         .map(({ network }) => network)
-      return sendUnchecked(reply, selectNetworks(all, filters).map(toSummary))
+      return sendUnchecked(reply, selectNetworks(networks, filters).map(toSummary))
     })
   }
 
@@ -53,17 +53,19 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
     const verbose = strictBoolean(query, 'verbose')
     const local = await listLocal(request.access)
     const view = await viewIfManager(request.access)
-    const found = findNetworkToInspect(local, view, params.id, query.scope ?? '')
-    const { network, owner, engineId } = found
-    const own = engineId === undefined ? undefined : await localNetwork(engine, engineId, verbose)
-    if (owner === 'engine') return sendUnchecked(reply, own ?? network)
+    const { network, owner, engineId } = findNetworkToInspect(local, view, params.id, query.scope ?? '')
+    const fromEngine = engineId === undefined ? undefined : await localNetwork(engine, engineId, verbose)
+    if (owner === 'engine') return sendUnchecked(reply, fromEngine ?? network)
+
     const stored = view?.networks.get(network.Id)
+    // A worker cannot read the store, and a network without addresses has no members in it.
     if (view === undefined || stored?.ipam === undefined)
-      return sendUnchecked(reply, { ...network, Containers: own?.Containers ?? network.Containers })
+      return sendUnchecked(reply, { ...network, Containers: fromEngine?.Containers ?? network.Containers })
+
     const members = listMembers(view, stored, swarm.status().nodeId, verbose)
     // Merge both lists. The engine's entries take precedence: they have more detail, and include standalone containers.
-    const containers = { ...members.Containers, ...(own?.Containers as object | undefined) }
-    const isHere = own !== undefined || Object.keys(containers).length > 0
+    const containers = { ...members.Containers, ...(fromEngine?.Containers as object | undefined) }
+    const isHere = fromEngine !== undefined || Object.keys(containers).length > 0
     return sendUnchecked(reply, {
       ...network,
       ...members,
@@ -111,8 +113,8 @@ async function pruneNetworks(
   // Do not prune the local networks that back swarm networks. Skep removes those once no task needs them.
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
   const { NetworksDeleted: local } = await new DockerClient(engine).read(prunedShape, 'POST', path)
-  const all = [...deleted, ...(local ?? [])]
-  return { NetworksDeleted: all.length === 0 ? null : all }
+  const names = [...deleted, ...(local ?? [])]
+  return { NetworksDeleted: names.length === 0 ? null : names }
 }
 
 async function pruneSwarm(
@@ -125,7 +127,7 @@ async function pruneSwarm(
   for (const network of visibleNetworks(manager.view)) {
     const { spec, createdAtMs } = network
     if (spec.Ingress === true || createdAtMs > untilMs || !filters.selectsLabels(spec.Labels)) continue
-    // Each removal that fails gets an audit record.
+    // Do not try to remove a network that a service uses, because each failed removal leaves an audit record.
     if (manager.view.services.countBy('network', network.id) > 0) continue
     try {
       await manager.control.removeNetwork({ id: network.id })

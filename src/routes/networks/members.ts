@@ -16,14 +16,16 @@ export function listMembers(view: View, network: Network, nodeId: string | undef
   const tasks = view.tasks
     .by('network', network.id)
     .filter((task) => isRunning(task) && getContainerId(task) !== '')
-  const own = tasks.filter((task) => task.nodeId === nodeId)
-  const peers = listPeers(view, network, tasks)
+  // Docker also omits the containers of other nodes.
+  const localTasks = tasks.filter((task) => task.nodeId === nodeId)
+  const containers = localTasks.map((task) => [getContainerId(task), buildEndpoint(task, network)] as const)
+  const peers = listPeers(view, network, tasks).map((node) => ({
+    Name: node.id.slice(0, 12),
+    IP: dataPathAddress(node) ?? '',
+  }))
   return {
-    // Docker also omits the containers of other nodes.
-    Containers: Object.fromEntries(own.map((task) => [getContainerId(task), buildEndpoint(task, network)])),
-    ...(peers.length > 0 && {
-      Peers: peers.map((node) => ({ Name: node.id.slice(0, 12), IP: dataPathAddress(node) ?? '' })),
-    }),
+    Containers: Object.fromEntries(containers),
+    ...(peers.length > 0 && { Peers: peers }),
     ...(verbose && { Services: buildServices(view, network, tasks) }),
   }
 }
@@ -43,8 +45,9 @@ function listPeers(view: View, { spec }: Network, tasks: readonly Task[]): reado
     return view.nodes
       .list()
       .filter(({ status }) => status.state === 'ready' || status.state === 'disconnected')
-  const ids = new Set(tasks.flatMap(({ nodeId }) => nodeId ?? []))
-  return [...ids].sort().flatMap((id) => view.nodes.get(id) ?? [])
+  const ids = new Set(tasks.map(({ nodeId }) => nodeId))
+  const nodes = [...ids].sort().map((id) => view.nodes.get(id))
+  return nodes.filter((node) => node !== undefined)
 }
 
 const getContainerId = ({ status, spec }: Task): string =>
@@ -69,29 +72,27 @@ function buildServices(
   network: Network,
   tasks: readonly Task[],
 ): Readonly<Record<string, object>> {
-  const services = [...new Set(tasks.flatMap(({ serviceId }) => serviceId ?? []))]
-    .flatMap((id) => view.services.get(id) ?? [])
-    .map(({ id, spec, endpoint }) => {
-      const vip = endpoint?.virtualIPs.find(({ networkId }) => networkId === network.id)
-      const ports = network.spec.Ingress === true ? (endpoint?.ports ?? []) : []
-      const info = {
-        VIP: withoutPrefix(vip?.addr ?? ''),
-        Ports: ports.map(
-          ({ TargetPort: target, PublishedPort: port }) => `Target: ${target}, Publish: ${port}`,
-        ),
-        LocalLBIndex: 0,
-        Tasks: tasks.filter(({ serviceId }) => serviceId === id).map((task) => taskInfo(view, task, network)),
-      }
-      return [spec.Name, info] as const
-    })
+  const services = new Map<string, object>()
   // Docker lists standalone containers as the tasks of a service without a name.
-  const standalone = tasks
-    .filter(({ spec }) => spec.NetworkAttachmentSpec !== undefined)
-    .map((task) => taskInfo(view, task, network))
-  return {
-    ...(standalone.length > 0 && { '': { VIP: '', Ports: [], LocalLBIndex: 0, Tasks: standalone } }),
-    ...Object.fromEntries(services),
+  const standalone = tasks.filter(({ spec }) => spec.NetworkAttachmentSpec !== undefined)
+  if (standalone.length > 0) {
+    const Tasks = standalone.map((task) => taskInfo(view, task, network))
+    services.set('', { VIP: '', Ports: [], LocalLBIndex: 0, Tasks })
   }
+  for (const id of new Set(tasks.map(({ serviceId }) => serviceId))) {
+    const service = view.services.get(id)
+    if (service === undefined) continue
+    const vip = service.endpoint?.virtualIPs.find(({ networkId }) => networkId === network.id)
+    const ports = network.spec.Ingress === true ? (service.endpoint?.ports ?? []) : []
+    const serviceTasks = tasks.filter(({ serviceId }) => serviceId === id)
+    services.set(service.spec.Name, {
+      VIP: withoutPrefix(vip?.addr ?? ''),
+      Ports: ports.map((port) => `Target: ${port.TargetPort}, Publish: ${port.PublishedPort}`),
+      LocalLBIndex: 0,
+      Tasks: serviceTasks.map((task) => taskInfo(view, task, network)),
+    })
+  }
+  return Object.fromEntries(services)
 }
 
 function taskInfo(view: View, task: Task, network: Network) {

@@ -14,6 +14,7 @@ import { awaitOutcome, type WaitingRequest } from './wait.js'
 
 const loadReaders = () => import('./read.js')
 
+/** Reads a deployment. If it has converged, also waits until the nodes route requests to its tasks. */
 async function readRouted(context: RouteContext, manager: CallerManager, id: string) {
   const { readDeployment, untilRouted } = await loadReaders()
   const deployment = readDeployment(context.env, manager, id)
@@ -29,58 +30,71 @@ async function readRoutedProgress(context: RouteContext, manager: CallerManager,
   return progress
 }
 
-/** Reads a deployment, after its verdict if the request has `wait`. @throws as `awaitOutcome`. */
+/** Reads a deployment. If the request has `wait`, first waits for its outcome. @throws as `awaitOutcome` does. */
 export function awaitDeployment(context: RouteContext, request: WaitingRequest, id: string) {
   return awaitOutcome(context, request, (manager) => readRouted(context, manager, id))
 }
 
-/** The routes that read deployments, stacks and services, and that stop, start and restart the last two. */
-export function progressRoutes(app: FastifyInstance, context: RouteContext): void {
-  const { env } = context
-  type Request = WaitingRequest & { readonly params: { readonly id: string } }
-  type Readers = Awaited<ReturnType<typeof loadReaders>>
-  const awaitProgress = <T extends ProgressReport>(
-    request: Request,
-    read: (readers: Readers, manager: CallerManager) => T,
-  ) =>
-    awaitOutcome(context, request, async (manager) => {
-      const readers = await loadReaders()
-      const report = read(readers, manager)
-      await readers.untilRouted(context, manager, report)
-      return readers.withLog(env, manager, report)
-    })
-  const awaitStack = (request: Request, { anyRelease = false }) =>
-    awaitProgress(request, ({ readStack }, manager) => readStack(env, manager, request.params.id, anyRelease))
-  const awaitService = (request: Request, { anyRelease = false }) =>
-    awaitProgress(request, ({ readService }, manager) =>
-      readService(env, manager, request.params.id, anyRelease),
-    )
-  const awaitRestart = (request: Request) =>
-    awaitProgress(request, ({ readRestart }, manager) => readRestart(env, manager, request.params.id))
+type ProgressRequest = WaitingRequest & { readonly params: { readonly id: string } }
+type Readers = Awaited<ReturnType<typeof loadReaders>>
 
+/** Returns the report that `read` builds, with its log. If the request has `wait`, first waits for the outcome. */
+function awaitProgress<T extends ProgressReport>(
+  context: RouteContext,
+  request: ProgressRequest,
+  read: (readers: Readers, manager: CallerManager) => T,
+) {
+  return awaitOutcome(context, request, async (manager) => {
+    const readers = await loadReaders()
+    const report = read(readers, manager)
+    await readers.untilRouted(context, manager, report)
+    return readers.withLog(context.env, manager, report)
+  })
+}
+
+function awaitStack(context: RouteContext, request: ProgressRequest, { anyRelease = false }) {
+  return awaitProgress(context, request, (readers, manager) =>
+    readers.readStack(context.env, manager, request.params.id, anyRelease),
+  )
+}
+
+function awaitService(context: RouteContext, request: ProgressRequest, { anyRelease = false }) {
+  return awaitProgress(context, request, (readers, manager) =>
+    readers.readService(context.env, manager, request.params.id, anyRelease),
+  )
+}
+
+function awaitRestart(context: RouteContext, request: ProgressRequest) {
+  return awaitProgress(context, request, (readers, manager) =>
+    readers.readRestart(context.env, manager, request.params.id),
+  )
+}
+
+/** Registers the routes that report on deployments, stacks and services, and those that stop, start and restart. */
+export function progressRoutes(app: FastifyInstance, context: RouteContext): void {
   serve(app, lifecycleOperations.list, async ({ access }, reply) => {
     const manager = await access.manager()
-    return sendJson(reply, { stacks: stackNames(manager.view).map((name) => summariseStack(manager, name)) })
+    const stacks = stackNames(manager.view).map((name) => summariseStack(manager, name))
+    return sendJson(reply, { stacks })
   })
   serve(app, lifecycleOperations.inspect, async (request, reply) =>
-    sendJson(reply, await awaitStack(request, request.query)),
+    sendJson(reply, await awaitStack(context, request, request.query)),
   )
   serve(app, lifecycleOperations.inspectService, async (request, reply) =>
-    sendJson(reply, await awaitService(request, request.query)),
+    sendJson(reply, await awaitService(context, request, request.query)),
   )
 
   for (const { action, stack, service, planStack, planService } of serviceActions) {
     serve(app, stack, async (request, reply) => {
       const args = { name: request.params.id, action, stopSeconds: request.query.stopSeconds }
       await writeOnce(request, ({ control }) => control.operateStack(args))
-      return sendJson(reply, await awaitStack(request, { anyRelease: true }))
+      return sendJson(reply, await awaitStack(context, request, { anyRelease: true }))
     })
     serve(app, service, async (request, reply) => {
       const args = { id: request.params.id, action, stopSeconds: request.query.stopSeconds }
       await writeOnce(request, ({ control }) => control.operateService(args))
-      const report =
-        action === 'restart' ? awaitRestart(request) : awaitService(request, { anyRelease: true })
-      return sendJson(reply, await report)
+      if (action === 'restart') return sendJson(reply, await awaitRestart(context, request))
+      return sendJson(reply, await awaitService(context, request, { anyRelease: true }))
     })
     serve(app, planStack, async ({ access, params: { id: name } }, reply) => {
       const { control } = await access.manager()
@@ -106,7 +120,7 @@ export function progressRoutes(app: FastifyInstance, context: RouteContext): voi
   )
 }
 
-/** Sends a line whenever the result of `read` changes, until that is no longer running. */
+/** Streams a deployment until it ends: one line of JSON whenever the result of `read` changes, or as a heartbeat. */
 async function streamDeployment(
   context: RouteContext,
   request: RequestOf<(typeof deploymentOperations)['watch' | 'watchProgress']>,
@@ -118,18 +132,21 @@ async function streamDeployment(
   let stream: ResponseStream | undefined
   let sent = { line: '', atMs: 0 }
   try {
-    await awaitOutcome(context, { access, socket, query: { ...query, wait: true } }, async (manager) => {
+    const waitingRequest = { access, socket, query: { ...query, wait: true } }
+    await awaitOutcome(context, waitingRequest, async (manager) => {
       const deployment = await read(context, manager, params.id)
       const line = `${stringifyExact(deployment)}\n`
       stream ??= new ResponseStream(request, reply, 'application/jsonl', closing)
-      if (line !== sent.line || env.monotonicMs() - sent.atMs >= heartbeatMs) {
+      const isHeartbeatDue = env.monotonicMs() - sent.atMs >= heartbeatMs
+      if (line !== sent.line || isHeartbeatDue) {
         await stream.write(line)
         sent = { line, atMs: env.monotonicMs() }
       }
       return deployment
     })
   } catch (error) {
-    // The last line says `running`, so the client asks again, and then gets this error.
+    // A stream that has begun cannot report an error. Its last line says `running`, so the client repeats the request
+    // and gets the error then.
     if (stream === undefined || !(error instanceof SwarmError)) throw error
   } finally {
     stream?.end()

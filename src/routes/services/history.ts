@@ -39,7 +39,8 @@ export function historyRoutes(app: FastifyInstance): void {
     const { normaliseServiceSpec } = await import('../../manager/control/services/normalise.js')
     const update = { id, version, spec: body, registryAuthFrom: 'spec', rollback: 'none' } as const
     const { effects = [] } = await control.updateService({ ...update, dryRun: true })
-    return sendJson(reply, { changes: namedChanges(view, spec, normaliseServiceSpec(body)), effects })
+    const changes = namedChanges(view, spec, normaliseServiceSpec(body))
+    return sendJson(reply, { changes, effects })
   })
 
   serve(app, operations.planRollback, async ({ access, params, query }, reply) => {
@@ -75,12 +76,14 @@ interface RevisionEntry {
 
 /** Yields the current spec and all former specs of a service, newest first. Each one costs a comparison. */
 export function* revisionEntries(view: View, service: Service): Generator<RevisionEntry, void> {
-  const kept = listRevisions(view, service.id)
-  const all = [...kept, { ...currentRevision(view, service), spec: service.spec }]
-  for (const [at, { number, setAtMs, spec }] of [...all.entries()].reverse()) {
-    const before = all[at - 1]
-    const cause = number === 1 ? 'create' : kept[at - 1]?.replacedBy
-    const changes = before === undefined ? null : namedChanges(view, before.spec, spec)
+  const former = listRevisions(view, service.id)
+  const current = { ...currentRevision(view, service), spec: service.spec }
+  const revisions = [...former, current]
+  const newestFirst = [...revisions.entries()].reverse()
+  for (const [index, { number, setAtMs, spec }] of newestFirst) {
+    const previous = former[index - 1]
+    const cause = number === 1 ? 'create' : previous?.replacedBy
+    const changes = previous === undefined ? null : namedChanges(view, previous.spec, spec)
     yield { number, setAtMs, ...(cause !== undefined && { cause }), spec, changes }
   }
 }

@@ -33,15 +33,15 @@ export async function listServices(
   const withStatus = !isOlderThan(apiVersion, statusSince) && strictBoolean(query, 'status')
   const { view } = await access.read()
   const stack = findStackFilter(filters)
-  const all = stack === undefined ? view.services.list() : view.services.by('stack', stack)
+  const services = stack === undefined ? view.services.list() : view.services.by('stack', stack)
   if (!withStatus && filters.isEmpty)
-    return wholeLists.send(reply, [all], () => selectServices(all, filters), encodeService)
-  const services = selectServices(all, filters)
-  if (!withStatus) return sendList(reply, services, encodeService)
-  return sendList(reply, services, (service) => encodeWithStatus(service, view))
+    return wholeLists.send(reply, [services], () => selectServices(services, filters), encodeService)
+  const selected = selectServices(services, filters)
+  if (!withStatus) return sendList(reply, selected, encodeService)
+  return sendList(reply, selected, (service) => encodeWithStatus(service, view))
 }
 
-/** Returns the stack that the label filters ask for. Like there, the last filter for a label counts. */
+/** Returns the stack that the label filters ask for. As in `allowsLabels`, the last filter for a label wins. */
 function findStackFilter(filters: Filters): string | undefined {
   const stack = new Map(filters.get('label').map(splitPair)).get(stackLabel)
   return stack === '' ? undefined : stack
@@ -89,10 +89,8 @@ function countTasks(service: Service, tasks: readonly Task[], view: View): Servi
     if (desiredState === TaskState.Running) desiredGlobal++
     if (desiredState === TaskState.Complete && !hasCompleted(task)) desiredGlobal++
   }
-  const desired = mode.ReplicatedJob?.MaxConcurrent ?? mode.Replicated?.Replicas ?? 0
-  return {
-    RunningTasks: running,
-    DesiredTasks: runsNoTasks(service) ? 0 : isGlobal(service.spec) ? desiredGlobal : desired,
-    CompletedTasks: completed,
-  }
+  let desired = mode.ReplicatedJob?.MaxConcurrent ?? mode.Replicated?.Replicas ?? 0
+  if (isGlobal(service.spec)) desired = desiredGlobal
+  if (runsNoTasks(service)) desired = 0
+  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed }
 }

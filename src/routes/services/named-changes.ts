@@ -10,7 +10,7 @@ import { getDeploymentId } from '../../manager/control/stack-history.js'
 /** A deployment that is not stored yet, so the store knows neither its images nor its new networks. */
 export interface PlannedRelease {
   readonly message: string | undefined
-  /** These name their networks. */
+  /** The specs as the client sent them, which refer to networks by name. */
   readonly services: readonly ServiceSpec[]
 }
 
@@ -23,32 +23,51 @@ export function namedChanges(
   after: ServiceSpec,
   planned?: PlannedRelease,
 ): readonly SpecChange[] {
-  function pickReleaseFields(spec: ServiceSpec) {
-    const first = listDeployments(view, getStackName({ spec })).find(({ services }) =>
-      services.some((service) => service.Name === spec.Name && getImage(service) === getImage(spec)),
-    )
-    if (first === undefined) return undefined
-    const { number, message } = first
-    return { deploymentId: getDeploymentId(first), number, ...(message && { message }) }
-  }
-  const getNetworks = (spec: ServiceSpec) =>
-    spec.TaskTemplate?.Networks?.map((attachment) => ({
-      ...attachment,
-      Target: view.networks.get(attachment.Target)?.spec.Name ?? attachment.Target,
-    }))
-
-  return specChanges(before, after).flatMap<SpecChange>((change) => {
+  const changes: SpecChange[] = []
+  for (const change of specChanges(before, after)) {
     if (change.path === 'TaskTemplate.Networks') {
       const sent = planned?.services.find(({ Name }) => Name === after.Name)
-      const [old, now] = [getNetworks(before), getNetworks(sent ?? after)]
-      return isDeepStrictEqual(old, now) ? [] : { ...change, before: old, after: now }
+      const oldNetworks = nameNetworks(view, before)
+      const newNetworks = nameNetworks(view, sent ?? after)
+      if (isDeepStrictEqual(oldNetworks, newNetworks)) continue
+      changes.push({ ...change, before: oldNetworks, after: newNetworks })
+    } else if (change.path === 'TaskTemplate.ContainerSpec.Image') {
+      const beforeRelease = findImageRelease(view, before)
+      const afterRelease = findImageRelease(view, after) ?? describePlannedRelease(planned)
+      changes.push({
+        ...change,
+        ...(beforeRelease && { beforeRelease }),
+        ...(afterRelease && { afterRelease }),
+      })
+    } else {
+      changes.push(change)
     }
-    if (change.path !== 'TaskTemplate.ContainerSpec.Image') return change
-    const beforeRelease = pickReleaseFields(before)
-    const afterRelease =
-      pickReleaseFields(after) ?? (planned && { ...(planned.message && { message: planned.message }) })
-    return { ...change, ...(beforeRelease && { beforeRelease }), ...(afterRelease && { afterRelease }) }
-  })
+  }
+  return changes
+}
+
+/** Returns a spec's network attachments, with names in place of IDs. */
+function nameNetworks(view: View, spec: ServiceSpec) {
+  return spec.TaskTemplate?.Networks?.map((attachment) => ({
+    ...attachment,
+    Target: view.networks.get(attachment.Target)?.spec.Name ?? attachment.Target,
+  }))
+}
+
+/** Identifies the first listed deployment in which the service had the image of `spec`. */
+function findImageRelease(view: View, spec: ServiceSpec) {
+  const hasSameImage = (other: ServiceSpec) => other.Name === spec.Name && getImage(other) === getImage(spec)
+  const deployments = listDeployments(view, getStackName({ spec }))
+  const deployment = deployments.find(({ services }) => services.some(hasSameImage))
+  if (deployment === undefined) return undefined
+  const { number, message } = deployment
+  return { deploymentId: getDeploymentId(deployment), number, ...(message && { message }) }
+}
+
+/** A planned release has no ID or number yet. */
+function describePlannedRelease(planned: PlannedRelease | undefined) {
+  if (planned === undefined) return undefined
+  return planned.message ? { message: planned.message } : {}
 }
 
 /**
@@ -56,14 +75,21 @@ export function namedChanges(
  * environment, which is compared by variable and whose values are never shown.
  */
 export function specChanges(before: ServiceSpec, after: ServiceSpec): readonly SpecChange[] {
-  const left = new Map(listLeaves(before))
-  const right = new Map(listLeaves(after))
-  const paths = [...new Set([...left.keys(), ...right.keys()])].sort()
-  return paths.flatMap((path) => {
-    const [old, now] = [left.get(path), right.get(path)]
-    if (old?.compared === now?.compared) return []
-    return { path, ...(old && { before: old.shown }), ...(now && { after: now.shown }) }
-  })
+  const oldLeaves = new Map(listLeaves(before))
+  const newLeaves = new Map(listLeaves(after))
+  const paths = new Set([...oldLeaves.keys(), ...newLeaves.keys()])
+  const changes: SpecChange[] = []
+  for (const path of [...paths].sort()) {
+    const oldLeaf = oldLeaves.get(path)
+    const newLeaf = newLeaves.get(path)
+    if (oldLeaf?.compared === newLeaf?.compared) continue
+    changes.push({
+      path,
+      ...(oldLeaf && { before: oldLeaf.shown }),
+      ...(newLeaf && { after: newLeaf.shown }),
+    })
+  }
+  return changes
 }
 
 interface Leaf {
@@ -78,8 +104,9 @@ function listLeaves(value: unknown, path = ''): readonly (readonly [string, Leaf
     return value.map((text: string) => [`${path}[${text.split('=')[0]}]`, { compared: text, shown: hidden }])
   // Map keys go in brackets, because users choose them and they may contain dots.
   const isMap = /(Labels|Options|Sysctls)$/.test(path)
-  // An empty object differs from a missing one, as in `Mode: { Global: {} }`.
-  if (typeof value !== 'object' || Array.isArray(value) || (!isMap && Object.keys(value).length === 0))
+  const isScalarOrList = typeof value !== 'object' || Array.isArray(value)
+  // An empty struct is a leaf too, because it differs from a missing one, as in `Mode: { Global: {} }`.
+  if (isScalarOrList || (!isMap && Object.keys(value).length === 0))
     return [[path, { compared: JSON.stringify(value), shown: value }]]
   const prefix = path === '' ? '' : `${path}.`
   return Object.entries(value).flatMap(([name, field]) =>
