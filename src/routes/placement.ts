@@ -50,8 +50,8 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
       const preview = await previewRebalance(env, { view, clock }, services, closing)
       if (!definition.isReadOnly) {
         // If the user named a service, request a rebalance even if a temporary obstacle keeps its tasks from moving now.
-        const soon = ref === '' ? [] : preview.obstacles.filter(({ temporary }) => temporary)
-        const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
+        const blocked = ref === '' ? [] : preview.obstacles.filter(({ temporary }) => temporary)
+        const ids = new Set([...preview.moves, ...blocked].map(({ serviceId }) => serviceId))
         if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
       }
       return sendJson(reply, preview)

@@ -1,4 +1,5 @@
-// The header `Idempotency-Key`. A write's audit record keeps the key, so both commit together, on every manager.
+// Implements the header `Idempotency-Key`. The key is stored in the write's audit record, which commits together with
+// the write. So every manager can recognise a repeated request.
 import { createHash } from 'node:crypto'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { byText } from '../env/order.js'
@@ -13,8 +14,8 @@ import { isOwnWrite, keyHeader, type Operation } from './schema/operation.js'
 const preconditions = ['If-Match', 'If-None-Match', 'If-Unmodified-Since']
 
 /**
- * Returns the hook that gives a write's key to `RequestAccess`, and answers a repeat. It refuses a key or a
- * precondition that would have no effect, because the client relies on it.
+ * Returns the hook that stores a write's key in `RequestAccess`, and responds if the request is a repeat. The hook
+ * refuses a key or a precondition that this operation would ignore, because the client relies on it.
  */
 export function keyCheck(operation: Operation) {
   if (!isOwnWrite(operation)) return undefined
@@ -25,7 +26,9 @@ export function keyCheck(operation: Operation) {
     if (parameter !== undefined)
       throw invalidInput({ parameter }, 'unknown', 'would have no effect on this request: leave it out')
     access.key = getRequestKey(request)
-    if (!(await findEarlier(access)) || operation.repeats === 'answered') return
+    const isRepeat = await findEarlier(access)
+    // With `answered`, the handler builds the response to a repeat itself.
+    if (!isRepeat || operation.repeats === 'answered') return
     return replayResponse(operation, reply)
   }
 }
@@ -43,9 +46,12 @@ export async function handleKeyed(
   try {
     return await handle()
   } catch (error) {
-    const mayHaveLost = access.earlier === undefined && !access.hasWritten && !reply.raw.headersSent
-    if (!mayHaveLost || !(await findEarlier(access))) throw error
-    return operation.repeats === 'answered' ? handle() : replayResponse(operation, reply)
+    const mayHaveLostRace = access.earlier === undefined && !access.hasWritten && !reply.raw.headersSent
+    if (!mayHaveLostRace) throw error
+    const isRepeat = await findEarlier(access)
+    if (!isRepeat) throw error
+    if (operation.repeats === 'answered') return handle()
+    return replayResponse(operation, reply)
   }
 }
 
@@ -55,7 +61,8 @@ export async function handleKeyed(
  */
 async function findEarlier(access: RequestAccess): Promise<boolean> {
   if (access.key === undefined) return false
-  access.earlier = (await access.manager()).wholeView.audit.get(access.key.id)
+  const { wholeView } = await access.manager()
+  access.earlier = wholeView.audit.get(access.key.id)
   if (access.earlier === undefined) return false
   if (access.earlier.request?.digest !== access.key.digest)
     throw invalidInput({ parameter: keyHeader }, 'invalid', 'was used for another request: choose a new one')
@@ -75,22 +82,24 @@ export async function writeOnce<T>(
   { access }: Pick<FastifyRequest, 'access'>,
   write: (manager: CallerManager) => Promise<T>,
 ): Promise<{ readonly result?: T; readonly earlier?: AuditRecord }> {
-  return access.earlier ? { earlier: access.earlier } : { result: await write(await access.manager()) }
+  if (access.earlier) return { earlier: access.earlier }
+  const manager = await access.manager()
+  return { result: await write(manager) }
 }
 
-function getRequestKey({
-  access,
-  headers,
-  method,
-  url,
-  query,
-  rawBody,
-}: FastifyRequest): RequestKey | undefined {
+/** Returns the key's ID, which is private to the caller, and a digest that tells whether two requests are the same. */
+function getRequestKey(request: FastifyRequest): RequestKey | undefined {
+  const { access, headers, method, url, query, rawBody } = request
   const sent = headers[keyHeader.toLowerCase()]
   if (!sent) return undefined
   const hash = createHash('sha256').update(JSON.stringify([access.caller.name, sent]))
   const id = hash.copy().digest('hex')
+
+  const [path] = url.split('?')
+  // A repeat may wait for the outcome differently than the first request did.
   const parameters = Object.entries(query ?? {}).filter(([name]) => !(name in waitArguments))
-  hash.update(JSON.stringify([method, url.split('?')[0], parameters.sort(byText(([name]) => name))]))
-  return { id, digest: hash.update(rawBody ?? '').digest('hex') }
+  parameters.sort(byText(([name]) => name))
+  hash.update(JSON.stringify([method, path, parameters]))
+  hash.update(rawBody ?? '')
+  return { id, digest: hash.digest('hex') }
 }

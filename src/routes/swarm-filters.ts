@@ -27,11 +27,11 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const isTask = parseBooleanFilter(filters.get('is-task'))
   // An invalid `is-task` value is passed on, so that the engine rejects it.
   if (isTask === undefined && !filters.has('network')) return { path: url }
-  const all = await withEngineNetworks(env, engine, filters)
-  const { 'is-task': _isTask, ...others } = all
-  const label = [...filters.get('label'), taskIdLabel]
-  const selection = isTask === undefined ? all : isTask ? { ...others, label } : others
-  parameters.set('filters', JSON.stringify(selection))
+  const adapted = await withEngineNetworks(env, engine, filters)
+  const engineFilters: Record<string, readonly string[]> = { ...adapted }
+  if (isTask !== undefined) delete engineFilters['is-task']
+  if (isTask === true) engineFilters['label'] = [...filters.get('label'), taskIdLabel]
+  parameters.set('filters', JSON.stringify(engineFilters))
   if (isTask !== false) return { path: `${pathname}?${parameters.toString()}` }
   // Engines cannot filter by a missing label, so we remove the task containers here. We also apply `limit` here,
   // because the engine would count task containers towards it.
@@ -58,10 +58,10 @@ export async function withEngineNetworks(
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   const selection = filters.get('network')
   if (selection.length === 0) return filters.all
-  const backingNetworks = (await localNetworks(env, engine)).filter(
-    ({ network, engineId }) =>
-      network.Id !== engineId &&
-      selection.some((value) => value === network.Name || network.Id.startsWith(value)),
-  )
-  return { ...filters.all, network: [...selection, ...backingNetworks.map(({ engineId }) => engineId)] }
+  const engineIds: string[] = []
+  for (const { network, engineId } of await localNetworks(env, engine)) {
+    const isSelected = selection.some((value) => value === network.Name || network.Id.startsWith(value))
+    if (isSelected && network.Id !== engineId) engineIds.push(engineId)
+  }
+  return { ...filters.all, network: [...selection, ...engineIds] }
 }

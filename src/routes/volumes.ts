@@ -19,6 +19,11 @@ import { serve, type RequestOf } from './serve.js'
 
 type VolumeRequest = Pick<RequestOf<typeof operations.inspect>, 'url' | 'params' | 'apiVersion'>
 
+interface VolumeList {
+  readonly Volumes?: readonly object[] | null
+  readonly Warnings: readonly string[] | null
+}
+
 const engineDownWarning = 'the container engine does not answer: its own volumes are missing'
 /** The first API version that supports cluster volumes. */
 const { since } = operations.update
@@ -35,55 +40,49 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   serve(
     app,
     operations.list,
-    async ({ access, url, query }, reply) => {
-      const askEngine = async () => {
-        const latest = await latestResponse(engine, url)
-        return latest === undefined ? { Warnings: [engineDownWarning] } : parseBody(latest)
-      }
-      const local = (access.restriction === undefined ? await askEngine() : { Warnings: null }) as {
-        readonly Volumes?: readonly object[] | null
-      }
-      const { view } = await access.manager()
-      const shared = selectVolumes(view, Filters.parse(query, filterKeys)).map(toVolume)
-      return sendUnchecked(reply, { ...local, Volumes: [...(local.Volumes ?? []), ...shared] })
-    },
+    list,
     unless(({ volumes }) => volumes.size > 0),
   )
-
-  serve(
-    app,
-    operations.inspect,
-    async ({ access, url, params }, reply) => {
-      const response = access.restriction === undefined ? await latestResponse(engine, url) : undefined
-      if (response !== undefined && response.status !== 404) return relay(reply, response)
-      const { view } = await access.manager()
-      return sendJson(reply, toVolume(findVolume(view, params.id)))
-    },
-    unless<FastifyRequest & VolumeRequest>(isShared),
-  )
-
+  serve(app, operations.inspect, inspect, unless<FastifyRequest & VolumeRequest>(isShared))
   createRoute(app, backend)
   updateRoute(app, backend)
+  serve(app, operations.remove, remove, unless<FastifyRequest & VolumeRequest>(isShared, removeLocal))
 
-  serve(
-    app,
-    operations.remove,
-    async (request, reply) => {
-      const { access, url, query, params } = request
-      const force = lenientBoolean(query, 'force')
-      // Check with GET whether the engine has this volume. DELETE is unsuitable for that: it has no timeout, and with
-      // `force` it succeeds even for unknown volumes.
-      const [path = ''] = url.split('?')
-      const { status } = await engine.ask(path)
-      if (status !== 404) return removeLocal(request, reply)
-      const { control } = await access.manager()
-      await control.removeVolume({ id: params.id, force })
-      return sendNothing(reply)
-    },
-    unless<FastifyRequest & VolumeRequest>(isShared, removeLocal),
-  )
+  async function list({ access, url, query }: RequestOf<typeof operations.list>, reply: FastifyReply) {
+    // Only an administrator sees the engine's volumes.
+    const local = access.restriction === undefined ? await listLocal(url) : { Warnings: null }
+    const { view } = await access.manager()
+    const shared = selectVolumes(view, Filters.parse(query, filterKeys)).map(toVolume)
+    return sendUnchecked(reply, { ...local, Volumes: [...(local.Volumes ?? []), ...shared] })
+  }
 
-  /** Removes a volume of the engine. In a swarm, that tells the leader that its data is no longer needed. */
+  async function listLocal(url: string): Promise<VolumeList> {
+    const latest = await latestResponse(engine, url)
+    if (latest === undefined) return { Warnings: [engineDownWarning] }
+    return parseBody(latest) as VolumeList
+  }
+
+  async function inspect({ access, url, params }: RequestOf<typeof operations.inspect>, reply: FastifyReply) {
+    const response = access.restriction === undefined ? await latestResponse(engine, url) : undefined
+    if (response !== undefined && response.status !== 404) return relay(reply, response)
+    const { view } = await access.manager()
+    return sendJson(reply, toVolume(findVolume(view, params.id)))
+  }
+
+  async function remove(request: RequestOf<typeof operations.remove>, reply: FastifyReply) {
+    const { access, url, query, params } = request
+    const force = lenientBoolean(query, 'force')
+    // Check with GET whether the engine has this volume. DELETE is unsuitable for that: it has no timeout, and with
+    // `force` it succeeds even for unknown volumes.
+    const [path = ''] = url.split('?')
+    const { status } = await engine.ask(path)
+    if (status !== 404) return removeLocal(request, reply)
+    const { control } = await access.manager()
+    await control.removeVolume({ id: params.id, force })
+    return sendNothing(reply)
+  }
+
+  /** Removes a volume of the engine. In a swarm, also tells the leader that the volume's data is no longer needed. */
   async function removeLocal({ url, params, apiVersion }: VolumeRequest, reply: FastifyReply) {
     const response = await engine.call({ method: 'DELETE', path: url, apiVersion })
     if (response.status === 204) await swarm.removals?.note(params.id)
@@ -93,7 +92,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
   /**
    * Returns a hook that proxies a request straight to the engine, without reading its body. Requests that involve a
    * cluster volume (as decided by `concerns`) continue to our own handler instead.
-   * @param inSwarm answers in place of the proxy, on a node of a swarm.
+   * @param inSwarm handles the request in place of the proxy, if this node is in a swarm.
    */
   function unless<Request extends FastifyRequest>(
     concerns: (view: View, request: Request) => boolean,

@@ -69,17 +69,15 @@ export function parseBackupRules(labels: Readonly<Record<string, string>> = {}):
 
 /** Whether `skep.backup.paths` lets a backup save the mount at this container path. */
 export function savesMount({ Labels }: ServiceSpec, { target }: Pick<LocalMount, 'target'>): boolean {
-  return (readValidLabel(Labels, 'skep.backup.paths') ?? ['all']).some(
-    (path) => path === 'all' || path === target,
-  )
+  const paths = readValidLabel(Labels, 'skep.backup.paths') ?? ['all']
+  return paths.includes('all') || paths.includes(target)
 }
 
 /** Whether a replica mounts a volume or path, and `skep.backup.paths` leaves it out. */
 export function isLeftOut(service: Service | undefined, replica: string, volume: VolumeName): boolean {
   if (service === undefined) return false
-  const mounts = listTaskMounts(buildReplicaIdentity(service, parseSlot(replica) ?? 0)).filter(
-    (mount) => volumeKey(mount) === volumeKey(volume),
-  )
+  const identity = buildReplicaIdentity(service, parseSlot(replica) ?? 0)
+  const mounts = listTaskMounts(identity).filter((mount) => volumeKey(mount) === volumeKey(volume))
   return mounts.length > 0 && !mounts.some((mount) => savesMount(service.spec, mount))
 }
 
@@ -96,12 +94,12 @@ export function getRepository(service: string, stack: string | undefined): strin
 export function repositoryAccess(target: BackupTarget, path: string, generation = Infinity) {
   const { credentials, image } = target
   const former = target.former?.[generation]
+  const key = former?.key ?? target.key
+  const password = createHmac('sha256', key).update(path).digest('hex')
   return {
     url: former === undefined ? target.url : posix.dirname(target.url),
     path: posix.join(former?.directory ?? '', path),
-    password: createHmac('sha256', (former ?? target).key)
-      .update(path)
-      .digest('hex'),
+    password,
     credentials,
     image,
   }
@@ -113,7 +111,9 @@ export function repositoryAccess(target: BackupTarget, path: string, generation 
  */
 export function getRepositoryUrl({ url, path }: { readonly url: string; readonly path: string }): string {
   if (!url.startsWith('rest:')) return `${url}/${path}`
-  return `${url}${/\/key-[0-9a-f]{8}$/.test(url) ? '.' : '/'}${path.replaceAll('/', '.')}`
+  const endsInKeyDirectory = /\/key-[0-9a-f]{8}$/.test(url)
+  const separator = endsInKeyDirectory ? '.' : '/'
+  return url + separator + path.replaceAll('/', '.')
 }
 
 /**
@@ -121,9 +121,12 @@ export function getRepositoryUrl({ url, path }: { readonly url: string; readonly
  * protect later backups, because restic keeps a repository's master key.
  */
 export function withNewKey({ former = [], ...target }: BackupTarget, key: string): BackupTarget {
-  const [parent, directory] =
-    former.length === 0 ? [target.url, ''] : [posix.dirname(target.url), posix.basename(target.url)]
-  const url = `${parent}/key-${createHash('sha256').update(key).digest('hex').slice(0, 8)}`
+  // The repositories of the first key are directly in the target. Those of each later key are in a subdirectory.
+  const hasFirstKey = former.length === 0
+  const parent = hasFirstKey ? target.url : posix.dirname(target.url)
+  const directory = hasFirstKey ? '' : posix.basename(target.url)
+  const keyId = createHash('sha256').update(key).digest('hex').slice(0, 8)
+  const url = `${parent}/key-${keyId}`
   return { ...target, url, key, former: [...former, { key: target.key, directory }] }
 }
 
@@ -143,11 +146,13 @@ export function chooseSnapshot<T extends { readonly timeMs: number }>(
   untilMs: number,
   nowMs: number,
 ): T | undefined {
-  const found = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
-  if (found === undefined || untilMs < Infinity || found.timeMs <= nowMs + maxClockStepMs) return found
+  const snapshot = snapshots.findLast(({ timeMs }) => timeMs <= untilMs)
+  if (snapshot === undefined) return undefined
+  const hasNamedTime = untilMs < Infinity
+  if (hasNamedTime || snapshot.timeMs <= nowMs + maxClockStepMs) return snapshot
   throw errorWithRemedies(
     'FailedPrecondition',
-  )`the newest backup is dated in the future (${formatTime(found.timeMs)}): check this host's clock, or choose a backup with ${option('at')}`
+  )`the newest backup is dated in the future (${formatTime(snapshot.timeMs)}): check this host's clock, or choose a backup with ${option('at')}`
 }
 
 /** These tags select the snapshots of one job. */
@@ -177,14 +182,15 @@ function parseSettings(
   const lines = text.matchAll(
     /^[ \t]*(?:export +)?(\w+) *= *(?:"(.*?)"|'(.*?)'|([^=\s].*?))(?: +#.*|[ \t]*)$/gm,
   )
-  const settings = Array.from(lines, ([, written = '', ...values]) => ({
-    written,
-    name: written === 'region' ? 'AWS_DEFAULT_REGION' : written.toUpperCase(),
-    value: values.join(''),
-  })).filter(({ written }) => !awsToolNames.test(written))
-  const refused = settings.flatMap(({ name, written }) =>
-    allowed.some((names) => names.test(name)) ? [] : written,
-  )
+  const settings: { readonly name: string; readonly value: string }[] = []
+  const refused: string[] = []
+  for (const [, written = '', ...values] of lines) {
+    if (awsToolNames.test(written)) continue
+    const name = written === 'region' ? 'AWS_DEFAULT_REGION' : written.toUpperCase()
+    // Only one of the groups has matched: double-quoted, single-quoted or bare.
+    settings.push({ name, value: values.join('') })
+    if (!allowed.some((names) => names.test(name))) refused.push(written)
+  }
   if (refused.length === 0) return settings.map(({ name, value }) => `${name}=${value}`)
   const lacksLogin = login.some((wanted) => !settings.some(({ name }) => name === wanted))
   const remedy = lacksLogin
@@ -200,7 +206,9 @@ function parseHttpSettings(text: string, allowed: RegExp, login: readonly string
   const variables = parseSettings(text, [allowed, proxyNames], login)
   const counts = login.map((name) => variables.filter((variable) => variable.startsWith(`${name}=`)).length)
   const isUnderstood = text === '' || variables.length > 0
-  if (isUnderstood && [0, 1].some((wanted) => counts.every((count) => count === wanted))) return variables
+  const hasNoLogin = counts.every((count) => count === 0)
+  const hasOneLogin = counts.every((count) => count === 1)
+  if (isUnderstood && (hasNoLogin || hasOneLogin)) return variables
   throw badRequest(`the credentials must set ${login.join(' and ')}, each once`)
 }
 

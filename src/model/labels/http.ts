@@ -1,7 +1,7 @@
 import { formatIp, formatIpSubnet, parseIp, parseIpSubnet } from '../networks/ip.js'
 import type { LabelParser } from './parsers.js'
 
-/** What a server may speak instead of plain HTTP/1. `h2c` is HTTP/2 without TLS, as gRPC uses it. */
+/** The protocols that a site may use instead of plain HTTP/1. `h2c` is HTTP/2 without TLS, as gRPC uses it. */
 export const schemes = ['h2c', 'https'] as const
 
 /** Sends the requests for a host name and path to a port of a service's tasks. */
@@ -26,21 +26,28 @@ export const routes: LabelParser<readonly Route[]> = {
     'HOST[/PATH]:PORT[/h2c or /https] with a host name in lower-case ASCII, such as shop.example.org:8080 or example.org/api:3000, or several with commas',
   parse(text) {
     const parsed = parseList(text, parseRoute)
-    return new Set(parsed?.map(({ host, path }) => host + path)).size === parsed?.length ? parsed : undefined
+    if (parsed === undefined) return undefined
+    const prefixes = new Set(parsed.map(({ host, path }) => host + path))
+    const hasDuplicates = prefixes.size < parsed.length
+    return hasDuplicates ? undefined : parsed
   },
 }
 
 function parseRoute(text: string): Route | undefined {
   const [, host = '', path = '', port, suffix] = routePattern.exec(text) ?? []
-  const scheme = schemes.find((scheme) => scheme === suffix)
-  const isPlain = !path.split('/').some((part) => part === '.' || part === '..')
-  return isName(host.replace(/^\*\.(?=.*\.)/, '')) && isPlain && Number(port) <= lastPort
-    ? { host, path, port: Number(port), ...(scheme && { scheme }) }
-    : undefined
+  // A wildcard needs at least two labels after it: `*.example.org`, but not `*.org`.
+  const domain = host.replace(/^\*\.(?=.*\.)/, '')
+  if (!isName(domain) || Number(port) > lastPort) return undefined
+  if (path.split('/').some((part) => part === '.' || part === '..')) return undefined
+  const scheme = schemes.find((name) => name === suffix)
+  return { host, path, port: Number(port), ...(scheme && { scheme }) }
 }
 
-const isName = (host: string) =>
-  host.split('.').every((label) => dnsLabel.test(label)) && !/(^|\.)\d+$/.test(host)
+function isName(host: string): boolean {
+  // A numeric last label would make it an IP address.
+  const endsInNumber = /(^|\.)\d+$/.test(host)
+  return !endsInNumber && host.split('.').every((label) => dnsLabel.test(label))
+}
 
 function parseList<T>(text: string, parseItem: (item: string) => T | undefined): readonly T[] | undefined {
   const items = text.split(',').map((item) => item.trim())
@@ -56,11 +63,14 @@ export const redirectedNames: LabelParser<readonly string[]> = {
 
 export const subnets: LabelParser<readonly string[]> = {
   expected: 'addresses or subnets, such as 192.0.2.7,10.1.0.0/16',
-  parse: (text) =>
-    parseList(text, (item) => {
-      const [subnet, address] = [parseIpSubnet(item), parseIp(item)]
-      return subnet ? formatIpSubnet(subnet) : address && formatIp(address)
-    }),
+  parse: (text) => parseList(text, normalizeSubnet),
+}
+
+function normalizeSubnet(text: string): string | undefined {
+  const subnet = parseIpSubnet(text)
+  if (subnet !== undefined) return formatIpSubnet(subnet)
+  const address = parseIp(text)
+  return address === undefined ? undefined : formatIp(address)
 }
 
 export const secretName: LabelParser<string> = {
@@ -71,7 +81,11 @@ export const secretName: LabelParser<string> = {
 /** Parses a percentage into a fraction between 0 and 1. */
 export const fraction: LabelParser<number> = {
   expected: '0.1% to 99.9%, such as 5%',
-  parse: (text) => (/^\d\d?(\.\d)?%$/.test(text) && Number.parseFloat(text) / 100) || undefined,
+  parse(text) {
+    if (!/^\d\d?(\.\d)?%$/.test(text)) return undefined
+    const percent = Number.parseFloat(text)
+    return percent === 0 ? undefined : percent / 100
+  },
 }
 
 export type Tls = { readonly mode: 'auto' | 'off' } | { readonly mode: 'secret'; readonly secret: string }

@@ -21,19 +21,19 @@ const isInRanges = (ranges: typeof mapped, address: IpAddress) =>
 export function hostAddress(text: string): string | undefined {
   const parsed = parseIp(text)
   if (parsed === undefined) return undefined
-  const address: IpAddress = isInRanges(mapped, parsed)
-    ? { family: 4, value: parsed.value & 0xffffffffn }
-    : parsed
-  const isReserved = findReservedSubnet(subnetAround(address, address.family === 4 ? 32 : 128)) !== undefined
-  return isReserved || (isInRanges(nonHostRanges, address) && !isInRanges(loopback, address))
-    ? undefined
-    : formatIp(address)
+  let address = parsed
+  if (isInRanges(mapped, parsed)) address = { family: 4, value: parsed.value & 0xffffffffn }
+  const singleHost = subnetAround(address, address.family === 4 ? 32 : 128)
+  if (findReservedSubnet(singleHost) !== undefined) return undefined
+  if (isInRanges(nonHostRanges, address) && !isInRanges(loopback, address)) return undefined
+  return formatIp(address)
 }
 
 /** Normalizes an address like `hostAddress`, but also rejects loopback addresses, which other hosts cannot reach. */
 export function peerAddress(text: string): string | undefined {
   const address = hostAddress(text)
-  return address === '::1' || address?.startsWith('127.') === true ? undefined : address
+  const isLoopback = address === '::1' || address?.startsWith('127.') === true
+  return isLoopback ? undefined : address
 }
 
 /** The prime of Curve25519. A key at or above it is a non-canonical encoding of a smaller one. */

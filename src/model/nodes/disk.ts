@@ -4,7 +4,7 @@ import { readLabel, type Labels } from '../labels/index.js'
 import { byteText } from '../text/units.js'
 
 /**
- * A threshold of free space. A disk is below it if less is free than both `fraction` of its size and the fixed amount.
+ * A threshold of free space: `fraction` of the disk's size, but at most the fixed number of bytes or inodes.
  */
 interface Watermark {
   readonly fraction: number
@@ -17,7 +17,7 @@ const marks = {
   'almost full': { fraction: 0.05, bytes: 2 * 2 ** 30, inodes: 100_000 },
 } as const satisfies Record<string, Watermark>
 
-/** A node's report that one of its disks is short of room. It has no figure that changes from moment to moment. */
+/** A node's report that one of its disks is low on space. It omits the free space, so that it rarely changes. */
 export interface DiskPressure {
   readonly level: keyof typeof marks
   /** A directory on that disk. */
@@ -44,7 +44,8 @@ export function findWorstPressure(
   before?: DiskPressure,
 ): DiskPressure | undefined {
   for (const level of ['full', 'almost full'] as const) {
-    const factor = before?.level === level || before?.level === 'full' ? hysteresisFactor : 1
+    const wasBelow = before?.level === level || before?.level === 'full'
+    const factor = wasBelow ? hysteresisFactor : 1
     for (const { path, freeBytes, totalBytes, freeInodes, totalInodes } of disks) {
       const bytes = { level, path, resource: 'bytes', total: totalBytes } as const
       const inodes = { level, path, resource: 'inodes', total: totalInodes } as const
@@ -76,8 +77,10 @@ export function usedPercent({ freeBytes, totalBytes, freeInodes, totalInodes }: 
 
 /** Returns how many bytes Skep may still write without putting the disk under pressure. 0 if it is short of inodes. */
 export function usableBytes({ freeBytes, totalBytes, freeInodes, totalInodes }: DiskSpace): number {
-  if (freeInodes < getThreshold({ level: 'almost full', resource: 'inodes', total: totalInodes })) return 0
-  return Math.max(0, freeBytes - getThreshold({ level: 'almost full', resource: 'bytes', total: totalBytes }))
+  const minInodes = getThreshold({ level: 'almost full', resource: 'inodes', total: totalInodes })
+  if (freeInodes < minInodes) return 0
+  const minBytes = getThreshold({ level: 'almost full', resource: 'bytes', total: totalBytes })
+  return Math.max(0, freeBytes - minBytes)
 }
 
 /** @throws {SwarmError} FailedPrecondition if writing `bytes` to `path` would put its disk under pressure. */
@@ -91,7 +94,7 @@ export function requireFreeSpace(space: DiskSpace, bytes: number, path: string):
 
 export const defaultLogLimitBytes = 100 * 2 ** 20
 
-/** Returns the use of a disk above which a node removes images, or undefined if it never does. */
+/** Returns the disk usage, in percent, above which a node removes images. Undefined if it never does. */
 export function cleanAbovePercent(labels: Labels): number | undefined {
   const percent = readLabel(labels, 'skep.disk.clean')
   return percent === 'off' ? undefined : percent

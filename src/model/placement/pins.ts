@@ -1,5 +1,5 @@
 import type { Constraint } from './parse-constraint.js'
-import { readValidLabel } from '../labels/index.js'
+import { readValidLabel, type Labels } from '../labels/index.js'
 import type { PinCause } from '../labels/pins.js'
 import type { ServiceSpec } from '../spec/index.js'
 
@@ -8,34 +8,50 @@ export const pinnedLabel = 'skep.pinned'
 
 const ownConstraint = 'To move it, give it your own deploy.placement.constraints, and deploy again'
 
-/** For each cause: the operator of its constraints, the reason, and the remedy. */
-const causes: Readonly<Record<PinCause, readonly [Constraint['operator'], string, string]>> = {
-  socket: ['==', "it mounts the engine's socket", ownConstraint],
-  proxy: ['==', "another service finds it through the engine's socket", ownConstraint],
-  'host-network': ['==', "it uses the host's network", ownConstraint],
-  'memory-volume': ['==', 'it shares a volume that is in memory', ownConstraint],
-  'missing-path': ['!=', 'a path that it mounts is missing there', 'Create the path, and deploy again'],
+interface Pin {
+  /** The operator of the constraints that `skep deploy` adds. */
+  readonly operator: Constraint['operator']
+  readonly reason: string
+  readonly remedy: string
 }
+
+const pins: Readonly<Record<PinCause, Pin>> = {
+  socket: { operator: '==', reason: "it mounts the engine's socket", remedy: ownConstraint },
+  proxy: {
+    operator: '==',
+    reason: "another service finds it through the engine's socket",
+    remedy: ownConstraint,
+  },
+  'host-network': { operator: '==', reason: "it uses the host's network", remedy: ownConstraint },
+  'memory-volume': { operator: '==', reason: 'it shares a volume that is in memory', remedy: ownConstraint },
+  'missing-path': {
+    operator: '!=',
+    reason: 'a path that it mounts is missing there',
+    remedy: 'Create the path, and deploy again',
+  },
+}
+
+const readCauses = (labels: Labels): readonly PinCause[] => readValidLabel(labels, pinnedLabel) ?? []
 
 /** Describes why a service is pinned, as a clause to put after "because". */
 export function pinReason(cause: PinCause): string {
-  return causes[cause][1]
+  return pins[cause].reason
 }
 
 /** Whether `skep deploy` has chosen one node for the service. */
 export function isPinnedToHost({ Labels }: ServiceSpec): boolean {
-  return (readValidLabel(Labels, pinnedLabel) ?? []).some((cause) => causes[cause][0] === '==')
+  return readCauses(Labels).some((cause) => pins[cause].operator === '==')
 }
 
 /** Adds constraints on `node.id` to a service, and records their cause. */
 export function withPin(spec: ServiceSpec, cause: PinCause, constraints: readonly string[]): ServiceSpec {
   if (constraints.length === 0) return spec
   const { Labels, TaskTemplate: task } = spec
-  const all = new Set([...(readValidLabel(Labels, pinnedLabel) ?? []), cause])
+  const causes = new Set([...readCauses(Labels), cause])
   const Constraints = [...new Set([...(task?.Placement?.Constraints ?? []), ...constraints])]
   return {
     ...spec,
-    Labels: { ...Labels, [pinnedLabel]: [...all].join() },
+    Labels: { ...Labels, [pinnedLabel]: [...causes].join() },
     TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } },
   }
 }
@@ -44,15 +60,17 @@ export function withPin(spec: ServiceSpec, cause: PinCause, constraints: readonl
 export function pinTexts(
   labels: Readonly<Record<string, string>>,
   constraints: readonly Constraint[],
-  hostnameOf: (nodeId: string) => string,
+  getHostname: (nodeId: string) => string,
 ): readonly string[] {
-  return (readValidLabel(labels, pinnedLabel) ?? []).flatMap((cause) => {
-    const [operator, reason, remedy] = causes[cause]
-    const nodes = constraints.filter(
-      (constraint) => constraint.key === 'node.id' && constraint.operator === operator,
-    )
-    if (nodes.length === 0) return []
-    const where = `${operator === '==' ? 'on' : 'off'} ${nodes.map(({ value }) => hostnameOf(value)).join(', ')}`
-    return `skep deploy keeps it ${where}, because ${reason}. ${remedy}`
-  })
+  const texts: string[] = []
+  for (const cause of readCauses(labels)) {
+    const { operator, reason, remedy } = pins[cause]
+    const hostnames = constraints
+      .filter((constraint) => constraint.key === 'node.id' && constraint.operator === operator)
+      .map(({ value }) => getHostname(value))
+    if (hostnames.length === 0) continue
+    const preposition = operator === '==' ? 'on' : 'off'
+    texts.push(`skep deploy keeps it ${preposition} ${hostnames.join(', ')}, because ${reason}. ${remedy}`)
+  }
+  return texts
 }

@@ -52,7 +52,7 @@ export function getPortFault({ status: { portWait } }: Observed): PortFault | un
   return portWait?.kind === 'timed-out' ? portWait.fault : undefined
 }
 
-/** Whether a rollout has created the task, and has not given it its slot. */
+/** Whether a rollout has created the task to replace another, and has not yet made it the slot's current task. */
 export function isCandidate({ rollout }: Pick<Task, 'rollout'>): boolean {
   return rollout?.role === 'candidate'
 }
@@ -62,7 +62,10 @@ export function mustListen({ rollout }: Pick<Task, 'rollout'>): boolean {
   return rollout?.predecessor?.kind === 'listening'
 }
 
-/** Whether the task's node reports when it is healthy. The leader's clock decides for other tasks, as in Docker. */
+/**
+ * Whether the task's node decides when it counts as healthy. For other tasks, the leader waits a fixed time, as in
+ * Docker.
+ */
 export function isMonitored({ origin }: Pick<Task, 'origin'>): boolean {
   return origin?.monitorMs !== undefined
 }
@@ -72,7 +75,7 @@ export function isUndecided(task: Pick<Task, 'origin' | 'verdict'>): boolean {
   return isMonitored(task) && task.verdict === undefined
 }
 
-/** Whether the task is ready: it has passed its health check, if it has one, and listens if anybody expects it to. */
+/** Whether the task is ready for requests: it has passed its health check, if any, and listens if it is expected to. */
 export function isServing(
   task: Pick<Task, 'status' | 'rollout' | 'origin' | 'endpoint' | 'serviceAnnotations'>,
 ): boolean {
@@ -83,7 +86,9 @@ export function isServing(
     if (mustListen(task) || hasDialledPorts(task)) return false
     if (isPortless(task)) return true
   }
+  // A task that replaces one without open ports is not expected to open any.
   if (portWait.kind === 'starting') return task.rollout?.predecessor?.kind === 'portless'
+  // The wait has timed out. That counts against the task only if its node has found a fault.
   return !mustListen(task) || portWait.fault === undefined
 }
 
@@ -180,7 +185,7 @@ function isNewer(a: Task, b: Task): boolean {
   return (a.restart?.attempts ?? 0) > (b.restart?.attempts ?? 0)
 }
 
-/** Whether the task's restart condition is `none`. Its program then must not run again, also not on another node. */
+/** Whether the task's restart condition is `none`. Its command must then never run again, not even on another node. */
 export function runsOnlyOnce({ spec }: Pick<Task, 'spec'>): boolean {
   return spec.RestartPolicy?.Condition === 'none'
 }

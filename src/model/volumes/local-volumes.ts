@@ -9,7 +9,9 @@ import { expandContainerSpec, taskTemplateContext, TemplateError } from '../serv
 /** A named volume, or the host path of a bind mount. */
 export type VolumeName = Pick<LocalVolume, 'type' | 'source'>
 
-/** A mount that may have its files on the node's own disk. The node reports if it does, in `DataReport.localMounts`. */
+/**
+ * A mount whose files may be on the node's own disk. The node reports whether they are, in `DataReport.localMounts`.
+ */
 export interface LocalMount extends VolumeName {
   /** The mount's index in the spec's `Mounts`. */
   readonly index: number
@@ -66,12 +68,11 @@ export function isBelow(name: string, directory: string): boolean {
 
 /** Whether both are host paths, and one contains the other. */
 export function overlaps(a: VolumeName, b: VolumeName): boolean {
-  return (
-    a.type === 'bind' && b.type === 'bind' && (isWithin(a.source, b.source) || isWithin(b.source, a.source))
-  )
+  if (a.type !== 'bind' || b.type !== 'bind') return false
+  return isWithin(a.source, b.source) || isWithin(b.source, a.source)
 }
 
-/** Whether a mount only reads a host path. It has no data of its own, and follows the service that writes there. */
+/** Whether a mount only reads a host path. Its task is placed with the service that writes to that path. */
 export function readsPath({ type, isReadOnly }: LocalMount): boolean {
   return type === 'bind' && isReadOnly
 }
@@ -93,9 +94,8 @@ export function isChosen(copy: LocalVolume): boolean {
 
 /** Parses what users type for `skep volume`: the path of a bind mount, or else the name of a volume. */
 export function parseVolumeName(text: string): VolumeName {
-  return text.startsWith('/')
-    ? { type: 'bind', source: withoutEndSlash(text) }
-    : { type: 'volume', source: text }
+  if (text.startsWith('/')) return { type: 'bind', source: withoutEndSlash(text) }
+  return { type: 'volume', source: text }
 }
 
 const withoutEndSlash = (path: string) => path.replace(/(?<=[^/])\/+$/, '')
@@ -112,19 +112,19 @@ export function listSpecMounts({
 }: Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>): readonly LocalMount[] {
   const mounts = TaskTemplate?.ContainerSpec?.Mounts
   if (mounts === undefined) return none
-  return mounts.flatMap((mount, index): readonly LocalMount[] => {
+  const localMounts: LocalMount[] = []
+  for (const [index, mount] of mounts.entries()) {
     const { Type: type, Source: source = '', ReadOnly: isReadOnly = false } = mount
-    const common = {
-      index,
-      target: getMountTarget(mount),
-      subpath: mount.VolumeOptions?.Subpath ?? '',
-      isReadOnly,
+    const target = getMountTarget(mount)
+    const common = { index, target, subpath: mount.VolumeOptions?.Subpath ?? '', isReadOnly }
+    if (type === 'volume') {
+      if (source !== '' && isLocalVolume(mount)) localMounts.push({ type, source, ...common })
+    } else if ((type || 'bind') === 'bind' && !systemPath.test(source)) {
+      if (isReadOnly && !readValidLabel(Labels, 'skep.data')?.includes(target)) continue
+      localMounts.push({ type: 'bind', source: withoutEndSlash(source), ...common })
     }
-    if (type === 'volume') return source !== '' && isLocalVolume(mount) ? [{ type, source, ...common }] : none
-    if ((type || 'bind') !== 'bind' || systemPath.test(source)) return none
-    if (isReadOnly && readValidLabel(Labels, 'skep.data')?.includes(common.target) !== true) return none
-    return [{ type: 'bind', source: withoutEndSlash(source), ...common }]
-  })
+  }
+  return localMounts
 }
 
 /** Returns a mount's path in the container, normalised. */
@@ -156,17 +156,17 @@ export function withNamedVolumes(
   mounts: readonly Mount[],
   volumes: readonly AnonymousVolume[],
 ): readonly Mount[] {
-  const isAt = (target: string) => (mount: Mount) => posix.join(mount.Target ?? '', '.') === target
-  const named = [...mounts]
+  const result = [...mounts]
   for (const { name, target } of volumes) {
-    const at = named.findIndex(isAt(target))
-    if (at === -1) named.push({ Type: 'volume', Source: name, Target: target })
-    else if (named[at]?.Type === 'volume' && !named[at].Source) named[at] = { ...named[at], Source: name }
+    const index = result.findIndex(({ Target = '' }) => posix.join(Target, '.') === target)
+    const existing = result[index]
+    if (existing === undefined) result.push({ Type: 'volume', Source: name, Target: target })
+    else if (existing.Type === 'volume' && !existing.Source) result[index] = { ...existing, Source: name }
   }
-  return named
+  return result
 }
 
-/** Whether a task may have files on its node, be they data or scratch. */
+/** Whether a task may have files on its node, either data or scratch. */
 export function hasLocalMounts({
   spec,
   serviceAnnotations,
@@ -245,7 +245,7 @@ export function getDataId({ Type, Source = '', VolumeOptions }: Mount, replica: 
   }
 }
 
-/** The only definition of "the same data". The refusals of a deployment and the status both use it. */
+/** Whether two mounts show the same files. A deployment's checks and the status both use this, so that they agree. */
 export function isSameData(a: DataId, b: DataId): boolean {
   const isSame = (path: string, other: string) => posix.join(path, '.') === posix.join(other, '.')
   return a.type === b.type && isSame(a.source, b.source) && isSame(a.subpath, b.subpath)

@@ -14,8 +14,9 @@ export const projectPathsLabel = 'skep.project-paths'
 /** Parses the value of `projectPathsLabel`. Returns undefined if it is malformed. */
 export function parseProjectPaths(text = '{}'): Readonly<Record<string, string>> | undefined {
   const paths = tryParseJson(text)
-  const isMap = typeof paths === 'object' && paths !== null && !Array.isArray(paths)
-  return isMap && Object.values(paths).every((path) => typeof path === 'string') ? { ...paths } : undefined
+  if (typeof paths !== 'object' || paths === null || Array.isArray(paths)) return undefined
+  if (!Object.values(paths).every((path) => typeof path === 'string')) return undefined
+  return { ...paths }
 }
 
 /** A mount in which a service has stored data. */
@@ -57,20 +58,23 @@ export function writableMounts(spec: ServiceSpec): readonly Mount[] {
   })
 }
 
-/** Returns the writable mounts that a deployment protects: all but the declared scratch. */
+/** Returns the writable mounts whose data a deployment protects: all except those that are declared as scratch. */
 export function protectedMounts(spec: ServiceSpec): readonly Mount[] {
   return writableMounts(spec).filter((mount) => !isDeclaredScratch(spec, getMountTarget(mount)))
 }
 
-/** Returns the `Target` of each mount that is data, on a node or elsewhere. */
+/** Returns the container path of each mount that holds data, on a node's disk or elsewhere. */
 export function dataTargets(spec: ServiceSpec): readonly string[] {
-  const [local, kept] = [listSpecMounts(spec), protectedMounts(spec)]
-  return (spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
-    .filter((mount, at) => {
-      const onNode = local.find(({ index }) => index === at)
-      return onNode === undefined ? kept.includes(mount) : isData(spec, onNode)
-    })
-    .map(({ Target = '' }) => Target)
+  const localMounts = listSpecMounts(spec)
+  const protectedList = protectedMounts(spec)
+  const mounts = spec.TaskTemplate?.ContainerSpec?.Mounts ?? []
+  const targets: string[] = []
+  for (const [position, mount] of mounts.entries()) {
+    const local = localMounts.find(({ index }) => index === position)
+    const holdsData = local === undefined ? protectedList.includes(mount) : isData(spec, local)
+    if (holdsData) targets.push(mount.Target ?? '')
+  }
+  return targets
 }
 
 export function mountAt({ TaskTemplate: task }: ServiceSpec, target: string): Mount | undefined {

@@ -32,8 +32,11 @@ export function podmanBody(
     host: { NetworkMode, Dns: Dns ?? [], PortBindings: PortBindings ?? {} },
   }
   if (namespace !== undefined) checkNamespace(request)
+  // The main network is the one that `NetworkMode` names.
   const main = namespace ?? prepared[requests.findIndex(({ mode }) => mode !== undefined)]
-  const own = prepared.flatMap(({ plan }) => Object.entries(plan.NetworkingConfig?.EndpointsConfig ?? {}))
+  const swarmEndpoints = prepared.flatMap(({ plan }) =>
+    Object.entries(plan.NetworkingConfig?.EndpointsConfig ?? {}),
+  )
   return {
     ...body,
     Labels: { ...body.Labels, [requestLabel]: JSON.stringify(request) },
@@ -42,7 +45,7 @@ export function podmanBody(
       NetworkMode: main?.plan.NetworkMode ?? NetworkMode,
       ...(namespace !== undefined && { PortBindings: {}, Dns: namespace.plan.Dns ?? [] }),
     },
-    NetworkingConfig: { EndpointsConfig: { ...Object.fromEntries(own), ...others } },
+    NetworkingConfig: { EndpointsConfig: { ...Object.fromEntries(swarmEndpoints), ...others } },
   }
 }
 
@@ -68,6 +71,7 @@ const isPlain = ({ HostIp = '', HostPort = '' }: PortBinding): boolean =>
 function checkNamespace({ endpoints, host }: ContainerRequest): void {
   const limit = 'with Podman, a container in a network of the swarm'
   if (Object.keys(endpoints).length > 1) throw badRequest(`${limit} cannot join a second network`)
-  if (!Object.values(host.PortBindings).every((bindings) => (bindings ?? []).every(isPlain)))
+  const bindings = Object.values(host.PortBindings).flatMap((list) => list ?? [])
+  if (!bindings.every(isPlain))
     throw badRequest(`${limit} can only publish single ports on all addresses: use --publish PORT:PORT`)
 }

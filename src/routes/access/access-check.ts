@@ -1,4 +1,4 @@
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
@@ -33,10 +33,12 @@ type RequestLine = Pick<IncomingMessage, 'method' | 'url'>
 
 const inProcess: ApiCaller = { name: localCallerName, from: 'this process' }
 
-/** The engine's requests that change nothing, although they are not a GET, and those that continue a recorded exec. */
+/** Requests that get no audit record: those that change nothing, and those that continue an exec that has a record. */
 const unrecorded = /^(GET|HEAD|OPTIONS) |^POST \/exec\/|^POST \/(auth|containers\/[^/]+\/(wait|resize))$/
 
-/** These only accompany a build, which has its own record: one lends it the client's files, and one copies its image. */
+/**
+ * Requests that are part of a build, which has its own audit record. They send the client's files and store the image.
+ */
 const besideBuild = ['POST /session', 'POST /skep/v1/images/store']
 /** buildx connects several times for one build. Within this time, a caller's connections share a record. */
 const sameBuildMs = 60_000
@@ -61,7 +63,8 @@ export class AccessCheck {
 
   /**
    * Admits a request. An administrator of the host passes at once, so that it needs no quorum.
-   * @param reply undefined for an upgrade. If that is refused, serve it as a plain request, which gets the record.
+   * @param reply undefined for an upgrade. If an upgrade is refused, serve it again as a plain request, so that the
+   * refusal gets an audit record.
    * @throws {SwarmError} Unauthenticated; PermissionDenied; NotFound for `isInspectGuess`; the errors of
    * `UserLimits.admit` and `SwarmBackend.manager`.
    */
@@ -78,7 +81,7 @@ export class AccessCheck {
       return admitted.then((discovered) => RequestAccess.ofTask(caller.taskId, discovered))
     }
     if (caller.fingerprint !== undefined) return this.#enterAsUser(caller, request, definition, reply)
-    return this.#recorded(new RequestAccess(this.#swarm, caller), reply)
+    return this.#auditAtEnd(new RequestAccess(this.#swarm, caller), reply)
   }
 
   /** @throws {SwarmError} PermissionDenied for a task. */
@@ -86,13 +89,13 @@ export class AccessCheck {
     if ('taskId' in this.#identifyCaller(request)) throw refusalOfTask()
   }
 
-  /** Lets a connection in memory act for the caller of a request. */
+  /** Registers an in-memory connection, so that its requests run as the caller of this request. */
   delegate({ caller }: RequestAccess, socket: Duplex): void {
     this.#callers?.set(socket, caller)
   }
 
   /**
-   * Records a request that is not a write of `Control`. A worker can only log the record.
+   * Writes the audit record of a request that does not go through `Control`. A worker can only log the record.
    * @param route as for `describeRequest`.
    */
   note(
@@ -110,13 +113,10 @@ export class AccessCheck {
 
   #continuesBuild(caller: ApiCaller, action: string): boolean {
     if (action !== 'POST /grpc') return besideBuild.includes(action)
-    const [last, atMs] = [this.#lastBuild, this.#env.monotonicMs()]
-    if (
-      last?.caller.name === caller.name &&
-      last.caller.from === caller.from &&
-      atMs - last.atMs < sameBuildMs
-    )
-      return true
+    const last = this.#lastBuild
+    const atMs = this.#env.monotonicMs()
+    const isSameCaller = last?.caller.name === caller.name && last.caller.from === caller.from
+    if (isSameCaller && atMs - last.atMs < sameBuildMs) return true
     this.#lastBuild = { caller, atMs }
     return false
   }
@@ -138,14 +138,11 @@ export class AccessCheck {
     const manager = await this.#swarm.manager()
     try {
       const access = new RequestAccess(this.#swarm, caller, manager)
-      if (!mayCall(access.role, definition)) {
-        const text = `${caller.name} may not call ${describeAction(request)}: that needs the role ${definition.role}, not ${access.role}`
-        const isGuess = access.restriction && isInspectGuess(access.restriction.view, describeAction(request))
-        throw new SwarmError(isGuess ? 'NotFound' : 'PermissionDenied', text)
-      }
+      if (!mayCall(access.role, definition))
+        throw createRoleError(access, describeAction(request), definition)
       if (access.bodyBound !== undefined && reply === undefined) checkUpgrade(access.bodyBound.bytes, request)
       this.#open.add({ access, socket: request.socket, response: reply?.raw })
-      return access.role === 'admin' ? this.#recorded(access, reply) : access
+      return access.role === 'admin' ? this.#auditAtEnd(access, reply) : access
     } catch (error) {
       if (reply !== undefined && !hasCode(error, 'NotFound'))
         await manager.access.noteFailure(caller, describeRequest(request, reply.request), error)
@@ -153,20 +150,28 @@ export class AccessCheck {
     }
   }
 
-  /** Records an administrator's change when it ends, unless it has a record by then. */
-  #recorded(access: RequestAccess, reply: FastifyReply | undefined): RequestAccess {
+  /** Writes an audit record when an administrator's write request ends, unless its handler has written one. */
+  #auditAtEnd(access: RequestAccess, reply: FastifyReply | undefined): RequestAccess {
     if (reply === undefined || reply.request.method === 'GET') return access
     const { raw: response } = reply
     if (reply.request.definition.isReadOnly || unrecorded.test(describeAction(response.req))) return access
     response.once('close', () => {
-      const { headersSent, statusCode } = response
-      const reason = headersSent ? `status ${statusCode}` : 'the client hung up'
-      const outcome: AuditOutcome =
-        headersSent && statusCode < 400 ? { result: 'ok' } : { result: 'failed', reason }
-      if (!access.isRecorded) this.note(access, response.req, outcome, reply.request)
+      if (!access.isRecorded) this.note(access, response.req, getOutcome(response), reply.request)
     })
     return access
   }
+}
+
+function getOutcome({ headersSent, statusCode }: ServerResponse): AuditOutcome {
+  if (!headersSent) return { result: 'failed', reason: 'the client hung up' }
+  if (statusCode >= 400) return { result: 'failed', reason: `status ${statusCode}` }
+  return { result: 'ok' }
+}
+
+function createRoleError(access: RequestAccess, action: string, definition: RouteDefinition): SwarmError {
+  const text = `${access.caller.name} may not call ${action}: that needs the role ${definition.role}, not ${access.role}`
+  const isGuess = access.restriction && isInspectGuess(access.restriction.view, action)
+  return new SwarmError(isGuess ? 'NotFound' : 'PermissionDenied', text)
 }
 
 /**
@@ -178,14 +183,16 @@ function checkUpgrade(maxBytes: number, { headers }: IncomingMessage): void {
     throw new BodyTooLargeError(maxBytes)
 }
 
-/** Leaves out the query, which may have secrets, such as the arguments of a build. */
+/**
+ * Returns a request's method and path. Omits the query, which may contain secrets, such as the arguments of a build.
+ */
 function describeAction({ method, url = '' }: RequestLine): string {
   return `${method} ${url.replace(/^\/v[\d.]+|\?.*/gs, '')}`
 }
 
 /**
- * Whether a request asks the engine for an object of the swarm. `docker inspect NAME` tries one kind after the other, and
- * goes on only after the status 404.
+ * Whether a request asks the engine for what is really an object of the swarm. `docker inspect NAME` tries each kind of
+ * object in turn, and tries the next one only after a 404.
  * @param action a method and a path, without the version and the query.
  */
 function isInspectGuess(view: View, action: string): boolean {

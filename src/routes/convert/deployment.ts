@@ -43,24 +43,27 @@ export function toDeployment(entry: StackState): Omit<DeploymentResponse, 'rollb
 }
 
 export function stackNames(view: View): readonly string[] {
-  const names = view.services
-    .unsorted()
-    .flatMap((service) => (!isOneOff(service.spec) && getStackName(service)) || [])
-  return [...new Set(names)].sort()
+  const names = new Set<string>()
+  for (const service of view.services.unsorted()) {
+    const name = getStackName(service)
+    if (name && !isOneOff(service.spec)) names.add(name)
+  }
+  return [...names].sort()
 }
 
 /** @throws {SwarmError} NotFound. */
 export function summariseStack({ view, clock }: TimedView, stackName: string) {
   const services = findStack(view, stackName)
-  // One service must not end every watch. The status reports its error.
+  // An error in one service must not end every client's watch. The status reports that error.
   const states = services.map((service) =>
     tryOr(unknownState.state, () => shownState(service, serviceState(view, service, clock.nowMs())).state),
   )
   const worst = serviceStateNames.findLast((state) => states.includes(state) && !isSettled({ state }))
+  const isStopped = states.every((state) => state === 'stopped')
   const last = listDeployments(view, stackName).findLast(isAttempted)
   return {
     stackName,
-    state: worst ?? (states.every((state) => state === 'stopped') ? 'stopped' : 'converged'),
+    state: worst ?? (isStopped ? 'stopped' : 'converged'),
     serviceNames: services.map(({ spec }) => spec.Name).sort(),
     deploymentId: last?.attempt.id,
     message: last?.message,
