@@ -41,21 +41,25 @@ export function banner({
   membership,
 }: Started): string {
   const urls = addresses.map(formatAddress)
-  const [first, second] = hasTls ? ['unix://', 'tcp://'] : ['tcp://', 'unix://']
-  const host = [first, second].flatMap((kind) => urls.filter((url) => url.startsWith(kind)))[0] ?? ''
-  const pages = hasDashboard && !hasTls && host.startsWith('tcp://') ? [host.replace('tcp', 'http')] : []
-  return [
+  const tcpUrl = urls.find((url) => url.startsWith('tcp://'))
+  const unixUrl = urls.find((url) => url.startsWith('unix://'))
+  // With TLS, prefer the unix socket, which needs no certificate.
+  const host = (hasTls ? (unixUrl ?? tcpUrl) : (tcpUrl ?? unixUrl)) ?? ''
+  const isTcp = host.startsWith('tcp://')
+
+  const lines = [
     `skepd ${version} is up.`,
     `  API      ${urls.join('\n           ')}`,
     `  engine   ${engine}`,
-    ...pages.map((page) => `  UI       ${page}/ui`),
-    '',
-    ...(lacksRoot ? [withoutRootText] : []),
-    'Try:',
-    `  export DOCKER_HOST=${host}${hasTls && host.startsWith('tcp://') ? ' DOCKER_TLS_VERIFY=1' : ''}`,
-    ...suggestions(membership).map((command) => `  ${command}`),
-    '',
-  ].join('\n')
+  ]
+  if (hasDashboard && isTcp && !hasTls) lines.push(`  UI       ${host.replace('tcp', 'http')}/ui`)
+  lines.push('')
+  if (lacksRoot) lines.push(withoutRootText)
+
+  const tlsSetting = isTcp && hasTls ? ' DOCKER_TLS_VERIFY=1' : ''
+  lines.push('Try:', `  export DOCKER_HOST=${host}${tlsSetting}`)
+  for (const command of suggestions(membership)) lines.push(`  ${command}`)
+  return `${lines.join('\n')}\n`
 }
 
 function suggestions({ state, controlAvailable, knowsItsAddress }: NodeMembership): readonly string[] {

@@ -80,15 +80,14 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   const hosts = options.host ?? []
   const ownsDockerSocket = machine.environment['LISTEN_FDNAMES'] === dockerSocketFdName
   if (ownsDockerSocket) checkEngineIsDocker(engine)
-  const listeners = [
-    ...(ownsDockerSocket ? [...new Set([...hosts, 'fd://'])] : hosts).flatMap((host) =>
-      parseHost(host, tls !== undefined, defaults.socketPath(userRoot), machine),
-    ),
-    ...defaultListeners(defaults, userRoot, hosts),
-  ]
-  const openTcp =
-    options['allow-insecure-tcp'] ??
-    (defaults.noTlsAllowsOpenTcp && (options.tls === false || options.tlsverify === false))
+  // systemd passes Docker's socket in, so listen on it even if `--host` does not say so.
+  const allHosts = ownsDockerSocket ? [...new Set([...hosts, 'fd://'])] : hosts
+  const defaultSocket = defaults.socketPath(userRoot)
+  const listeners = allHosts.flatMap((host) => parseHost(host, tls !== undefined, defaultSocket, machine))
+  listeners.push(...defaultListeners(defaults, userRoot, hosts))
+
+  const isTlsTurnedOff = options.tls === false || options.tlsverify === false
+  const openTcp = options['allow-insecure-tcp'] ?? (defaults.noTlsAllowsOpenTcp && isTlsTurnedOff)
   for (const listener of listeners) refuseInsecure(listener, tls, openTcp)
   for (const label of options.label ?? []) {
     if (!/^[^=]+=/.test(label)) throw new OptionError(`bad attribute format: ${label} (labels are KEY=VALUE)`)
@@ -112,13 +111,15 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
     allowsInsecureTcp: openTcp,
     browsers: browserRules(options, listeners, tls),
     ui: checkChoice('--ui', options.ui ?? 'full', ['off', 'read', 'full'] as const),
-    logLevel:
-      options.debug === true
-        ? 'debug'
-        : checkChoice('--log-level', options['log-level'] ?? 'info', logLevels),
+    logLevel: chooseLogLevel(options),
     logFormat: checkChoice('--log-format', options['log-format'] ?? 'text', ['text', 'json'] as const),
     shutdownTimeoutMs: timeoutMs(options['shutdown-timeout'] ?? 15),
   }
+}
+
+function chooseLogLevel(options: RawOptions): LogLevel {
+  if (options.debug === true) return 'debug'
+  return checkChoice('--log-level', options['log-level'] ?? 'info', logLevels)
 }
 
 function checkEngine(engine: string): void {
@@ -141,7 +142,7 @@ function metricsAddress(text: string): TcpAddress {
   if (port === undefined || Number(port) > 65535) {
     throw new OptionError(`invalid --metrics-addr ${text}: it must be address:port, as in 127.0.0.1:9323`)
   }
-  return { host: v6 ?? (name === '' ? '::' : name), port: Number(port) }
+  return { host: v6 ?? (name || '::'), port: Number(port) }
 }
 
 function timeoutMs(seconds: number): number | undefined {
@@ -152,9 +153,9 @@ function timeoutMs(seconds: number): number | undefined {
 function socketGroup(asked: string | undefined, usual: string | undefined): number | undefined {
   const name = asked ?? usual
   if (name === undefined || name === '') return undefined
-  const found = findGroup(name)
-  if (found === undefined && asked !== undefined) throw new OptionError(`--group: group ${name} not found`)
-  return found
+  const groupId = findGroup(name)
+  if (groupId === undefined && asked !== undefined) throw new OptionError(`--group: group ${name} not found`)
+  return groupId
 }
 
 function withFile(flags: RawOptions, usual: string | undefined): RawOptions {
@@ -195,10 +196,11 @@ function parseHost(
   if (host.startsWith('fd://')) return inheritedSockets(host.slice('fd://'.length), environment, bad)
   const match = /^tcp:\/\/(?:\[([^\]]*)\]|([^:/]*))(?::(\d+))?\/?$/.exec(host)
   if (match === null) throw bad('it must be unix:///path, tcp://address:port or fd://')
-  const port = match[3] === undefined ? (tls ? defaultTlsPort : defaultPort) : Number(match[3])
+  const [, v6, name, portText] = match
+  const usualPort = tls ? defaultTlsPort : defaultPort
+  const port = portText === undefined ? usualPort : Number(portText)
   if (port > 65535) throw bad(`${port} is not a port`)
-  const [, v6, name] = match
-  return [{ kind: 'tcp', host: v6 ?? (name === undefined || name === '' ? '127.0.0.1' : name), port }]
+  return [{ kind: 'tcp', host: v6 ?? (name || '127.0.0.1'), port }]
 }
 
 /**
@@ -211,8 +213,8 @@ function inheritedSockets(
   bad: (why: string) => OptionError,
 ): readonly ListenAddress[] {
   const count = environment['LISTEN_PID'] === String(process.pid) ? Number(environment['LISTEN_FDS']) : 0
-  const all = Array.from({ length: count }, (_, index) => ({ kind: 'fd', fd: 3 + index }) as const)
-  const chosen = which === '' || which === '*' ? all : all.filter(({ fd }) => fd === Number(which))
+  const sockets = Array.from({ length: count }, (_, index) => ({ kind: 'fd', fd: 3 + index }) as const)
+  const chosen = which === '' || which === '*' ? sockets : sockets.filter(({ fd }) => fd === Number(which))
   if (chosen.length === 0) throw bad('no sockets were passed in by systemd (socket activation)')
   return chosen
 }
@@ -279,10 +281,10 @@ function tlsFiles(options: RawOptions, usual: string | undefined): TlsFiles | un
 }
 
 function checkChoice<T extends string>(flag: string, value: string, allowed: readonly T[]): T {
-  const found = allowed.find((candidate) => candidate === value)
-  if (found === undefined)
+  const choice = allowed.find((candidate) => candidate === value)
+  if (choice === undefined)
     throw new OptionError(`invalid ${flag} "${value}": must be one of ${allowed.join(', ')}`)
-  return found
+  return choice
 }
 
 /**

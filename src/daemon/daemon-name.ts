@@ -45,10 +45,10 @@ export interface Defaults {
  */
 export function getDefaults({ daemonName, isRoot, environment }: Machine): Defaults {
   if (daemonName === 'skepd') {
-    const own = join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep')
+    const userRoot = join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep')
     return {
       engine: 'auto',
-      dataRoot: isRoot ? '/var/lib/skep' : own,
+      dataRoot: isRoot ? '/var/lib/skep' : userRoot,
       socketPath: (dataRoot) => join(dataRoot, 'skepd.sock'),
       keepsSocket: true,
       stateDirectory: '',

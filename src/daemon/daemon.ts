@@ -84,7 +84,7 @@ class Cleanup {
   }
 }
 
-/** Details of how this program was started, other than its configuration. */
+/** Details of how this process was started, other than its configuration. */
 export interface Invocation {
   readonly daemonName: DaemonName
   readonly version: string
@@ -101,13 +101,7 @@ export interface Invocation {
  * @throws {OptionError} if the daemon cannot start with this configuration.
  */
 export async function runDaemon(config: DaemonConfig, invocation: Invocation): Promise<number> {
-  // Load the metrics library only if metrics are enabled, because it slows down startup.
-  const metrics =
-    config.metrics === undefined
-      ? undefined
-      : new (await import('./metrics/index.js')).Metrics(
-          await loadAll(invocation.features.map((feature) => feature.metrics)),
-        )
+  const metrics = config.metrics === undefined ? undefined : await loadMetrics(invocation.features)
   const env = systemEnv(createLog(config.logLevel, config.logFormat), metrics?.measure)
   exitOnErrors(env)
   const dump = new StateDump(env)
@@ -132,6 +126,13 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
   await notifySystemd(env, '--ready')
   env.log.info({ signal: await signal }, 'stopping')
   return stop(env, config, cleanup, base)
+}
+
+/** Loads the metrics library on demand, because it slows down startup. */
+async function loadMetrics(features: readonly DaemonFeature[]): Promise<Metrics> {
+  const library = await import('./metrics/index.js')
+  const collectors = await loadAll(features.map(({ metrics }) => metrics))
+  return new library.Metrics(collectors)
 }
 
 /**
@@ -196,10 +197,8 @@ async function prepare(
   const isInSwarm = directory.containsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
   const sockets = config.engine === 'auto' ? engineSockets(env, ownSockets(config)) : []
-  const choice = {
-    ...followDockerSocket(engineToOpen(env, config.engine, known, { sockets }), config.ownsDockerSocket),
-    sockets,
-  }
+  const preferred = engineToOpen(env, config.engine, known, { sockets })
+  const choice = { ...followDockerSocket(preferred, config.ownsDockerSocket), sockets }
   const network =
     choice.engine === 'simulated' ? undefined : await NodeNetwork.open(env, join(config.dataRoot, 'network'))
   if (network !== undefined) base.add('the network', () => network.close())
@@ -208,6 +207,12 @@ async function prepare(
   if (config.spawn === undefined) return { engine: choice, network, socketMounts }
   const engine = await openSpawnedEngine(env, resolveDockerd(config.spawn, invocation), config.spawn, signal)
   base.add('the engine', () => engine.stop())
+  base.add('reloading', reloadOnHangup(env, engine, invocation))
+  return { engine: { ...choice, engine: engine.url }, network, socketMounts, spawned: engine }
+}
+
+/** Reloads the spawned engine's settings on SIGHUP, as dockerd does. Returns a function that stops doing so. */
+function reloadOnHangup(env: Env, engine: SpawnedEngine, invocation: Invocation): () => void {
   const reloads = new SerialQueue()
   const reloadNow = async () => {
     try {
@@ -220,10 +225,9 @@ async function prepare(
   }
   const reload = () => void reloads.run(reloadNow)
   process.on('SIGHUP', reload)
-  base.add('reloading', () => {
+  return () => {
     process.off('SIGHUP', reload)
-  })
-  return { engine: { ...choice, engine: engine.url }, network, socketMounts, spawned: engine }
+  }
 }
 
 /** @returns undefined if containers are simulated, or run in a virtual machine that cannot mount this host's sockets. */
@@ -237,7 +241,7 @@ async function openSocketMounts(
 }
 
 function ownSockets({ listeners, ownsDockerSocket }: DaemonConfig): readonly string[] {
-  const paths = listeners.flatMap((address) => (address.kind === 'unix' ? address.path : []))
+  const paths = listeners.filter((address) => address.kind === 'unix').map(({ path }) => path)
   return ownsDockerSocket ? [...paths, dockerSocket] : paths
 }
 
@@ -338,7 +342,7 @@ async function start(
     browserPolicy,
     callers,
     featureRoutes: await loadAll(features.map(({ routes }) => routes)),
-    // The dashboard's files are in `ui/`, next to the bundled program.
+    // The dashboard's files are in `ui/`, next to the bundle.
     ...(config.ui !== 'off' && {
       ui: { mode: config.ui, directory: fileURLToPath(new URL('./ui', import.meta.url)) },
     }),
@@ -360,20 +364,9 @@ async function start(
   }
   if (prepared.socketMounts !== undefined) {
     await listeners.listen({ kind: 'unix', path: prepared.socketMounts.upstreamPath }, 'container')
-    // Load the discovery API only when a task mounts its socket, because most nodes never need it. Connections from
-    // tasks wait until it is listening.
-    void prepared.socketMounts
-      .discoveryUpstreamPath()
-      .then(async (path) => {
-        const [serveTasks] = await loadAll(features.map(({ taskSocket }) => taskSocket))
-        if (serveTasks === undefined) throw new Error('this build of skepd has no discovery')
-        const close = await serveTasks(env, node, path, (socket, task) => {
-          browserPolicy.trust(socket)
-          listeners.serve(socket, task)
-        })
-        cleanup.add('the discovery socket', close)
-      })
-      .catch((error: unknown) => env.log.error({ err: error }, 'cannot serve the discovery socket'))
+    serveDiscovery(prepared.socketMounts).catch((error: unknown) =>
+      env.log.error({ err: error }, 'cannot serve the discovery socket'),
+    )
   }
   const addresses: ListenAddress[] = []
   for (const address of config.listeners) {
@@ -394,6 +387,18 @@ async function start(
       membership: { ...node.status(), knowsItsAddress: knowsItsAddress(config) },
     }
     process.stdout.write(banner(started))
+  }
+
+  /** Loads the discovery API once a task mounts its socket, because most nodes never need it. Tasks wait until then. */
+  async function serveDiscovery(socketMounts: SocketMounts): Promise<void> {
+    const path = await socketMounts.discoveryUpstreamPath()
+    const [serveTasks] = await loadAll(features.map(({ taskSocket }) => taskSocket))
+    if (serveTasks === undefined) throw new Error('this build of skepd has no discovery')
+    const close = await serveTasks(env, node, path, (socket, task) => {
+      browserPolicy.trust(socket)
+      listeners.serve(socket, task)
+    })
+    cleanup.add('the discovery socket', close)
   }
 }
 

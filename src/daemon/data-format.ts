@@ -24,17 +24,20 @@ const markShape = new Shape(FormatSchema)
 export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
   const path = join(dataRoot, 'format.json')
   const text = systemFiles.read(path)
-  const found = markShape.parse(text)
-  if (text !== undefined && found === undefined)
+  const stored = markShape.parse(text)
+  if (text !== undefined && stored === undefined)
     throw new OptionError(
       `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,
     )
-  if (found?.format === epoch && found.clusterVersion === latestClusterVersion) return
-  const problem = found && formatProblem(found.format, found.clusterVersion)
-  if (problem !== undefined) {
-    // Development builds share a version number, so ours would only confuse.
-    const release = (found?.release ?? version) === version ? '' : ` (${found?.release})`
-    throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${release}`)
+  if (stored !== undefined) {
+    if (stored.format === epoch && stored.clusterVersion === latestClusterVersion) return
+    const problem = formatProblem(stored.format, stored.clusterVersion)
+    if (problem !== undefined) {
+      // Name the writer's version only if it differs from ours. All development builds have the same one.
+      const { release = version } = stored
+      const writer = release === version ? '' : ` (${release})`
+      throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${writer}`)
+    }
   }
   const mark = { format: epoch, clusterVersion: latestClusterVersion, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)

@@ -9,7 +9,7 @@ import { OptionError } from './options.js'
 /** Enough pieces of the ballast for the directories, sockets and small files that a start creates. */
 const piecesToStart = 8
 
-/** Gives up a part of the ballast if the disk is full. */
+/** If the disk is full, frees some of the ballast, which is disk space that Skep has reserved for this case. */
 export function freeUpSpaceToStart(directory: string): void {
   for (let spent = 0; spent < piecesToStart; spent++)
     releaseBallast({ directory, fraction: ballastFractions.start })

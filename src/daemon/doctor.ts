@@ -68,33 +68,24 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     managers() {
       const { nodeId, remoteManagers } = node.status()
       const others = remoteManagers.filter((manager) => manager.nodeId !== nodeId)
-      return Promise.all(
-        others.flatMap(({ addr }) => {
-          const address = parseHostPort(addr, defaultClusterPort)
-          return address === undefined ? [] : [managerLink(env, addr, address)]
-        }),
-      )
+      const links = []
+      for (const { addr } of others) {
+        const address = parseHostPort(addr, defaultClusterPort)
+        if (address !== undefined) links.push(managerLink(env, addr, address))
+      }
+      return Promise.all(links)
     },
-    certificate: () => {
-      const own = node.membership?.keys.certificate
-      return Promise.resolve(
-        own && { nowMs: env.nowMs(), issuedMs: own.notBeforeMs, expiresMs: own.notAfterMs },
-      )
+    async certificate() {
+      const certificate = node.membership?.keys.certificate
+      if (certificate === undefined) return undefined
+      return { nowMs: env.nowMs(), issuedMs: certificate.notBeforeMs, expiresMs: certificate.notAfterMs }
     },
     space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineDirectories ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
     quorum: () => readQuorum(env, node),
     openListeners: () => Promise.resolve(openListeners(config)),
     backup: () => Promise.resolve(backupTimes(env, node)),
-    versions: () =>
-      Promise.resolve(
-        [
-          `skepd ${packageVersion()}`,
-          engine.description,
-          `${type()} ${release()} ${arch()}`,
-          `Node.js ${process.versions.node}`,
-        ].join(', '),
-      ),
+    versions: () => Promise.resolve(describeVersions(engine)),
     missedRules: () => findMissedRules(runner, dataPath?.publishedPorts ?? []),
     clashes() {
       const gateway = dataPath?.gateway
@@ -106,6 +97,11 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     },
   }
   return new Doctor(env, gauges, () => dataPath?.networks().map(({ id }) => id) ?? [])
+}
+
+function describeVersions(engine: HostEngine): string {
+  const system = `${type()} ${release()} ${arch()}`
+  return `skepd ${packageVersion()}, ${engine.description}, ${system}, Node.js ${process.versions.node}`
 }
 
 async function findPortOwner(runner: HostCommandRunner, protocol: 'tcp' | 'udp', address: HostPort) {
@@ -136,17 +132,14 @@ async function readQuorum(env: Env, node: Node): Promise<Facts['quorum']> {
     () => false,
   )
   const hasLeader = (await inTime(env, replyTimeoutMs, leading)) === true
-  const managers = listManagers(manager).map(({ node: { id, description }, status }) => ({
-    name: description?.Hostname ?? id,
-    ...status,
-  }))
-  const reachable = managers.filter(({ reachability }) => reachability === 'reachable')
-  return {
-    ...countManagers(manager),
-    hasLeader,
-    silent: managers.filter((manager) => !reachable.includes(manager)).map(({ name }) => name),
-    lags: new Map(reachable.flatMap(({ name, lag }) => (lag === undefined ? [] : [[name, lag] as const]))),
+  const silent: string[] = []
+  const lags = new Map<string, number>()
+  for (const { node: member, status } of listManagers(manager)) {
+    const name = member.description?.Hostname ?? member.id
+    if (status.reachability !== 'reachable') silent.push(name)
+    else if (status.lag !== undefined) lags.set(name, status.lag)
   }
+  return { ...countManagers(manager), hasLeader, silent, lags }
 }
 
 function backupTimes(env: Env, node: Node): Facts['backup'] {

@@ -30,7 +30,7 @@ export function withTls(server: TlsServer, unauthenticated: ConnectionCounter): 
   }
 }
 
-/** Answers a client's first request with an error, without parsing it. @param status such as `403 Forbidden` */
+/** Responds to a client's first request with an error, without parsing it. @param status such as `403 Forbidden` */
 export function refuse(socket: Socket, status: string, message: string): void {
   socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())
   // Wait for the request, because Docker's client drops a response that comes before it.

@@ -84,29 +84,36 @@ export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boo
 /**
  * Returns the sockets at which `--engine auto` finds engines, in order. The user's Docker context comes first, because
  * rootless Docker, Colima and Docker Desktop each create one. A system service belongs to no user, and ignores it.
- * @param own the sockets of this skepd, which the context may name too.
+ * @param ownSockets the sockets of this skepd, which the context may name too.
  */
 export function engineSockets(
   env: Env,
-  own: readonly string[],
+  ownSockets: readonly string[],
   { environment = process.env, isService = isSystemService(), exists = existsSync } = {},
 ): readonly string[] {
-  const chosen = () => {
-    try {
-      const path = chosenSocket(environment)
-      if (path === undefined || own.includes(path)) return []
-      if (!exists(path))
-        env.log.warn({ path }, "the engine of Docker's context does not run; looking for another")
-      return [path]
-    } catch (error) {
-      env.log.warn({ err: error }, "cannot read Docker's context; looking for an engine without it")
-      return []
-    }
+  const candidates: string[] = []
+  const contextSocket = isService ? undefined : readContextSocket(env, environment)
+  if (contextSocket !== undefined && !ownSockets.includes(contextSocket)) {
+    if (!exists(contextSocket))
+      env.log.warn(
+        { path: contextSocket },
+        "the engine of Docker's context does not run; looking for another",
+      )
+    candidates.push(contextSocket)
   }
+  candidates.push(dockerSocket, '/run/podman/podman.sock')
   const runtimeDir = environment['XDG_RUNTIME_DIR']
-  const ofUser = runtimeDir ? ['docker.sock', 'podman/podman.sock'].map((name) => join(runtimeDir, name)) : []
-  const all = [...(isService ? [] : chosen()), dockerSocket, '/run/podman/podman.sock', ...ofUser]
-  return [...new Set(all)].filter((path) => exists(path))
+  if (runtimeDir) candidates.push(join(runtimeDir, 'docker.sock'), join(runtimeDir, 'podman/podman.sock'))
+  return [...new Set(candidates)].filter((path) => exists(path))
+}
+
+function readContextSocket(env: Env, environment: NodeJS.ProcessEnv): string | undefined {
+  try {
+    return chosenSocket(environment)
+  } catch (error) {
+    env.log.warn({ err: error }, "cannot read Docker's context; looking for an engine without it")
+    return undefined
+  }
 }
 
 /**
@@ -124,11 +131,11 @@ export function engineToOpen(
   if (known === undefined) return { engine: asked }
   if ('facts' in known) return { engine: asked, known }
   if (asked !== 'auto' || isService) return { engine: asked }
-  const [found] = sockets
-  if (found !== undefined) {
+  const [socket] = sockets
+  if (socket !== undefined) {
     env.log.warn(
       {},
-      `this node's tasks stay on the simulated engine; to move them to the engine of this host, start skepd with --engine unix://${found}`,
+      `this node's tasks stay on the simulated engine; to move them to the engine of this host, start skepd with --engine unix://${socket}`,
     )
   }
   return { engine: simulated.kind }

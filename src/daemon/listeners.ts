@@ -48,7 +48,7 @@ export class Listeners {
   }
 
   /**
-   * @param socketName stands for the address of a unix socket's clients in the audit log.
+   * @param socketName what the audit log shows as the address of a unix socket's clients.
    * @returns the bound address, with the actual port.
    * @throws {OptionError} if it cannot be bound.
    */
@@ -71,9 +71,8 @@ export class Listeners {
       chmodSync(address.path, socketGroup === undefined ? 0o600 : 0o660)
       return address
     }
-    return address.kind === 'tcp' && typeof bound === 'object' && bound !== null
-      ? { ...address, port: bound.port }
-      : address
+    if (address.kind !== 'tcp' || typeof bound !== 'object' || bound === null) return address
+    return { ...address, port: bound.port }
   }
 
   /** Passes a connection to the HTTP server. `close` ends it. */
@@ -89,7 +88,9 @@ export class Listeners {
     socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket))
   }
 
-  /** Returns the connection handler of a listening server. Only now is the kind of a socket from systemd known. */
+  /**
+   * Returns a server's connection handler. The server must be listening, or the type of a systemd socket is unknown.
+   */
   async #getAcceptor(server: Server, socketName: SocketName): Promise<Accept> {
     const { tls, allowsInsecureTcp = false } = this.#options
     const serve: Accept = (socket) =>
@@ -119,8 +120,8 @@ export class Listeners {
   }
 
   /**
-   * Stops listening, and ends all connections. Clients repeat a request on a new connection, whereas the status 503 of a
-   * closing Fastify makes Traefik drop routes.
+   * Stops listening, and ends all connections, so that clients retry on a new one. Fastify would respond with 503 while
+   * it closes, and that makes Traefik drop its routes.
    */
   close(): void {
     for (const server of this.#servers) server.close()
@@ -213,10 +214,11 @@ function peerLogin(
   const credentials = new Uint32Array(3)
   libc.getsockopt(fd, SOL_SOCKET, SO_PEERCRED, credentials, Uint32Array.of(credentials.byteLength))
   const [pid, uid] = credentials
-  // Only root's counts, because a process without a login may choose its own.
+  // Trust the login ID only for root, because a process without a login session can set its own.
   const loginUid = uid === 0 ? readOrEmpty(`/proc/${pid}/loginuid`) : ''
   const id = loginUid === '' || loginUid === noLoginUid ? String(uid) : loginUid
-  return new RegExp(`^([^:\\n]+):[^:\\n]*:${id}:`, 'm').exec(readOrEmpty('/etc/passwd'))?.[1] ?? id
+  const entry = new RegExp(`^([^:\\n]+):[^:\\n]*:${id}:`, 'm').exec(readOrEmpty('/etc/passwd'))
+  return entry?.[1] ?? id
 }
 
 /** The process may have ended, and a container may have no /etc/passwd. */

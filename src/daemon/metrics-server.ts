@@ -29,7 +29,10 @@ export async function serveMetrics(
 ): Promise<{ readonly port: number; readonly close: () => void }> {
   // Concurrent scrapes share one result, so a flood of unauthenticated requests cannot multiply the work.
   let collecting: Promise<string> | undefined
-  const text = () => (collecting ??= page.text().finally(() => (collecting = undefined)))
+  const text = () => {
+    collecting ??= page.text().finally(() => (collecting = undefined))
+    return collecting
+  }
   const server = createServer((request, response) => {
     try {
       browserPolicy.check(request, false)

@@ -74,12 +74,12 @@ export function networkBackend(network: NodeNetwork | undefined): NetworkBackend
  * lists these ports, so its other endpoints are found through their shared network namespace (`sandbox`).
  */
 function indexHostPorts(endpoints: readonly LocalEndpoint[]): ReturnType<NetworkBackend['hostPorts']> {
-  const published = endpoints.filter(({ hostPorts = [] }) => hostPorts.length > 0)
-  return new Map(
-    published.flatMap(({ sandbox, hostPorts = [] }) =>
-      endpoints
-        .filter((endpoint) => endpoint.sandbox === sandbox)
-        .flatMap(({ addresses }) => addresses.map((address) => [address, hostPorts] as const)),
-    ),
-  )
+  const portsByAddress = new Map<string, NonNullable<LocalEndpoint['hostPorts']>>()
+  for (const { sandbox, hostPorts = [] } of endpoints) {
+    if (hostPorts.length === 0) continue
+    const siblings = endpoints.filter((endpoint) => endpoint.sandbox === sandbox)
+    for (const address of siblings.flatMap(({ addresses }) => addresses))
+      portsByAddress.set(address, hostPorts)
+  }
+  return portsByAddress
 }

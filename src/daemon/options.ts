@@ -104,7 +104,7 @@ export function parseConfigFile(path: string, text: string): RawOptions {
     const spec = optionSpecs.find(({ flag, configKey }: OptionSpec) => flag === key || configKey === key)
     const refused = refusedFlags.find(({ flag, configKey }) => flag === key || configKey === key)
     if (refused !== undefined) throw fail(`"${key}" is not supported: ${refused.why}`)
-    // dockerd judges its own settings, because each release adds some.
+    // Pass unknown keys on for dockerd to validate, because each of its releases adds some.
     if (spec === undefined || spec.flag === 'config-file') engine.set(key, value)
     else if (!fits(spec, value))
       throw fail(`"${key}" must be a ${spec.type === 'list' ? 'list of strings' : spec.type}`)
@@ -118,13 +118,10 @@ export function parseConfigFile(path: string, text: string): RawOptions {
  * @throws {OptionError} if a setting other than `runtimes` appears in both, because one would hide the other.
  */
 export function mergeOptions(flags: RawOptions, path: string, file: RawOptions): RawOptions {
-  const { engineFlags: engine = [] } = flags
-  const both = [
-    ...Object.keys(flags).filter((flag) => flag in file),
-    ...engine
-      .map(({ configKey }) => configKey)
-      .filter((key) => key !== 'runtimes' && key in (file.engineDirectives ?? {})),
-  ]
+  const both = Object.keys(flags).filter((flag) => flag in file)
+  for (const { configKey } of flags.engineFlags ?? []) {
+    if (configKey !== 'runtimes' && configKey in (file.engineDirectives ?? {})) both.push(configKey)
+  }
   if (both.length > 0) {
     throw new OptionError(
       `cannot use the configuration file ${path}: the following directives are specified both as a flag and in the configuration file: ${both.join(', ')}`,
@@ -140,15 +137,19 @@ export const helpPage = {
 
 With --engine spawn, or when started as dockerd, skepd also accepts the other flags of dockerd and passes them on.`,
   options: [
-    ...optionSpecs.map(({ short, flag, value, help }: OptionSpec) => ({
-      term: `${short === undefined ? '    ' : `-${short}, `}--${flag}${value === undefined ? '' : ` ${value}`}`,
-      text: help,
-    })),
+    ...optionSpecs.map((spec: OptionSpec) => ({ term: formatFlag(spec), text: spec.help })),
     { term: '    --clean-host', text: "Remove the swarm's containers and networks from this host, and exit" },
     { term: '-h, --help', text: 'Print this help' },
     { term: '    --validate', text: 'Check flags and configuration file, and exit' },
     { term: '-v, --version', text: 'Print the version' },
   ],
+}
+
+/** Formats a flag for the help, as in `-H, --host URL`. */
+function formatFlag({ short, flag, value }: OptionSpec): string {
+  const prefix = short === undefined ? '    ' : `-${short}, `
+  const suffix = value === undefined ? '' : ` ${value}`
+  return `${prefix}--${flag}${suffix}`
 }
 
 export function usage(): string {

@@ -50,26 +50,25 @@ function engineArgs(options: RawOptions): string[] {
   const { debug, label = [] } = options
   const level = options['log-level']
   const timeout = options['shutdown-timeout']
-  return [
-    // Give no group access to the engine's private socket. The user's `--group` is for skepd's public socket.
-    '--group=',
-    ...(debug === true ? ['--debug'] : []),
-    ...(level === undefined ? [] : [`--log-level=${level}`]),
-    ...(timeout === undefined ? [] : [`--shutdown-timeout=${timeout}`]),
-    ...label.map((text) => `--label=${text}`),
-    ...(options.engineFlags ?? []).map(({ flag, value }) => `--${flag}=${value}`),
-  ]
+  // Give no group access to the engine's private socket. The user's `--group` is for skepd's public socket.
+  const args = ['--group=']
+  if (debug === true) args.push('--debug')
+  if (level !== undefined) args.push(`--log-level=${level}`)
+  if (timeout !== undefined) args.push(`--shutdown-timeout=${timeout}`)
+  for (const text of label) args.push(`--label=${text}`)
+  for (const { flag, value } of options.engineFlags ?? []) args.push(`--${flag}=${value}`)
+  return args
 }
 
 function refuseEngineOptions(options: RawOptions, engine: string): void {
-  const flag =
-    options.engineFlags?.[0]?.flag ?? (options['exec-root'] === undefined ? undefined : 'exec-root')
-  const directive = Object.keys(options.engineDirectives ?? {})[0]
-  if (flag === undefined && directive === undefined) return
   const remedy = `with --engine ${engine}, set it on that engine itself`
-  throw new OptionError(
-    flag === undefined
-      ? `"${directive}" in the configuration file is not a setting of skepd. A setting of the container engine needs --engine spawn: ${remedy}`
-      : `--${flag} concerns the container engine and needs --engine spawn: ${remedy}`,
-  )
+  let flag = options.engineFlags?.[0]?.flag
+  if (options['exec-root'] !== undefined) flag ??= 'exec-root'
+  if (flag !== undefined)
+    throw new OptionError(`--${flag} concerns the container engine and needs --engine spawn: ${remedy}`)
+  const [directive] = Object.keys(options.engineDirectives ?? {})
+  if (directive !== undefined)
+    throw new OptionError(
+      `"${directive}" in the configuration file is not a setting of skepd. A setting of the container engine needs --engine spawn: ${remedy}`,
+    )
 }

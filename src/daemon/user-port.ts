@@ -56,7 +56,10 @@ export class UserPort {
   update(settings: UserPortSettings | undefined): void {
     const address = settings && `${settings.host}:${settings.port}`
     if (address !== this.#listener?.address) this.close()
-    if (settings === undefined || address === undefined) return void (this.problem = undefined)
+    if (settings === undefined || address === undefined) {
+      this.problem = undefined
+      return
+    }
     const ageMs = this.#env.nowMs() - (this.#tls?.issuedAtMs ?? 0)
     const isSame = JSON.stringify(settings) === JSON.stringify(this.#tls?.settings)
     // The age is negative if the clock was set back.
@@ -111,7 +114,7 @@ export class UserPort {
     this.#tls = { settings, issuedAtMs: this.#env.nowMs(), server }
   }
 
-  /** A client without a valid certificate never reaches the HTTP server. */
+  /** Identifies the user of a connection. A client without a valid certificate never reaches the HTTP server. */
   #admit(socket: TLSSocket): void {
     socket.on('error', () => socket.destroy()).disableRenegotiation()
     try {

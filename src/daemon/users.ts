@@ -7,10 +7,13 @@ import { defaultClusterPort, parseHostPort } from '../node/cluster-port/addresse
 import type { Node } from '../node/node.js'
 import type { UserPort, UserPortSettings } from './user-port.js'
 
-/** How often to notice that this node has become a manager or stopped being one, and to retry a port in use. */
+/** How often to check whether this node is a manager, and to retry a port that is in use. */
 const checkEveryMs = 1000
 
-/** Keeps the port for users as the swarm's labels describe it, for as long as this node is a manager. Returns a function that closes it. */
+/**
+ * Keeps the port for users open while this node is a manager, with the settings from the swarm's labels. Returns a
+ * function that closes it.
+ */
 export function serveUsers(env: Env, node: Node, hostname: string, port: UserPort): () => void {
   let cancel: (() => void) | undefined
   let isStopped = false
@@ -41,8 +44,8 @@ function readSettings(node: Node, hostname: string): UserPortSettings | undefine
   const { host: clusterHost = '0.0.0.0' } =
     parseHostPort(node.membership?.state.listenAddr ?? '', defaultClusterPort) ?? {}
   const host = listen.host || clusterHost
-  const own = [node.status().nodeAddr, host, hostname.toLowerCase(), 'localhost', '127.0.0.1']
-  const names = [...(readValidLabel(spec?.Labels, 'skep.access.names') ?? []), ...own]
+  const localNames = [node.status().nodeAddr, host, hostname.toLowerCase(), 'localhost', '127.0.0.1']
+  const names = [...(readValidLabel(spec?.Labels, 'skep.access.names') ?? []), ...localNames]
   return {
     host,
     port: listen.port,

@@ -214,13 +214,13 @@ export class Node {
         DataPathAddr: dataPathAddr = '',
       } = request
       const addresses = this.#resolve({ listenAddr, advertiseAddr, dataPathAddr })
-      const { membership } = await (keys === undefined
-        ? this.#bootstrap(plan, addresses)
-        : this.#leadAlone(keys, addresses))
-      if (keys !== undefined) {
-        await demoteOthers(this.#server().manager, membership.nodeId)
-        await mergeSettings(this.#server().manager, request, plan)
+      if (keys === undefined) {
+        const { membership } = await this.#bootstrap(plan, addresses)
+        return membership.nodeId
       }
+      const { membership } = await this.#leadAlone(keys, addresses)
+      await demoteOthers(this.#server().manager, membership.nodeId)
+      await mergeSettings(this.#server().manager, request, plan)
       return membership.nodeId
     })
   }
@@ -241,7 +241,9 @@ export class Node {
         throw error
       })
       if (isInTime === true) return
-      joined.catch((error: unknown) => abort.signal.aborted || this.#fail(error))
+      joined.catch((error: unknown) => {
+        if (!abort.signal.aborted) this.#fail(error)
+      })
       throw new SwarmError('Unavailable', joinTimeoutText)
     })
   }
@@ -249,7 +251,8 @@ export class Node {
   /** Removes the swarm's containers, networks and files from this host. A manager needs `force`. */
   leave(force: boolean): Promise<void> {
     return this.#changes.run(async () => {
-      const [state, roles] = [this.#state, this.#roles]
+      const state = this.#state
+      const roles = this.#roles
       if (state === 'inactive') {
         // The node may have lost its data root, and still run the containers of its swarm.
         if (force && (await this.#cleanup.run()) > 0) return
@@ -258,7 +261,8 @@ export class Node {
       // Also require `force` for a manager that failed to start, because its database may still be repairable.
       const hasDatabase =
         roles === undefined && this.#env.files.size(this.#directory.managerDatabase) !== undefined
-      if (!force && (state === 'locked' || roles?.membership.identity.role === 'manager' || hasDatabase)) {
+      const isManager = state === 'locked' || roles?.membership.identity.role === 'manager' || hasDatabase
+      if (isManager && !force) {
         const counts = state === 'active' ? await roles?.manager.countManagers() : undefined
         throw new SwarmError('Unavailable', leaveRefusal(state, counts))
       }
@@ -273,6 +277,7 @@ export class Node {
   async unlock(key: string): Promise<void> {
     await this.#changes.run(async () => {
       if (this.#state !== 'locked') {
+        // On a worker, this throws the error that says so.
         this.#server()
         throw new SwarmError('AlreadyExists', 'swarm is not locked')
       }
@@ -316,7 +321,8 @@ export class Node {
     const key = unlockKey === '' ? undefined : parseUnlockKey(unlockKey)
     if (!stale) await this.manager()
     const { createBackup } = await import('./manager/manager-code.js')
-    const [{ raftStore }, { membership }] = [this.#server(), this]
+    const { raftStore } = this.#server()
+    const { membership } = this
     if (membership === undefined) throw this.#noManager()
     const { keys, state } = membership
     const { hostname } = this.#options.host
@@ -559,7 +565,9 @@ export class Node {
    */
   #changeLater(failure: string, roles: Roles | undefined, change: () => Promise<void>): void {
     this.#changes
-      .run(async () => (roles === undefined || roles === this.#roles) && change())
+      .run(async () => {
+        if (roles === undefined || roles === this.#roles) await change()
+      })
       .catch((error: unknown) => this.#env.log.error({ err: error }, failure))
   }
 

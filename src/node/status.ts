@@ -42,7 +42,6 @@ export function buildStatus(state: LocalNodeState, error: string, roles: Roles |
 /** Returns a manager's advertised address. For other nodes, or if there is none, returns the detected local address. */
 function nodeAddr({ state, identity }: Membership): string {
   const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)?.host ?? ''
-  return identity.role === 'manager' && advertised !== '' && advertised !== '0.0.0.0'
-    ? advertised
-    : state.localAddr
+  const hasAdvertised = advertised !== '' && advertised !== '0.0.0.0'
+  return identity.role === 'manager' && hasAdvertised ? advertised : state.localAddr
 }

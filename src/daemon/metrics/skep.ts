@@ -37,7 +37,7 @@ export const skepMetrics: Collector = (gauge) => {
     expiry.set((certificateExpiresMs ?? 0) / 1000)
     const manager = swarm.localManager()
     const managers = manager === undefined ? [] : listManagers(manager)
-    // A follower asks who is reachable only for a request, so its number could be old.
+    // A follower learns which managers are reachable only when a request needs it, so its count could be stale.
     const follows = managers.some(({ node, status }) => status.leader && node.id !== nodeId)
     if (manager === undefined || follows) spare.remove()
     else spare.set(countManagers(manager).spare)
@@ -134,7 +134,7 @@ export const cronMetrics: Collector = (gauge) => {
   }
 }
 
-/** The effects of a full disk. Each node reports its own, so they are there even if no manager runs. */
+/** The effects of a full disk. Each node reports its own, so these metrics exist even while no manager runs. */
 export const diskMetrics: Collector = (gauge) => {
   const pressure = gauge('skep_node_disk_pressure', '1 while a disk of this node is short of room', ofNode)
   const paused = gauge(

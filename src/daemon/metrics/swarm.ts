@@ -32,11 +32,12 @@ export const swarmMetrics: Collector = (gauge) => {
   return async (env, { swarm }) => {
     const { nodeId } = swarm.status()
     const manager = swarm.localManager()
-    const own = manager?.view.nodes.get(nodeId)
+    const thisNode = manager?.view.nodes.get(nodeId)
     const cluster = manager && getCluster(manager.view)
     if (nodeId !== undefined) info.set({ swarm_id: cluster?.id ?? '', node_id: nodeId }, 1)
     isManager.set(manager === undefined ? 0 : 1)
-    leader.set(own !== undefined && manager?.managerStatus(own)?.leader === true ? 1 : 0)
+    const isLeader = thisNode !== undefined && manager?.managerStatus(thisNode)?.leader === true
+    leader.set(isLeader ? 1 : 0)
 
     const nodeCounts = new Map(nodeStates.map((state) => [state, 0]))
     for (const { status } of manager?.view.nodes.unsorted() ?? []) {
@@ -45,8 +46,8 @@ export const swarmMetrics: Collector = (gauge) => {
     for (const [state, count] of nodeCounts) nodes.set({ state }, count)
 
     const taskCounts = new Map<TaskState, number>(Object.values(TaskState).map((state) => [state, 0]))
-    const countTasks = (some: readonly Task[]) => {
-      for (const { status } of some) taskCounts.set(status.state, (taskCounts.get(status.state) ?? 0) + 1)
+    const countTasks = (chunk: readonly Task[]) => {
+      for (const { status } of chunk) taskCounts.set(status.state, (taskCounts.get(status.state) ?? 0) + 1)
     }
     await inSlices(env, splitIntoChunks(manager?.view.tasks.unsorted() ?? [], tasksAtOnce), countTasks)
     for (const [state, count] of taskCounts) tasks.set({ state: taskStateName(state) }, count)

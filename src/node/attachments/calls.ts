@@ -26,7 +26,7 @@ const attachmentCall = <Request extends TSchema, Reply extends TSchema>(
     servedBy: 'manager',
     request,
     reply,
-    // The time is longer than the leader's own wait for an address.
+    // The timeout must be longer than the leader's wait for an address.
     limits: { requestBytes: 256 * kilobytes, replyBytes: 64 * megabytes, timeoutMs: 15_000, perPeer: 32 },
   })
 

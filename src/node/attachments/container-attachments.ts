@@ -102,9 +102,9 @@ export class ContainerAttachments {
       return await this.#run(noContainer, async (reconciler) => {
         const prepared: PreparedNetwork[] = []
         for (const { network } of endpoints.requests) {
-          const other = await reconciler.prepare(network, [], [])
-          if (other === undefined) return undefined
-          prepared.push(other)
+          const result = await reconciler.prepare(network, [], [])
+          if (result === undefined) return undefined
+          prepared.push(result)
         }
         return create(podmanBody(body, endpoints, prepared))
       })
@@ -122,16 +122,17 @@ export class ContainerAttachments {
    * @throws {SwarmError} the same errors as `start`.
    */
   async build(ref: string, build: (network: string) => Promise<unknown>): Promise<boolean> {
-    const identity = this.#isPodman ? undefined : (await this.#find([ref])).get(ref)
+    if (this.#isPodman) return false
+    const identity = (await this.#find([ref])).get(ref)
     if (identity === undefined) return false
     const owner = `skep-build-${newId(this.#env)}`
     this.#builds.add(owner)
     try {
       const prepared = await this.#run(owner, (reconciler) => reconciler.prepare(identity.name, [], []))
       if (prepared === undefined) return false
-      const own = buildNetwork(owner, prepared.attachment)
-      if (own !== undefined) await this.#engine.createNetwork(own)
-      await build(own?.Name ?? prepared.plan.NetworkMode ?? ref)
+      const temporary = buildNetwork(owner, prepared.attachment)
+      if (temporary !== undefined) await this.#engine.createNetwork(temporary)
+      await build(temporary?.Name ?? prepared.plan.NetworkMode ?? ref)
       return true
     } finally {
       this.#builds.delete(owner)
@@ -146,8 +147,9 @@ export class ContainerAttachments {
    */
   async start<T>(ref: string, start: () => Promise<T>): Promise<T | undefined> {
     const container = await this.#engine.findContainer(ref)
-    if (container === undefined || listMemberships(container, await this.#engine.listNetworks()).length === 0)
-      return undefined
+    if (container === undefined) return undefined
+    const memberships = listMemberships(container, await this.#engine.listNetworks())
+    if (memberships.length === 0) return undefined
     return this.#change(container.Id, async (reconciler) => {
       try {
         await reconciler.prepareStart().catch(async (error: unknown) => {
@@ -179,7 +181,8 @@ export class ContainerAttachments {
     const { name: network, id: networkId } = identity
     const request = { network, networkId, settings: chosenSettings(settings) }
     if (!activeStates.has(found.State.Status) && !this.#isPodman) {
-      // In a swarm network, Docker replaces the endpoint of a stopped container. In one of its own, it keeps the old one.
+      // For a stopped container, Docker replaces the endpoint in a swarm network, but keeps it in a local network. The
+      // engine sees a local network here, so disconnect first.
       const memberships = listMemberships(found, await this.#engine.listNetworks())
       const { endpoint, mode } = memberships.find((membership) => membership.network === network) ?? {}
       if (endpoint !== undefined) await this.#engine.disconnectNetwork(endpoint.name, found.Id)
@@ -272,7 +275,9 @@ export class ContainerAttachments {
     this.stop()
     if (this.#entries.size === 0) return
     const { managers } = this.#host
-    const freed = managers.list().then((all) => Promise.all(all.map(({ id }) => managers.detach(id))))
+    const freed = managers
+      .list()
+      .then((attachments) => Promise.all(attachments.map(({ id }) => managers.detach(id))))
     await inTime(this.#env, settleMs, freed).catch((error: unknown) => {
       this.#env.log.warn(
         { err: error },
@@ -284,14 +289,14 @@ export class ContainerAttachments {
   /** Looks up the `refs` that name swarm networks. The engine's own networks are skipped without asking a manager. */
   async #find(refs: readonly string[]): Promise<ReadonlyMap<string, NetworkIdentity>> {
     const networks = await this.#engine.listNetworks()
-    const found = new Map<string, NetworkIdentity>()
+    const identities = new Map<string, NetworkIdentity>()
     for (const ref of refs) {
       const network = resolveSwarmNetwork(ref, networks)
       if (network === undefined) continue
       const identity = await this.#host.managers.find(network).catch(ignoring('NotFound'))
-      if (identity !== undefined) found.set(ref, identity)
+      if (identity !== undefined) identities.set(ref, identity)
     }
-    return found
+    return identities
   }
 
   /**

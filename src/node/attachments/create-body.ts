@@ -28,7 +28,8 @@ export function splitEndpoints(
   for (const [ref, { id, name }] of found) {
     const isMain = found.get(mode)?.id === id
     const settings = chosenSettings(ownValue(endpoints, ref) ?? {})
-    const MacAddress = settings.MacAddress || (isMain && body.MacAddress) || ''
+    const containerMac = isMain ? body.MacAddress : undefined
+    const MacAddress = settings.MacAddress || containerMac || ''
     requests.set(id, {
       network: name,
       networkId: id,

@@ -117,12 +117,13 @@ export class Reconciler {
       network: getNetworkName(attachment),
       networkId: attachment.networks[0]?.network.id ?? '',
     }
-    if (listAssignedAddresses(attachment).length === 0 && (await this.#keepsMac(container, planned[0])))
-      return true
+    const [engineNetwork, plannedSettings] = planned
+    const isNodeLocal = listAssignedAddresses(attachment).length === 0
+    if (isNodeLocal && (await this.#keepsMac(container, engineNetwork))) return true
     // Engines cannot change an endpoint, only replace it.
     if (endpoint !== undefined) await engine.disconnectNetwork(endpoint.name, container.Id)
     try {
-      await engine.connectNetwork(planned[0], container.Id, engineEndpoint(request, planned[1]))
+      await engine.connectNetwork(engineNetwork, container.Id, engineEndpoint(request, plannedSettings))
     } catch (error) {
       if (endpoint !== undefined)
         await engine.connectNetwork(endpoint.name, container.Id, engineEndpoint(request))

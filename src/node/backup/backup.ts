@@ -116,13 +116,12 @@ function certificateFiles(
   backupKey: Buffer | undefined,
 ): readonly TarFile[] {
   const { credentials, unlockKey } = keys
+  const isLockedByUnlockKey = unlockKey !== undefined && backupKey === undefined
+  const keyFile = isLockedByUnlockKey ? keyText : relocked(keyText, unlockKey, backupKey)
   return [
     { name: 'certificates/swarm-root-ca.crt', content: Buffer.from(credentials.rootPem) },
     { name: 'certificates/swarm-node.crt', content: Buffer.from(credentials.certificatePem) },
-    {
-      name: 'certificates/swarm-node.key',
-      content: Buffer.from(unlockKey && !backupKey ? keyText : relocked(keyText, unlockKey, backupKey)),
-    },
+    { name: 'certificates/swarm-node.key', content: Buffer.from(keyFile) },
   ]
 }
 

@@ -53,8 +53,10 @@ function* withSums(files: readonly TarFile[]): Generator<TarFile> {
     if (Buffer.isBuffer(content)) {
       hash.update(content)
       yield { name, content }
-    } else
-      yield { name, content: { ...content, pieces: observed(content.pieces, (piece) => hash.update(piece)) } }
+    } else {
+      const pieces = observed(content.pieces, (piece) => hash.update(piece))
+      yield { name, content: { ...content, pieces } }
+    }
     sums.push(`${hash.digest('hex')}  ${name}\n`)
   }
   yield { name: sumsName, content: Buffer.from(sums.join('')) }
@@ -136,12 +138,11 @@ function parseManifest(bytes: Buffer): BackupManifest {
 }
 
 function checkSums(actual: ReadonlyMap<string, string>, text: string): void {
-  const expected = new Map(
-    text
-      .split('\n')
-      .filter((line) => line !== '')
-      .map((line): [string, string] => [line.slice(66), line.slice(0, 64)]),
-  )
+  const expected = new Map<string, string>()
+  for (const line of text.split('\n')) {
+    // As `sha256sum` writes it: 64 digits, two spaces, and the name.
+    if (line !== '') expected.set(line.slice(66), line.slice(0, 64))
+  }
   for (const name of new Set([...actual.keys(), ...expected.keys()])) {
     if (actual.get(name) !== expected.get(name)) throw invalid(`its ${name} is damaged`)
   }

@@ -48,6 +48,7 @@ export function resolveAddresses(
     requested.advertiseAddr === '' ? (requested.defaultAdvertiseAddr ?? '') : requested.advertiseAddr
   const advertise = resolveAdvertise(requestedHost, listen, interfaces)
   const local = localAddress(listen, advertise.host, interfaces)
+  // Called only to validate the flag.
   dataPathAddress(requested.dataPathAddr, interfaces)
   return { listen, advertise, dataPath: requested.dataPathAddr, local }
 }
@@ -172,10 +173,10 @@ function currentHost(
  * has no usable address, or if the choice is ambiguous.
  */
 function interfaceAddress(name: string, interfaces: readonly NetworkInterface[]): string | undefined {
-  const found = interfaces.find((candidate) => candidate.name === name)
-  if (found === undefined) return undefined
+  const device = interfaces.find((candidate) => candidate.name === name)
+  if (device === undefined) return undefined
   for (const version of [4, 6]) {
-    const usable = found.addresses.filter((address) => isIP(address) === version && !isLinkLocal(address))
+    const usable = selectUsable(device.addresses, version)
     if (usable.length > 1) {
       throw badRequest(
         `interface ${name} has more than one IPv${version} address (${usable[0]} and ${usable[1]})`,
@@ -192,9 +193,7 @@ function detectAddress(interfaces: readonly NetworkInterface[]): string {
   const devices = outward.filter(({ isDevice }) => isDevice)
   const usable = (from: readonly NetworkInterface[], version: number) =>
     from.flatMap(({ name, addresses }) =>
-      addresses
-        .filter((address) => isIP(address) === version && !isLinkLocal(address))
-        .map((address) => ({ name, address })),
+      selectUsable(addresses, version).map((address) => ({ name, address })),
     )
   for (const from of [devices, outward]) {
     for (const version of [4, 6]) {
@@ -211,6 +210,10 @@ function detectAddress(interfaces: readonly NetworkInterface[]): string {
     }
   }
   throw badRequest("could not find the system's IP address")
+}
+
+function selectUsable(addresses: readonly string[], version: number): readonly string[] {
+  return addresses.filter((address) => isIP(address) === version && !isLinkLocal(address))
 }
 
 function isLinkLocal(address: string): boolean {

@@ -76,9 +76,9 @@ type Access = Pick<SocketRoute, 'roles' | 'acceptsExpired' | 'acceptsRemoved' | 
 /** A node's open connection. */
 interface Opened {
   readonly certificate: Certificate
-  /** The roles that may keep it. */
+  /** The roles that may keep the connection open. */
   readonly roles: readonly NodeRole[]
-  /** Tells the node why the connection is about to be cut, and stops reading. Only a WebSocket can. */
+  /** Tells the node why the connection is about to be closed, and stops reading. Set only for a WebSocket. */
   readonly dismiss?: (code: number, reason: string) => void
 }
 
@@ -108,7 +108,7 @@ export class ClusterServer {
   readonly #webSockets: ReadonlyMap<string, Record<'managers' | 'limited', WebSocketServer>>
   readonly #shares: FairShares
   readonly #calls: CallServer
-  /** The connections that have left the HTTP server. Those of clients without a certificate have no value. */
+  /** The upgraded connections. The value is undefined for a client without a certificate. */
   readonly #opened = new Map<Duplex, Opened | undefined>()
   /** Functions that cancel the pending timers. */
   readonly #timers = new Set<() => void>()
@@ -228,8 +228,8 @@ export class ClusterServer {
 
   #identifyNode(socket: TLSSocket): NodeIdentity | undefined {
     try {
-      const certificate = this.#certificate(socket, true)
-      return certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
+      const certificate = this.#readCertificate(socket, true)
+      return certificate && this.#applyCurrentRole(certificateIdentity(certificate), certificate)
     } catch {
       // Treat the client as anonymous. The route that it requests decides whether to report the invalid certificate.
       return undefined
@@ -257,13 +257,13 @@ export class ClusterServer {
 
   #serveCalls(socket: TLSSocket): void {
     const node = this.#identifyNode(socket)
-    const certificate = node && this.#certificate(socket, true)
+    const certificate = node && this.#readCertificate(socket, true)
     if (node && certificate) this.#opened.set(socket, { certificate, roles: [node.role] })
     // A manager that is demoted or removed loses this connection, so its role need not be looked up for each call.
     const share = () => this.#getRateLimiter(node, callPath)
     const sender: Sender = {
       isAnonymous: node === undefined,
-      identify: ({ acceptsExpired }, origin) => this.#caller(socket, acceptsExpired === true, origin),
+      identify: ({ acceptsExpired }, origin) => this.#identifyCaller(socket, acceptsExpired === true, origin),
       admit: (bytes) => this.#awaitShare(share(), bytes),
       charge: (bytes) => share()?.spend(bytesCost(bytes)),
     }
@@ -312,7 +312,7 @@ export class ClusterServer {
    * @throws {SwarmError} PermissionDenied; Unauthenticated if the certificate is invalid.
    */
   #authorize(socket: TLSSocket, { roles, acceptsExpired, acceptsRemoved, acceptsDemoted }: Access) {
-    const certificate = this.#certificate(socket, acceptsExpired === true)
+    const certificate = this.#readCertificate(socket, acceptsExpired === true)
     if (certificate === undefined)
       throw new SwarmError('PermissionDenied', 'a certificate of this swarm is needed')
     const identity = certificateIdentity(certificate)
@@ -330,7 +330,7 @@ export class ClusterServer {
     return { certificate, identity: { ...identity, role } }
   }
 
-  #certificate(socket: TLSSocket, acceptsExpired: boolean): Certificate | undefined {
+  #readCertificate(socket: TLSSocket, acceptsExpired: boolean): Certificate | undefined {
     return acceptsExpired
       ? peerCertificate(socket, { rootPem: this.#rootPem, nowMs: this.#env.nowMs() })
       : peerCertificate(socket)
@@ -350,9 +350,9 @@ export class ClusterServer {
   }
 
   /** Identifies the caller by its certificate or, if a manager forwarded the call, by `origin`. */
-  #caller(socket: TLSSocket, acceptsExpired: boolean, origin: Origin | undefined): Caller {
-    const certificate = this.#certificate(socket, acceptsExpired)
-    const sender = certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
+  #identifyCaller(socket: TLSSocket, acceptsExpired: boolean, origin: Origin | undefined): Caller {
+    const certificate = this.#readCertificate(socket, acceptsExpired)
+    const sender = certificate && this.#applyCurrentRole(certificateIdentity(certificate), certificate)
     if (origin === undefined)
       return { identity: sender, remoteAddress: socket.remoteAddress ?? '', isForwarded: false }
     // Only managers may forward calls on behalf of other nodes. Any node may forward a call that it made itself, which
@@ -365,18 +365,16 @@ export class ClusterServer {
         'only managers may forward requests',
       )
     }
-    return {
-      // A node that forwards its own call must not claim a higher role than its certificate has.
-      identity: isOwn ? sender : origin.identity && this.#withCurrentRole(origin.identity),
-      remoteAddress: origin.remoteAddress,
-      isForwarded: true,
-    }
+    // A node that forwards its own call must not claim a higher role than its certificate has.
+    let identity: NodeIdentity | undefined = sender
+    if (!isOwn) identity = origin.identity && this.#applyCurrentRole(origin.identity)
+    return { identity, remoteAddress: origin.remoteAddress, isForwarded: true }
   }
 
   /**
    * Updates an identity with the node's current role. Returns undefined if the node was removed or is in another swarm.
    */
-  #withCurrentRole(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
+  #applyCurrentRole(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
     if (identity.clusterId !== this.#clusterId) return undefined
     const role = this.#routes.getRole(identity, certificate)
     return role && { ...identity, role }

@@ -60,9 +60,9 @@ export function managerPeer(env: IoEnv, address: HostPort, options: ConnectOptio
 const hostTimeoutMs = 3000
 
 /**
- * Checks that connections to a cluster port arrive, before its node listens there. Any answer of the host counts.
+ * Checks that the host of a cluster port is reachable, before its node listens there. Even a refused connection counts.
  * @param addr `HOST:PORT`.
- * @returns the reason if they do not. Never rejects.
+ * @returns the reason if it is not reachable. Never rejects.
  */
 export async function whyUnreachable(env: IoEnv, addr: string): Promise<string | undefined> {
   const address = parseHostPort(addr, defaultClusterPort)

@@ -30,9 +30,14 @@ export function addressedDataPath(
         if (!(error instanceof SwarmError)) throw error
         problems.push(`data path address ${setting}: ${error.message}`)
       }
-      const all = [...warnings, ...problems]
-      const ofNat = description.localAddr !== undefined && advertiseAddr !== undefined && { advertiseAddr }
-      return { ...description, addr, ...ofNat, ...(all.length > 0 && { warnings: all }) }
+      const allWarnings = [...warnings, ...problems]
+      const isBehindNat = description.localAddr !== undefined
+      return {
+        ...description,
+        addr,
+        ...(isBehindNat && advertiseAddr !== undefined && { advertiseAddr }),
+        ...(allWarnings.length > 0 && { warnings: allWarnings }),
+      }
     },
     setTables: (tables) => dataPath.setTables(tables),
     watchSilentPeers: (listener) => dataPath.watchSilentPeers?.(listener),

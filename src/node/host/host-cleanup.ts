@@ -55,7 +55,10 @@ export class HostCleanup {
     this.#abort.abort()
   }
 
-  /** Drops an unfinished cleanup. The agent of a new membership takes it over, because it removes former tasks first. */
+  /**
+   * Marks the cleanup as done. A node that joins a swarm may call this early, because its agent removes old tasks
+   * itself.
+   */
   async finish(): Promise<void> {
     if (this.#isUnfinished) await this.#env.files.remove(this.#markerPath)
   }

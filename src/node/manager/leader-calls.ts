@@ -27,15 +27,15 @@ const relayHandshakeTimeoutMs = 2000
 export class LeaderCalls implements LeaderRelay {
   readonly #env: IoEnv
   readonly #keys: KeyReadWriter
-  readonly #leaderOf: () => MemberContext | undefined
+  readonly #getLeader: () => MemberContext | undefined
   readonly #client: CallClient
 
-  /** @param leaderOf returns the current leader, as far as this manager knows. */
-  constructor(env: IoEnv, keys: KeyReadWriter, leaderOf: () => MemberContext | undefined) {
+  /** @param getLeader returns the current leader, as far as this manager knows. */
+  constructor(env: IoEnv, keys: KeyReadWriter, getLeader: () => MemberContext | undefined) {
     this.#env = env
     this.#keys = keys
     this.#client = new CallClient(env)
-    this.#leaderOf = leaderOf
+    this.#getLeader = getLeader
   }
 
   /**
@@ -52,9 +52,8 @@ export class LeaderCalls implements LeaderRelay {
     } catch (error) {
       // If this node was just demoted, the leader may reject the call before we have heard of the demotion.
       const isDemoted = origin === undefined && hasReason(error, 'managers-only')
-      throw isDemoted
-        ? new SwarmError('Unavailable', noManagerText('active', 'worker'), { cause: error })
-        : error
+      if (!isDemoted) throw error
+      throw new SwarmError('Unavailable', noManagerText('active', 'worker'), { cause: error })
     }
   }
 
@@ -77,9 +76,8 @@ export class LeaderCalls implements LeaderRelay {
       for await (const frame of output as AsyncIterable<Buffer>) yield decodeLogFrame(frame)
     } catch (error) {
       if (signal.aborted) return
-      throw hasCode(error, 'DeadlineExceeded')
-        ? clusterError('Unavailable', 'the leader does not answer')
-        : error
+      if (hasCode(error, 'DeadlineExceeded')) throw clusterError('Unavailable', 'the leader does not answer')
+      throw error
     }
   }
 
@@ -93,9 +91,9 @@ export class LeaderCalls implements LeaderRelay {
     return this.#client.to({ ...peer, id: `${nodeId} ${peer.id}`, idleMs })
   }
 
-  /** Returns the leader's address, and TLS options that fail the connection if a different node answers there. */
+  /** Returns the leader's address, and TLS options that fail the connection if a different node responds there. */
   #leader(): { readonly nodeId: string; readonly address: HostPort; readonly tls: ConnectionOptions } {
-    const leader = this.#leaderOf()
+    const leader = this.#getLeader()
     const address = leader && parseHostPort(leader.addr, defaultClusterPort)
     if (leader === undefined || !address?.host) throw noLeaderError('Unavailable')
     const { nodeId } = leader

@@ -70,7 +70,8 @@ function raftRoute(running: FindServer): SocketRoute {
     maxMessageBytes: maxManagerMessageBytes,
     maxLimitedBytes: maxWitnessFrameBytes,
     acceptsExpired: true,
-    // Managers that return together after `--force-new-cluster` would otherwise keep a quorum of their own.
+    // A demoted manager must connect to learn of its removal. Otherwise, managers that come back together after
+    // `--force-new-cluster` would form a quorum of their own.
     acceptsDemoted: true,
     isOnePerTurn: true,
     accept: (socket, { nodeId, role }, _remoteAddress, share) => {

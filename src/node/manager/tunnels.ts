@@ -12,7 +12,7 @@ const askAgainMs = 100
 /** Timeout for a node to open a requested tunnel. It is only reached if the node's session has died unnoticed. */
 const openTimeoutMs = 10_000
 const maxPurposeLength = 500
-/** How long the tunnel to this manager's own node waits for another call. It outlasts the pauses of a command. */
+/** How long the tunnel to this manager's own node stays open without a call. One CLI command can then reuse it. */
 const ownIdleMs = 15_000
 
 /**
@@ -76,9 +76,8 @@ export class Tunnels {
         resolve(socket)
       }
       this.#awaited.set(tunnelId, { nodeId, take })
-      this.#askWithRetries({ nodeId, tunnelId, purpose: purpose.slice(0, maxPurposeLength) }, signal).catch(
-        fail,
-      )
+      const request = { nodeId, tunnelId, purpose: purpose.slice(0, maxPurposeLength) }
+      this.#askWithRetries(request, signal).catch(fail)
     })
   }
 

@@ -93,8 +93,8 @@ export class CertificateRenewer {
     this.#isForced = false
     try {
       await this.#renew()
-      this.#failures =
-        this.#desiredRole !== undefined && this.#desiredRole !== this.#role() ? this.#failures + 1 : 0
+      const hasWrongRole = this.#desiredRole !== undefined && this.#desiredRole !== this.#role()
+      this.#failures = hasWrongRole ? this.#failures + 1 : 0
     } catch (error) {
       this.#failures++
       this.#env.log.warn({ err: error }, 'could not renew the certificate; retrying')

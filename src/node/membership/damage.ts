@@ -23,7 +23,8 @@ export function damagedFiles(path: string, error: unknown): SwarmError {
 /** Turns `error` into a "manager database is damaged" error. Disk errors may be temporary, so they are kept as is. */
 export function databaseFailure(path: string, error: unknown): Error {
   const known = asError(error)
-  if (error instanceof SwarmError || (error instanceof DatabaseError && !isDamage(error))) return known
+  const isDiskError = error instanceof DatabaseError && !isDamage(error)
+  if (error instanceof SwarmError || isDiskError) return known
   const text = `the database ${path} of this manager is damaged: ${known.message}. ${joinAgain}`
   return new SwarmError('Internal', text, { cause: error })
 }

@@ -83,7 +83,7 @@ export class ManagerClient {
   }
 
   /**
-   * Returns the means to call the manager `nodeId`, or any manager if that node is none.
+   * Returns a client for calls to the manager `nodeId`, or to any manager if that node is not a manager.
    * @throws {Error} if no manager is known.
    */
   calleeNear(nodeId: string): Callee {
@@ -93,12 +93,12 @@ export class ManagerClient {
     return this.calleeAt(address)
   }
 
-  /** Returns the means to call one manager. */
+  /** Returns a client for calls to the manager at `address`. */
   calleeAt(
     address: HostPort,
     options: ConnectOptions = { tls: clientTlsOptions(this.#keys.credentials) },
   ): Callee {
-    return this.#client.to(managerPeer(this.#env, this.#reachable(address), options))
+    return this.#client.to(managerPeer(this.#env, this.#toDialAddress(address), options))
   }
 
   /**
@@ -107,8 +107,8 @@ export class ManagerClient {
    * @throws {SwarmError} the same errors as `call`.
    */
   async requestCertificate(csrPem: string): Promise<IssuedCertificate> {
-    const own = this.own?.issue(csrPem)
-    if (own !== undefined) return own
+    const issuedLocally = this.own?.issue(csrPem)
+    if (issuedLocally !== undefined) return issuedLocally
     const { credentials } = this.#keys
     const options: ConnectOptions = {
       tls: lenientTlsOptions(clientTlsOptions(credentials)),
@@ -132,7 +132,10 @@ export class ManagerClient {
     const addr = formatHostPort(address)
     try {
       const tls = clientTlsOptions(this.#keys.credentials)
-      const socket = await openSocket(this.#env, this.#reachable(address), sessionPath, { tls, timeoutMs })
+      const socket = await openSocket(this.#env, this.#toDialAddress(address), sessionPath, {
+        tls,
+        timeoutMs,
+      })
       this.remotes.succeeded(addr)
       // When the session ends, for any reason, mark this manager as failed so that the next session prefers another.
       socket.once('close', () => this.remotes.failed(addr))
@@ -140,7 +143,7 @@ export class ManagerClient {
     } catch (error) {
       this.remotes.failed(addr)
       // The root CA may have been rotated while this node was down.
-      if (isForeignRoot(error)) this.#onForeignRoot(await askForRoot(this.#env, this.#reachable(address)))
+      if (isForeignRoot(error)) this.#onForeignRoot(await askForRoot(this.#env, this.#toDialAddress(address)))
       throw error
     }
   }
@@ -154,7 +157,7 @@ export class ManagerClient {
     const tls = clientTlsOptions(this.#keys.credentials)
     return withDeadline(this.#env, tunnelTimeoutMs, (deadline) =>
       withAnySignal([signal, deadline], (either) =>
-        connectForCalls(this.#env, this.#reachable(address), path, { tls }, either),
+        connectForCalls(this.#env, this.#toDialAddress(address), path, { tls }, either),
       ),
     )
   }
@@ -171,7 +174,7 @@ export class ManagerClient {
    * Returns the address to dial. If `address` is the one that this node advertises, returns its local address instead,
    * because a node cannot always reach itself at its advertised address.
    */
-  #reachable(address: HostPort): HostPort {
+  #toDialAddress(address: HostPort): HostPort {
     const { own } = this
     return formatHostPort(address) === own?.advertiseAddr() ? own.address : address
   }

@@ -10,7 +10,7 @@ const notManager = 'This node is not a swarm manager. '
 export const alreadyInSwarmText =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.'
 
-/** The leader's error for a worker that makes a manager-only call. */
+/** The error for a request to a manager that autolock has locked. */
 export const lockedText =
   'Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.'
 

@@ -61,9 +61,12 @@ export class Remotes {
       .filter(({ nodeId }) => except === undefined || nodeId !== except)
       .map(({ addr }) => ({ addr, weight: this.#getWeight(addr) }))
     const total = choices.reduce((sum, { weight }) => sum + weight, 0)
-    let at = this.#env.randomInt(Math.max(1, total))
-    const chosen = choices.find(({ weight }) => (at -= weight) < 0)
-    return chosen === undefined ? undefined : parseHostPort(chosen.addr, defaultClusterPort)
+    let remaining = this.#env.randomInt(Math.max(1, total))
+    for (const { addr, weight } of choices) {
+      remaining -= weight
+      if (remaining < 0) return parseHostPort(addr, defaultClusterPort)
+    }
+    return undefined
   }
 
   /**

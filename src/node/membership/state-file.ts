@@ -65,12 +65,12 @@ export class SwarmDirectory {
     return join(this.path, 'raft', 'manager.db')
   }
 
-  /** The directory of the files that keep room for a full disk. */
+  /** The directory of the ballast: files that reserve disk space, and that skepd deletes when the disk is full. */
   get ballast(): string {
     return join(this.path, 'ballast')
   }
 
-  /** The removals of volumes that the leader has not heard of yet. */
+  /** The file that lists removed volumes which this node has yet to report to the leader. */
   get removedVolumes(): string {
     return join(this.path, 'removed-volumes.json')
   }
@@ -171,7 +171,7 @@ export class SwarmDirectory {
 
   /** Empties the directory after this node has left its swarm. */
   async wipe(): Promise<void> {
-    // The marker needs room, and a node must be able to leave with a full disk.
+    // The marker needs free space, and a node must be able to leave with a full disk.
     if (this.#files.size(this.ballast) !== undefined) await this.#files.remove(this.ballast)
     // Write the `incomplete` marker first, so that after a crash the next start finishes emptying the directory.
     await this.#mark()

@@ -35,11 +35,11 @@ export class DataKeyRotation {
     this.#keys = keys
     this.#sealer = sealer
     this.#stores = stores
-    this.#unwatch = keys.onLocked(() => this.#then(() => this.#rotate()))
-    this.#then(() => (keys.pendingDataKey === undefined ? this.#rotate() : this.#finish()))
+    this.#unwatch = keys.onLocked(() => this.#enqueue(() => this.#rotate()))
+    this.#enqueue(() => (keys.pendingDataKey === undefined ? this.#rotate() : this.#finish()))
   }
 
-  /** Replaces the data key now. Resolves when no data has the old one. */
+  /** Replaces the data key now. Resolves when nothing is encrypted with the old key. */
   replace(): Promise<void> {
     return this.#steps.run(() => this.#begin())
   }
@@ -50,7 +50,7 @@ export class DataKeyRotation {
     await this.#steps.idle()
   }
 
-  #then(step: () => Promise<void>): void {
+  #enqueue(step: () => Promise<void>): void {
     this.#steps.run(step).catch((error: unknown) => {
       const text = 'the data key is not replaced yet; the next start goes on with it'
       if (!this.#stopping.signal.aborted) this.#env.log.error({ err: error }, text)

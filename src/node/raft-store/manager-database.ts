@@ -53,7 +53,8 @@ export async function openManagerDatabase(
     if (stored.appliedIndex < logState.snapshot.index)
       throw new Error('the objects are older than the raft log')
     const loaded = [stored.manifest, log.manifest, events.manifest]
-    await (isNew ? addManifests : checkManifests)(db, sealer, loaded)
+    if (isNew) await addManifests(db, sealer, loaded)
+    else await checkManifests(db, sealer, loaded)
     return { db, stored, events, log, logState }
   } catch (error) {
     await db?.close()
@@ -91,9 +92,9 @@ async function checkStructure(db: Database, mayBeNew: boolean): Promise<boolean>
   if (!isNew && dataEpoch !== epoch) throw new Error(`its header names the epoch ${dataEpoch}, not ${epoch}`)
 
   const tables = await db.read("SELECT sql FROM sqlite_schema WHERE type = 'table'")
-  const found = new Set(tables.map((table) => canonical(textColumn(table, 'sql'))))
+  const existing = new Set(tables.map((table) => canonical(textColumn(table, 'sql'))))
   for (const sql of schema) {
-    if (!found.has(canonical(sql))) {
+    if (!existing.has(canonical(sql))) {
       throw new Error(`the table ${canonical(sql).split(' ')[2]} is missing or has changed`)
     }
   }

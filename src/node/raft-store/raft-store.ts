@@ -199,11 +199,12 @@ async function openParts(
       env.log.warn({ err: error }, 'could not compact the raft log; retrying later')
     })
   }
-  // A leader applies entries before its own disk has them. If that write fails, the objects must not overtake the log.
+  // A leader applies entries before they are on its own disk. If the log's write fails, the objects must not be written
+  // either, or they would be newer than the log.
   const afterLog: Pick<Database, 'read' | 'write'> = {
     read: (sql, params) => db.read(sql, params),
     async write(ops) {
-      // The log has the same objects, so a second copy must not take the room that is kept for removals.
+      // The log already has these objects. Do not spend the last of the ballast on a second copy.
       if (ballastFraction === ballastFractions.removal && isFull(env.files.space(dirname(db.path))))
         throw new DatabaseError(db.path, 'SQLITE_FULL', `the disk of ${db.path} is full`)
       await db.write(ops, raftLogChain)

@@ -7,13 +7,12 @@ import type { View } from '../../store/schema.js'
 
 export const diskPollMs = 2000
 
-/** Whether `error` says that the disk of `path` is full. SQLite has no code of its own for a lack of inodes. */
+/** Whether `error` means that the disk of `path` is full. SQLite has no error code for running out of inodes. */
 export function isFullDiskError(env: IoEnv, path: string, error: unknown): boolean {
   if (!(error instanceof Error)) return false
   if ('code' in error && ['ENOSPC', 'SQLITE_FULL'].includes(String(error.code))) return true
-  return error instanceof DatabaseError
-    ? isFull(env.files.space(path))
-    : isFullDiskError(env, path, error.cause)
+  if (error instanceof DatabaseError) return isFull(env.files.space(path))
+  return isFullDiskError(env, path, error.cause)
 }
 
 /** Returns the tasks whose service has been removed. */
@@ -23,8 +22,14 @@ export function orphanedTasks({ tasks, services }: View): readonly Task[] {
 
 /** Names the other nodes that still have tasks of removed services, except nodes that are down. */
 export function hostsWithOrphans(view: View, ownId: string): readonly string[] {
-  const nodes = new Set(orphanedTasks(view).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []))
-  return [...nodes].filter(({ id, status }) => id !== ownId && status.state !== 'down').map(getHostname)
+  const nodeIds = new Set(orphanedTasks(view).map(({ nodeId }) => nodeId))
+  const hostnames: string[] = []
+  for (const nodeId of nodeIds) {
+    const node = view.nodes.get(nodeId)
+    if (node !== undefined && node.id !== ownId && node.status.state !== 'down')
+      hostnames.push(getHostname(node))
+  }
+  return hostnames
 }
 
 /** The error for a removal that is committed, but could not be carried out. */
@@ -35,7 +40,7 @@ export function containersStay(hosts: readonly string[], reason: string): SwarmE
   )
 }
 
-/** Tracks whether a manager or a witness has paused for a full disk, and watches for room. */
+/** Tracks whether a manager or a witness has paused because its disk is full, and polls for free space. */
 export class FullDiskPause {
   readonly #env: IoEnv
   readonly #path: string
@@ -81,8 +86,9 @@ export class FullDiskPause {
   }
 
   #poll(): void {
-    this.#cancelPoll = this.#env.after(diskPollMs, () =>
-      this.isDiskFull ? this.#poll() : this.#onFreeSpace(),
-    )
+    this.#cancelPoll = this.#env.after(diskPollMs, () => {
+      if (this.isDiskFull) this.#poll()
+      else this.#onFreeSpace()
+    })
   }
 }

@@ -113,7 +113,9 @@ export async function startRoles(
   return { membership, worker, manager, attachments, removals }
 }
 
-/** @throws {SwarmError} Unavailable if the disk is full. The agent then waits for room, and the manager still starts. */
+/**
+ * @throws {SwarmError} Unavailable if the disk is full. The agent then waits for free space. The manager still starts.
+ */
 function openTaskDatabase(env: IoEnv, { path, workerDatabase }: SwarmDirectory): Promise<TaskDatabase> {
   return TaskDatabase.open(env, workerDatabase).catch((cause: unknown) => {
     if (!isFullDiskError(env, path, cause)) throw cause

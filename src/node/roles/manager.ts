@@ -42,7 +42,10 @@ const logReadMs = 300
 /** The minimum interval at which a follower asks the leader which managers are reachable. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
-/** How many pieces of the ballast the engine gets for one removal. Skep's databases may take some of that room. */
+/**
+ * How many ballast files to delete so that the engine can remove a container. Skep's databases may use some of the
+ * space.
+ */
 const piecesForEngine = 3
 /** How long a manager may run on the last part of the ballast. The nodes must reconnect and learn of the removal. */
 const removalMs = 60_000
@@ -59,7 +62,7 @@ export class ManagerRole {
   #removalEndsMs = -Infinity
   /** The manager that was last started with access to the last part of the ballast. */
   #removalServer: ManagerServer | undefined
-  /** True if even that part was not enough for the last manager. */
+  /** True if the last manager ran out of space even with that part of the ballast. */
   #isBallastSpent = false
   #cancelRemoval: () => void = () => undefined
   #server: ManagerServer | undefined
@@ -123,8 +126,8 @@ export class ManagerRole {
   }
 
   /**
-   * Lets the manager run for a short time on the last part of the ballast, so that a user can free the disk. That also
-   * holds if it pauses after the request, but before the service's tasks are gone.
+   * Lets the manager use the last part of the ballast for a short time, so that a user can remove a service to free the
+   * disk. This also applies if the manager pauses after the request, but before the service's tasks are gone.
    * @returns whether the manager runs on that part now.
    */
   async resumeForRemoval(): Promise<boolean> {
@@ -135,24 +138,22 @@ export class ManagerRole {
   }
 
   /**
-   * Call this after a service was removed. Its containers normally go after several more writes, which a full disk may
-   * refuse. So on a full disk, this node removes its own at once, and waits for those of other nodes.
+   * Call this after a service was removed. Removing its containers normally takes several more writes, which fail on a
+   * full disk. In that case, this node removes its own containers at once, and waits for the other nodes to do so.
    * @throws {SwarmError} Unavailable if a container may stay.
    */
   async finishRemoval(): Promise<void> {
     const manager = this.#lastManager
     const { nodeId } = this.#membership
     if (manager === undefined || !this.#isDiskFull || !isOnlyManager(manager, nodeId)) return
-    const own = orphanedTasks(manager.view).filter((task) => task.nodeId === nodeId)
-    // Podman rewrites its lists to remove a container. A task that still runs could take the room for that.
+    const localTasks = orphanedTasks(manager.view).filter((task) => task.nodeId === nodeId)
+    // Podman needs free space to remove a container. Free it only once a task has stopped, or the task could fill it.
     let piecesLeft = piecesForEngine
     const freeUpSpace = () => {
       for (; piecesLeft > 0; piecesLeft--) this.#env.releaseBallast?.(ballastFractions.removal)
     }
-    const discarded = Promise.all(own.map(({ id }) => this.#options.discardTask(id, freeUpSpace))).then(
-      () => '',
-      errorText,
-    )
+    const discards = localTasks.map(({ id }) => this.#options.discardTask(id, freeUpSpace))
+    const discarded = Promise.all(discards).then(() => '', errorText)
     const failure = (await inTime(this.#env, removalMs, discarded)) ?? 'they have not stopped yet'
     if (failure !== '') throw containersStay(['this node'], failure)
     for (;;) {
@@ -166,7 +167,7 @@ export class ManagerRole {
     }
   }
 
-  /** On a full disk, a pause may be waiting in the queue. */
+  /** Checks the disk too, because the change that pauses the manager may still be in the queue. */
   get #isDiskFull(): boolean {
     return this.#pause.cause !== '' || this.#pause.isDiskFull
   }
@@ -215,9 +216,10 @@ export class ManagerRole {
   async countManagers(): Promise<ManagerCounts | undefined> {
     await this.refreshReachability()
     const members = this.#server?.manager.members
-    const all = members?.list().map(({ nodeId }) => members.getManagerStatus(nodeId))
-    const unreachable = all?.filter((status) => status?.reachability === 'unreachable').length ?? 0
-    return all && { reachable: all.length - unreachable, unreachable }
+    if (members === undefined) return undefined
+    const statuses = members.list().map(({ nodeId }) => members.getManagerStatus(nodeId))
+    const unreachable = statuses.filter((status) => status?.reachability === 'unreachable').length
+    return { reachable: statuses.length - unreachable, unreachable }
   }
 
   /** Starts or stops the manager to match the role in the certificate. Safe to repeat after a failure. */
@@ -233,7 +235,7 @@ export class ManagerRole {
     await this.#keepStarting()
   }
 
-  /** Stops `server` until the disk has room, unless an unfinished removal entitles it to more of the ballast. */
+  /** Stops `server` until the disk has free space. If a removal is unfinished, restarts it with more of the ballast. */
   async #pauseServer(server: ManagerServer | undefined): Promise<void> {
     if (server === undefined || server !== this.#server) return
     // If the swarm has other managers, they report this one.
@@ -342,8 +344,10 @@ export class ManagerRole {
   ): Promise<void> {
     const { ManagerServer, RaftStore } = await import('../manager/manager-code.js')
     const parts = await this.#options.loadParts()
-    const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
-    const { keys, nodeId, managers } = membership
+    const env = this.#env
+    const membership = this.#membership
+    const { directory } = this.#options
+    const { keys } = membership
     directory.create()
     if (keys.dataKey === undefined) await keys.createDataKey(env)
     let { raftMemberId } = membership.state
@@ -370,19 +374,27 @@ export class ManagerRole {
       },
       ballastFraction,
       bootstrap,
-      recovery: this.#recovery(),
+      recovery: this.#getRecovery(),
     })
-    this.#server = started = server
+    started = server
+    this.#server = server
     this.#lastManager = server.manager
     this.#pause.end()
-    this.#leaderWatch ??= parts
-      .find((part) => part.watchLeader)
-      ?.watchLeader?.(env, {
-        nodeId,
-        isAnnounced: () => membership.state.hasAnnouncedNoLeader === true,
-        remember: (hasAnnouncedNoLeader) => membership.save({ ...membership.state, hasAnnouncedNoLeader }),
-        pauseReason: () => this.pauseReason,
-      })
+    this.#watchLeadership(server, parts)
+    this.#registerLocalManager(server)
+    if (bootstrap === undefined) this.#joining = this.#joinRaft(server, raftMemberId)
+  }
+
+  /** Tells the feature that sends notifications, if there is one, whether the swarm has a leader. */
+  #watchLeadership(server: ManagerServer, parts: readonly ManagerPart[]): void {
+    const membership = this.#membership
+    const watcher = parts.find((part) => part.watchLeader)
+    this.#leaderWatch ??= watcher?.watchLeader?.(this.#env, {
+      nodeId: membership.nodeId,
+      isAnnounced: () => membership.state.hasAnnouncedNoLeader === true,
+      remember: (hasAnnouncedNoLeader) => membership.save({ ...membership.state, hasAnnouncedNoLeader }),
+      pauseReason: () => this.pauseReason,
+    })
     const { raft, store } = server.raftStore
     const report = () => {
       if (this.#server === server)
@@ -390,6 +402,12 @@ export class ManagerRole {
     }
     raft.onLeadershipChange(report)
     report()
+  }
+
+  /** Adds `server` to the managers that this node connects to. */
+  #registerLocalManager(server: ManagerServer): void {
+    const membership = this.#membership
+    const { nodeId, managers } = membership
     managers.own = {
       address: server.ownAddress,
       advertiseAddr: () => membership.state.advertiseAddr,
@@ -398,10 +416,9 @@ export class ManagerRole {
     }
     const others = managers.remotes.managers.filter((other) => other.nodeId !== nodeId)
     managers.remotes.learn([...others, { nodeId, addr: membership.state.advertiseAddr }])
-    if (bootstrap === undefined) this.#joining = this.#joinRaft(server, raftMemberId)
   }
 
-  #recovery(): ManagerServerOptions['recovery'] {
+  #getRecovery(): ManagerServerOptions['recovery'] {
     const membership = this.#membership
     if (membership.state.newCluster !== true) return undefined
     return {

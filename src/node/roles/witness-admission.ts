@@ -23,9 +23,10 @@ export async function admit(
   options: AdmissionOptions,
   signal: AbortSignal,
 ): Promise<Membership<WitnessState>> {
-  const { keys, state } =
-    load(directory, await KeyReadWriter.load(env.files, directory.certificates), options) ??
-    (await join(env, directory, options, signal))
+  const loaded = await KeyReadWriter.load(env.files, directory.certificates)
+  let admission = load(directory, loaded, options)
+  admission ??= await join(env, directory, options, signal)
+  const { keys, state } = admission
   return new Membership(env, keys, state, (next) => directory.writeState(next))
 }
 

@@ -62,29 +62,34 @@ export class WitnessRole {
       calls: [handle(probeCall, () => ({ nodeId }))],
       getRole: (peer) => (this.#isManager(peer) ? peer.role : undefined),
     })
-    this.#session = new SessionClient(env, (timeoutMs) => managers.dialSession(timeoutMs), this.#facts(), {
-      onSession: (session) => {
-        const before = managers.remotes.managers
-        membership.onSession(session)
-        if (before !== managers.remotes.managers)
-          this.#server.recheck(new Set(before.flatMap((member) => member.nodeId ?? [])))
+    this.#session = new SessionClient(
+      env,
+      (timeoutMs) => managers.dialSession(timeoutMs),
+      this.#buildFacts(),
+      {
+        onSession: (session) => {
+          const before = managers.remotes.managers
+          membership.onSession(session)
+          if (before !== managers.remotes.managers)
+            this.#server.recheck(new Set(before.flatMap((member) => member.nodeId ?? [])))
+        },
+        onOpen: () => {
+          options.onSession()
+          this.#announce()
+        },
+        onAssignments: () => undefined,
+        onMessage: () => undefined,
+        onLost: () => undefined,
+        onRemoved: () => {
+          const text = `this witness was removed from the swarm; to join again, empty ${options.directory.path}`
+          if (!membership.stopping.aborted) options.onEnded(new Error(text))
+        },
       },
-      onOpen: () => {
-        options.onSession()
-        this.#announce()
-      },
-      onAssignments: () => undefined,
-      onMessage: () => undefined,
-      onLost: () => undefined,
-      onRemoved: () => {
-        const text = `this witness was removed from the swarm; to join again, empty ${options.directory.path}`
-        if (!membership.stopping.aborted) options.onEnded(new Error(text))
-      },
-    })
+    )
     membership.listen({
       onCredentials: () => {
         this.#server.setCredentials(keys.credentials)
-        this.#session.describe(this.#facts())
+        this.#session.describe(this.#buildFacts())
       },
     })
   }
@@ -171,24 +176,24 @@ export class WitnessRole {
       .catch((error: unknown) => this.#options.onEnded(asError(error)))
   }
 
-  /** Stops voting until the disk has room. The session stays, and reports the cause. @throws any other `error`. */
+  /** Stops voting until the disk has free space. The session stays open, and reports why. @throws any other `error`. */
   async #pauseVoting(error: unknown): Promise<void> {
     if (!this.#pause.explains(error)) throw error
     const member = this.#member
     this.#member = undefined
     await member?.stop()
     this.#pause.begin()
-    this.#session.describe(this.#facts())
+    this.#session.describe(this.#buildFacts())
   }
 
   async #resume(): Promise<void> {
     if (this.#membership.stopping.aborted) return
     this.#pause.end()
-    this.#session.describe(this.#facts())
+    this.#session.describe(this.#buildFacts())
     await this.#startMember()
   }
 
-  #facts(): NodeFacts {
+  #buildFacts(): NodeFacts {
     const { description } = this.#options
     const diskPressure = this.#pause.cause === '' ? undefined : this.#pause.pressure
     return {

@@ -78,15 +78,18 @@ export class WorkerRole {
   /** Problems of the node's data path and disks, for `docker info`. */
   get warnings(): readonly string[] {
     const { problem, warnings = [] } = this.agent.dataPath ?? {}
-    const isolated = `containers of this node do not reach those of other nodes: ${problem}`
     const pressure = this.agent.disk?.pressure
-    const full = pressure === undefined ? [] : [pressureText(pressure)]
-    return [...(problem === undefined ? [] : [isolated]), ...warnings, ...full].map(
-      (text) => `WARNING: ${text}`,
-    )
+    const texts = [...warnings]
+    if (problem !== undefined)
+      texts.unshift(`containers of this node do not reach those of other nodes: ${problem}`)
+    if (pressure !== undefined) texts.push(pressureText(pressure))
+    return texts.map((text) => `WARNING: ${text}`)
   }
 
-  /** Ends the features' own work, such as copies of images. Call it first, because nothing must wait for that work. */
+  /**
+   * Aborts the features' work, such as image transfers. Call it first, so that the shutdown does not wait for that
+   * work.
+   */
   stopParts(): void {
     this.#stopping.abort(new SwarmError('Unavailable', 'this node is stopping'))
   }
@@ -124,9 +127,9 @@ export class WorkerRole {
   #callServer(): CallServer {
     const { engine, examine, findTakenPorts, onVolumeRemoved, managerHandlers = [] } = this.#options
     const volumes = new NodeVolumes(this.#env, engine, this.#containers)
+    const proxy = new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
     return new CallServer(this.#env, [
-      ...new EngineProxy(this.#env, engine, (containerId) => this.agent.taskOfContainer(containerId))
-        .handlers,
+      ...proxy.handlers,
       handle(doctorCall, () => examine()),
       handle(portsCall, async (ports) => (await findTakenPorts?.(ports)) ?? []),
       ...managerHandlers,

@@ -60,8 +60,7 @@ function checkSpecName(spec: SwarmSpec | undefined): void {
 }
 
 function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | 'subnetSize'> {
-  const subnetSize =
-    request.SubnetSize === undefined || request.SubnetSize === 0 ? defaultSubnetSize : request.SubnetSize
+  const subnetSize = request.SubnetSize || defaultSubnetSize
   if (subnetSize > largestSubnetPrefix)
     throw new SwarmError('Unknown', `subnet size is out of range: ${subnetSize}`)
   const pools = request.DefaultAddrPool
@@ -81,12 +80,10 @@ function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | '
       )
     }
   }
+  if (pools === undefined) return { addressPools: defaultAddressPools, subnetSize }
   // By default, the Docker CLI sends an empty list of address pools. Like Docker, report the pools as null in that
   // case, but still allocate from the default pool.
-  return {
-    addressPools: pools === undefined ? defaultAddressPools : pools.length === 0 ? null : pools,
-    subnetSize,
-  }
+  return { addressPools: pools.length === 0 ? null : pools, subnetSize }
 }
 
 function dataPathPort(port: number): number {

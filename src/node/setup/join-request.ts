@@ -88,14 +88,13 @@ function joinState(
 
 function withLoopback(interfaces: readonly NetworkInterface[]): readonly NetworkInterface[] {
   const loopback = { name: 'lo', addresses: ['127.0.0.1'], isLoopback: true, isDevice: false }
-  return interfaces.some(({ addresses }) => addresses.includes('127.0.0.1'))
-    ? interfaces
-    : [...interfaces, loopback]
+  const hasLoopback = interfaces.some(({ addresses }) => addresses.includes('127.0.0.1'))
+  return hasLoopback ? interfaces : [...interfaces, loopback]
 }
 
 /** Parses a node's availability. @throws {SwarmError} Unknown if it is invalid, to match dockerd's status 500. */
 export function parseAvailability(text: string | undefined): JoinTarget['availability'] {
-  const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
+  const value = (text || 'active').toLowerCase()
   if (value === 'active' || value === 'pause' || value === 'drain') return value
   throw new SwarmError('Unknown', `invalid Availability: "${text}"`)
 }

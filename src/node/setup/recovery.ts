@@ -137,6 +137,7 @@ export async function demoteOthers({ control, view }: Manager, nodeId: string): 
 
 export function recovered({ view }: Manager, { nodeId, state }: Membership): Recovered {
   const managers = view.nodes.list().filter(({ id, role }) => role === 'manager' && id !== nodeId)
+  const networks = view.networks.list().filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] !== 'true')
   return {
     nodeId,
     advertiseAddr: state.advertiseAddr,
@@ -148,7 +149,6 @@ export function recovered({ view }: Manager, { nodeId, state }: Membership): Rec
     services: view.services.size,
     secrets: view.secrets.countBy('state', 'current'),
     configs: view.configs.countBy('state', 'current'),
-    networks: view.networks.list().filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] !== 'true')
-      .length,
+    networks: networks.length,
   }
 }
