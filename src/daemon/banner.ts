@@ -31,7 +31,7 @@ const withoutRootText = `skepd does not run as root. Containers run, but these n
 `
 
 /** Returns the startup text for a terminal: the API addresses, and commands to try in the node's current state. */
-export function banner({
+export function formatBanner({
   version,
   engine,
   addresses,
@@ -58,11 +58,11 @@ export function banner({
 
   const tlsSetting = isTcp && hasTls ? ' DOCKER_TLS_VERIFY=1' : ''
   lines.push('Try:', `  export DOCKER_HOST=${host}${tlsSetting}`)
-  for (const command of suggestions(membership)) lines.push(`  ${command}`)
+  for (const command of suggestCommands(membership)) lines.push(`  ${command}`)
   return `${lines.join('\n')}\n`
 }
 
-function suggestions({ state, controlAvailable, knowsItsAddress }: NodeMembership): readonly string[] {
+function suggestCommands({ state, controlAvailable, knowsItsAddress }: NodeMembership): readonly string[] {
   switch (state) {
     case 'inactive':
       return [

@@ -9,7 +9,7 @@ import { OptionError, mergeOptions, parseConfigFile, type RawOptions } from './o
 import { getDefaults, type Defaults, type Machine } from './daemon-name.js'
 import type { BrowserRules } from '../routes/http/browsers.js'
 import type { UiMode } from '../routes/ui/index.js'
-import { spawnConfig, type SpawnConfig } from './spawn-settings.js'
+import { buildSpawnConfig, type SpawnConfig } from './spawn-settings.js'
 
 /** The daemon's validated settings, with defaults filled in. */
 export interface DaemonConfig {
@@ -70,13 +70,13 @@ const defaultPort = 2375
 /** Builds the settings from the flags and the configuration file. @throws {OptionError} if they are invalid. */
 export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   const defaults = getDefaults(machine)
-  const options = withFile(flags, defaults.configFile)
+  const options = mergeConfigFile(flags, defaults.configFile)
   const userRoot = resolve(options['data-root'] ?? options.graph ?? defaults.dataRoot)
   const dataRoot = join(userRoot, defaults.stateDirectory)
-  const tls = tlsFiles(options, defaults.certificates)
+  const tls = readTlsFiles(options, defaults.certificates)
   const engine = options.engine ?? defaults.engine
   checkEngine(engine)
-  const spawn = spawnConfig(options, engine, { user: userRoot, own: dataRoot }, defaults, machine)
+  const spawn = buildSpawnConfig(options, engine, { user: userRoot, own: dataRoot }, defaults, machine)
   const hosts = options.host ?? []
   const ownsDockerSocket = machine.environment['LISTEN_FDNAMES'] === dockerSocketFdName
   if (ownsDockerSocket) checkEngineIsDocker(engine)
@@ -84,7 +84,7 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   const allHosts = ownsDockerSocket ? [...new Set([...hosts, 'fd://'])] : hosts
   const defaultSocket = defaults.socketPath(userRoot)
   const listeners = allHosts.flatMap((host) => parseHost(host, tls !== undefined, defaultSocket, machine))
-  listeners.push(...defaultListeners(defaults, userRoot, hosts))
+  listeners.push(...getDefaultListeners(defaults, userRoot, hosts))
 
   const isTlsTurnedOff = options.tls === false || options.tlsverify === false
   const openTcp = options['allow-insecure-tcp'] ?? (defaults.noTlsAllowsOpenTcp && isTlsTurnedOff)
@@ -95,11 +95,11 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   return {
     listeners,
     ownsDockerSocket,
-    socketGroup: socketGroup(options.group, defaults.group),
+    socketGroup: resolveSocketGroup(options.group, defaults.group),
     dataRoot,
     // As in dockerd, `--pidfile ""` disables the pid file.
     pidfile: (options.pidfile ?? defaults.pidfile) || undefined,
-    metrics: options['metrics-addr'] === undefined ? undefined : metricsAddress(options['metrics-addr']),
+    metrics: options['metrics-addr'] === undefined ? undefined : parseMetricsAddress(options['metrics-addr']),
     engine: spawn === undefined ? engine : 'spawn',
     spawn,
     hostname: options.hostname ?? hostname(),
@@ -109,11 +109,11 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
     defaultAdvertiseAddr: options['swarm-default-advertise-addr'],
     tls,
     allowsInsecureTcp: openTcp,
-    browsers: browserRules(options, listeners, tls),
+    browsers: parseBrowserRules(options, listeners, tls),
     ui: checkChoice('--ui', options.ui ?? 'full', ['off', 'read', 'full'] as const),
     logLevel: chooseLogLevel(options),
     logFormat: checkChoice('--log-format', options['log-format'] ?? 'text', ['text', 'json'] as const),
-    shutdownTimeoutMs: timeoutMs(options['shutdown-timeout'] ?? 15),
+    shutdownTimeoutMs: toTimeoutMs(options['shutdown-timeout'] ?? 15),
   }
 }
 
@@ -137,7 +137,7 @@ function checkEngineIsDocker(engine: string): void {
 }
 
 /** Parses `--metrics-addr`. Behaviour: dockerd passes it to Go's net.Listen, so an empty host means all addresses. */
-function metricsAddress(text: string): TcpAddress {
+function parseMetricsAddress(text: string): TcpAddress {
   const [, v6, name = '', port] = /^(?:\[([^\]]*)\]|([^:]*)):(\d+)$/.exec(text) ?? []
   if (port === undefined || Number(port) > 65535) {
     throw new OptionError(`invalid --metrics-addr ${text}: it must be address:port, as in 127.0.0.1:9323`)
@@ -145,12 +145,12 @@ function metricsAddress(text: string): TcpAddress {
   return { host: v6 ?? (name || '::'), port: Number(port) }
 }
 
-function timeoutMs(seconds: number): number | undefined {
+function toTimeoutMs(seconds: number): number | undefined {
   return seconds < 0 ? undefined : seconds * 1000
 }
 
 /** Returns the group ID for unix sockets. A group given with `--group` must exist; the default group may be missing. */
-function socketGroup(asked: string | undefined, usual: string | undefined): number | undefined {
+function resolveSocketGroup(asked: string | undefined, usual: string | undefined): number | undefined {
   const name = asked ?? usual
   if (name === undefined || name === '') return undefined
   const groupId = findGroup(name)
@@ -158,7 +158,7 @@ function socketGroup(asked: string | undefined, usual: string | undefined): numb
   return groupId
 }
 
-function withFile(flags: RawOptions, usual: string | undefined): RawOptions {
+function mergeConfigFile(flags: RawOptions, usual: string | undefined): RawOptions {
   const path = flags['config-file'] ?? usual
   if (path === undefined) return flags
   return mergeOptions(flags, path, parseConfigFile(path, readOptionFile(path)))
@@ -172,7 +172,7 @@ function readOptionFile(path: string): string {
   }
 }
 
-function defaultListeners(
+function getDefaultListeners(
   { keepsSocket, socketPath }: Defaults,
   userRoot: string,
   hosts: readonly string[],
@@ -193,7 +193,7 @@ function parseHost(
     if (!path.startsWith('/')) throw bad('the path must be absolute, as in unix:///run/skepd.sock')
     return [{ kind: 'unix', path }]
   }
-  if (host.startsWith('fd://')) return inheritedSockets(host.slice('fd://'.length), environment, bad)
+  if (host.startsWith('fd://')) return listInheritedSockets(host.slice('fd://'.length), environment, bad)
   const match = /^tcp:\/\/(?:\[([^\]]*)\]|([^:/]*))(?::(\d+))?\/?$/.exec(host)
   if (match === null) throw bad('it must be unix:///path, tcp://address:port or fd://')
   const [, v6, name, portText] = match
@@ -207,7 +207,7 @@ function parseHost(
  * Returns the sockets that systemd passed in: all of them, or only the descriptor that `which` names.
  * Behaviour: moby cmd/dockerd listeners, sd_listen_fds(3).
  */
-function inheritedSockets(
+function listInheritedSockets(
   which: string,
   environment: Machine['environment'],
   bad: (why: string) => OptionError,
@@ -226,7 +226,7 @@ function refuseInsecure(listener: ListenAddress, tls: TlsFiles | undefined, allo
   )
 }
 
-function browserRules(
+function parseBrowserRules(
   options: RawOptions,
   listeners: readonly ListenAddress[],
   tls: TlsFiles | undefined,
@@ -265,7 +265,7 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || (isIP(host) === 4 && host.startsWith('127.'))
 }
 
-function tlsFiles(options: RawOptions, usual: string | undefined): TlsFiles | undefined {
+function readTlsFiles(options: RawOptions, usual: string | undefined): TlsFiles | undefined {
   const verify = options.tlsverify ?? false
   if (!verify && options.tls !== true) return undefined
   const needed = (flag: 'tlscert' | 'tlskey' | 'tlscacert') => {

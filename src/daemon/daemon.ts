@@ -33,16 +33,16 @@ import type { DaemonFeature } from './feature.js'
 import type { Metrics } from './metrics/index.js'
 import type { Callers } from '../routes/access/access-check.js'
 import { BrowserPolicy } from '../routes/http/browsers.js'
-import { banner, formatAddress } from './banner.js'
+import { formatBanner, formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
 import { createDoctor } from './doctor.js'
 import { offerMigration } from './migration.js'
-import { hostNetwork, networkBackend } from './network.js'
+import { createHostNetwork, createNetworkBackend } from './network.js'
 import { claimDataFormat } from './data-format.js'
 import { lockDataRoot, freeUpSpaceToStart, writePidfile } from './data-root.js'
 import {
-  engineSockets,
-  engineToOpen,
+  findEngineSockets,
+  chooseEngine,
   followDockerSocket,
   readEngineOfTasks,
   trackEngineOfTasks,
@@ -56,7 +56,7 @@ import { OptionError } from './options.js'
 import type { DaemonName } from './daemon-name.js'
 import type { SpawnConfig } from './spawn-settings.js'
 import { StateDump } from './state-dump.js'
-import { notifySystemd, stopScope } from './systemd.js'
+import { notifySystemd, findStopScope } from './systemd.js'
 import { UserPort } from './user-port.js'
 import { serveUsers } from './users.js'
 
@@ -196,8 +196,8 @@ async function prepare(
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
   const isInSwarm = directory.containsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
-  const sockets = config.engine === 'auto' ? engineSockets(env, ownSockets(config)) : []
-  const preferred = engineToOpen(env, config.engine, known, { sockets })
+  const sockets = config.engine === 'auto' ? findEngineSockets(env, listOwnSockets(config)) : []
+  const preferred = chooseEngine(env, config.engine, known, { sockets })
   const choice = { ...followDockerSocket(preferred, config.ownsDockerSocket), sockets }
   const network =
     choice.engine === 'simulated' ? undefined : await NodeNetwork.open(env, join(config.dataRoot, 'network'))
@@ -237,10 +237,10 @@ async function openSocketMounts(
   config: DaemonConfig,
 ): Promise<SocketMounts | undefined> {
   if (engine === 'simulated' || process.platform !== 'linux') return undefined
-  return SocketMounts.open(env, config.dataRoot, ownSockets(config))
+  return SocketMounts.open(env, config.dataRoot, listOwnSockets(config))
 }
 
-function ownSockets({ listeners, ownsDockerSocket }: DaemonConfig): readonly string[] {
+function listOwnSockets({ listeners, ownsDockerSocket }: DaemonConfig): readonly string[] {
   const paths = listeners.filter((address) => address.kind === 'unix').map(({ path }) => path)
   return ownsDockerSocket ? [...paths, dockerSocket] : paths
 }
@@ -288,7 +288,7 @@ async function createNode(
       engine,
       isEngineQueued: async () => isSystemService() && (await startingEngine()) !== undefined,
       findLocalNetwork: (nameOrId) => findLocalNetwork(engine, nameOrId),
-      network: hostNetwork(env, network, examiner),
+      network: createHostNetwork(env, network, examiner),
       examine: () => doctor.examine(),
       ...(network && {
         findConditions: () => doctor.findConditions(),
@@ -301,7 +301,7 @@ async function createNode(
     },
     defaultAdvertiseAddr: config.defaultAdvertiseAddr,
   })
-  cleanup.add('the node', async () => node.stop(await stopScope(spawned)))
+  cleanup.add('the node', async () => node.stop(await findStopScope(spawned)))
   const doctor = createDoctor(env, { config, engine, network, examiner, node })
   return { engine, executor, network, node, doctor }
 }
@@ -324,7 +324,7 @@ async function start(
   const backend = {
     swarm: node,
     engine,
-    network: networkBackend(network),
+    network: createNetworkBackend(network),
     socketMounts: prepared.socketMounts,
     daemon: {
       version,
@@ -386,7 +386,7 @@ async function start(
       lacksRoot: network?.description.cause === 'not-root',
       membership: { ...node.status(), knowsItsAddress: knowsItsAddress(config) },
     }
-    process.stdout.write(banner(started))
+    process.stdout.write(formatBanner(started))
   }
 
   /** Loads the discovery API once a task mounts its socket, because most nodes never need it. Tasks wait until then. */

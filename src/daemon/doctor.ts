@@ -42,7 +42,7 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
   const gauges: Gauges = {
     engine: () => engineState(env, engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
-    network: async () => network && networkState(runner, network, node),
+    network: async () => network && readNetworkState(runner, network, node),
     dataPathConditions: () => Promise.resolve(dataPath?.conditions ?? []),
     async clusterPort() {
       const listenAddr = node.membership?.state.listenAddr ?? ''
@@ -83,8 +83,8 @@ export function createDoctor(env: Env, { config, engine, network, examiner, node
     space: () => Promise.resolve(freeSpace([config.dataRoot, ...(node.disk?.engineDirectories ?? [])])),
     sync: () => syncTime(env, config.dataRoot),
     quorum: () => readQuorum(env, node),
-    openListeners: () => Promise.resolve(openListeners(config)),
-    backup: () => Promise.resolve(backupTimes(env, node)),
+    openListeners: () => Promise.resolve(listInsecureListeners(config)),
+    backup: () => Promise.resolve(readBackupTimes(env, node)),
     versions: () => Promise.resolve(describeVersions(engine)),
     missedRules: () => findMissedRules(runner, dataPath?.publishedPorts ?? []),
     clashes() {
@@ -109,7 +109,7 @@ async function findPortOwner(runner: HostCommandRunner, protocol: 'tcp' | 'udp',
   return owner && { owner }
 }
 
-async function networkState(
+async function readNetworkState(
   runner: HostCommandRunner,
   network: NodeNetwork,
   node: Node,
@@ -142,7 +142,7 @@ async function readQuorum(env: Env, node: Node): Promise<Facts['quorum']> {
   return { ...countManagers(manager), hasLeader, silent, lags }
 }
 
-function backupTimes(env: Env, node: Node): Facts['backup'] {
+function readBackupTimes(env: Env, node: Node): Facts['backup'] {
   const manager = node.localManager()
   const cluster = manager && getCluster(manager.view)
   if (cluster === undefined) return undefined
@@ -150,7 +150,11 @@ function backupTimes(env: Env, node: Node): Facts['backup'] {
   return { nowMs: env.nowMs(), swarmCreatedMs, ...(lastMs !== undefined && { lastMs }) }
 }
 
-function openListeners({ listeners, tls, allowsInsecureTcp }: DoctorTarget['config']): readonly string[] {
+function listInsecureListeners({
+  listeners,
+  tls,
+  allowsInsecureTcp,
+}: DoctorTarget['config']): readonly string[] {
   if (tls?.clientCa !== undefined || !allowsInsecureTcp) return []
   return listeners.filter((listener) => listener.kind === 'tcp').map(formatAddress)
 }

@@ -12,7 +12,10 @@ export const handshakeTimeoutMs = 20_000
 const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
 /** Returns a connection handler that passes the socket to `server` for the TLS handshake. */
-export function withTls(server: TlsServer, unauthenticated: ConnectionCounter): (socket: Socket) => void {
+export function createTlsAcceptor(
+  server: TlsServer,
+  unauthenticated: ConnectionCounter,
+): (socket: Socket) => void {
   return (socket) => {
     unauthenticated.arrived(socket)
     socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())

@@ -86,7 +86,7 @@ export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boo
  * rootless Docker, Colima and Docker Desktop each create one. A system service belongs to no user, and ignores it.
  * @param ownSockets the sockets of this skepd, which the context may name too.
  */
-export function engineSockets(
+export function findEngineSockets(
   env: Env,
   ownSockets: readonly string[],
   { environment = process.env, isService = isSystemService(), exists = existsSync } = {},
@@ -120,9 +120,9 @@ function readContextSocket(env: Env, environment: NodeJS.ProcessEnv): string | u
  * Chooses the engine to open. With `--engine auto`, a node that has used the simulated engine keeps using it,
  * unless skepd is a system service.
  * @param asked the value of `--engine`.
- * @param sockets from `engineSockets`.
+ * @param sockets from `findEngineSockets`.
  */
-export function engineToOpen(
+export function chooseEngine(
   env: Env,
   asked: string,
   known: EngineOfTasks | undefined,

@@ -14,7 +14,7 @@ import type { ConnectionCaller, Callers } from '../routes/access/access-check.js
 import { createPeerUidLookup, type PeerUid } from '../worker/dataplane/netlink/peer-uid.js'
 import { formatAddress } from './banner.js'
 import type { DaemonConfig, ListenAddress, TlsFiles } from './config.js'
-import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
+import { handshakeTimeoutMs, refuse, createTlsAcceptor } from './handshake.js'
 import { OptionError } from './options.js'
 import type { BrowserPolicy } from '../routes/http/browsers.js'
 
@@ -101,7 +101,7 @@ export class Listeners {
       return (socket) => {
         this.#browserPolicy.trust(socket)
         // The user IDs of a container say nothing about the host's logins.
-        const login = socketName === 'container' ? undefined : peerLogin(socket)
+        const login = socketName === 'container' ? undefined : findPeerLogin(socket)
         this.serve(socket, {
           name: login === undefined ? localCallerName : loginCallerName(login),
           from: socketName,
@@ -110,7 +110,7 @@ export class Listeners {
     const secured = (next: Accept) => (tls === undefined ? next : secure(tls, this.#unauthenticated, next))
     if (tls?.clientCa !== undefined) return secured(serve)
     const peerUid = allowsInsecureTcp ? undefined : createPeerUidLookup(server)
-    if (peerUid !== undefined) return secured(onlyForOwner(peerUid, this.#unauthenticated, serve))
+    if (peerUid !== undefined) return secured(restrictToOwner(peerUid, this.#unauthenticated, serve))
     const url = formatAddress({ kind: 'tcp', host: bound.address, port: bound.port })
     this.#log.warn(
       {},
@@ -130,7 +130,7 @@ export class Listeners {
 }
 
 /** Returns a connection handler that passes only the connections of root and of this process's user to `serve`. */
-function onlyForOwner(peerUid: PeerUid, unauthenticated: ConnectionCounter, serve: Accept): Accept {
+function restrictToOwner(peerUid: PeerUid, unauthenticated: ConnectionCounter, serve: Accept): Accept {
   const owner = process.getuid?.() ?? 0
   const message = `this port serves only root and the user who started skepd (uid ${owner}), on this machine: to serve others, use a unix socket with --group, or --tlsverify, or --allow-insecure-tcp`
   return (socket) => {
@@ -149,7 +149,7 @@ function secure(tls: TlsFiles, handshakes: ConnectionCounter, serve: Accept): Ac
   })
   // Node.js reports a handshake timeout, but does not close the socket.
   server.on('tlsClientError', (_, socket) => socket.destroy())
-  return withTls(server, handshakes)
+  return createTlsAcceptor(server, handshakes)
 }
 
 function describeSocket(socket: Socket): string {
@@ -205,7 +205,7 @@ async function bind(server: Server, address: ListenAddress): Promise<void> {
  * Asks the kernel who has opened a connection to a unix socket. After `sudo`, that is still the user who has logged in.
  * @returns the name in `/etc/passwd`, or else the user ID. Undefined on other systems than Linux.
  */
-function peerLogin(
+function findPeerLogin(
   socket: Socket & { readonly _handle?: { readonly fd: number } | null },
 ): string | undefined {
   // Node.js has no public way to a socket's descriptor.

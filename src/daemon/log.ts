@@ -11,7 +11,7 @@ const severities: Readonly<Record<string, number>> = { debug: 7, info: 6, warn: 
 export function createLog(level: LogLevel, format: 'text' | 'json'): Logger {
   const toJournal = writesToJournal()
   const write = (line: string) =>
-    process.stderr.write(escapedLines(format === 'json' ? line : textLine(line, toJournal)))
+    process.stderr.write(escapedLines(format === 'json' ? line : formatTextLine(line, toJournal)))
   return pino({ ...logOptions, level, timestamp: pino.stdTimeFunctions.isoTime }, { write })
 }
 
@@ -21,7 +21,7 @@ function writesToJournal(): boolean {
   return process.env['JOURNAL_STREAM'] === `${dev}:${ino}`
 }
 
-function textLine(line: string, toJournal: boolean): string {
+function formatTextLine(line: string, toJournal: boolean): string {
   const { level, time, msg, ...fields } = JSON.parse(line) as Record<string, unknown>
   const name = pino.levels.labels[Number(level)] ?? 'info'
   const rest = Object.entries(fields).map(([key, value]) => ` ${key}=${logfmt(value)}`)

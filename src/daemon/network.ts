@@ -8,7 +8,7 @@ import type { HostNetwork } from '../node/host/host.js'
 import type { NetworkBackend } from '../routes/backend.js'
 
 /** Returns the network for this node's containers: the real data plane, or a stand-in for the simulated engine. */
-export function hostNetwork(
+export function createHostNetwork(
   env: Env,
   network: NodeNetwork | undefined,
   examiner: NetworkExaminer | undefined,
@@ -43,7 +43,7 @@ export function hostNetwork(
 }
 
 /** Adapts the data plane to the interface that the API routes use. */
-export function networkBackend(network: NodeNetwork | undefined): NetworkBackend {
+export function createNetworkBackend(network: NodeNetwork | undefined): NetworkBackend {
   return {
     hostPorts: () => indexHostPorts(network?.dataPath?.endpoints() ?? []),
     untilRouted: async (taskIds, signal) => network?.untilRouted(taskIds, signal),

@@ -15,7 +15,7 @@ export interface SpawnConfig extends SpawnSettings {
  * @returns undefined unless `engine` is `spawn`.
  * @throws {OptionError} if engine options are set but skepd does not spawn the engine.
  */
-export function spawnConfig(
+export function buildSpawnConfig(
   options: RawOptions,
   engine: string,
   roots: { readonly user: string; readonly own: string },
@@ -40,13 +40,13 @@ export function spawnConfig(
     runtimeDirectory: getRuntimeDirectory(roots.own, base),
     engineRoot: join(roots.user, defaults.engineDirectory),
     execRoot: options['exec-root'] ?? defaults.execRoot,
-    args: engineArgs(options),
+    args: buildEngineArgs(options),
     directives: options.engineDirectives ?? {},
     servesMetrics: options['metrics-addr'] !== undefined,
   }
 }
 
-function engineArgs(options: RawOptions): string[] {
+function buildEngineArgs(options: RawOptions): string[] {
   const { debug, label = [] } = options
   const level = options['log-level']
   const timeout = options['shutdown-timeout']

@@ -20,7 +20,7 @@ export function notifySystemd(env: Env, what: '--ready' | '--stopping'): Promise
 }
 
 /** Returns what stops along with skepd: the whole host, the engine and its containers, or no containers at all. */
-export async function stopScope(
+export async function findStopScope(
   spawned: Pick<SpawnedEngine, 'hasLiveRestore'> | undefined,
 ): Promise<StopScope> {
   if (await isSystemStopping()) return 'host'

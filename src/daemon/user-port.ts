@@ -16,7 +16,7 @@ import type { ApiCaller } from '../model/access/access.js'
 import { errorText } from '../model/errors.js'
 import type { Cluster } from '../model/objects.js'
 import { anonymousCounter } from '../node/cluster-port/connection-limits.js'
-import { handshakeTimeoutMs, refuse, withTls } from './handshake.js'
+import { handshakeTimeoutMs, refuse, createTlsAcceptor } from './handshake.js'
 
 /** The swarm's settings for this manager's port for users. */
 export interface UserPortSettings {
@@ -77,7 +77,7 @@ export class UserPort {
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#sockets.add(socket)
       socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket))
-      if (this.#tls !== undefined) withTls(this.#tls.server, this.#unauthenticated)(socket)
+      if (this.#tls !== undefined) createTlsAcceptor(this.#tls.server, this.#unauthenticated)(socket)
     })
     server.on('error', (error) => this.#env.log.debug({ err: error }, 'the port for users failed'))
     once(server.listen(port, host), 'listening').then(

@@ -13,7 +13,7 @@ import type { StopScope } from '../model/nodes/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Callee } from '../wire/rpc/index.js'
 import type { PartHost, WorkerPart } from '../worker/agent/part.js'
-import { currentAddresses, formatHostPort, resolveAddresses } from './cluster-port/addresses.js'
+import { refreshAddresses, formatHostPort, resolveAddresses } from './cluster-port/addresses.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
 import type { Backup } from './backup/backup.js'
 import type { BackupManifest } from './backup/format.js'
@@ -27,9 +27,9 @@ import type { ManagerServer } from './manager/manager-server.js'
 import {
   demoteOthers,
   mergeSettings,
-  recovered,
-  refuseIfLed,
-  restoredAddresses,
+  summarizeRecovery,
+  refuseIfLeaderExists,
+  chooseRestoredAddresses,
   type BackupRequest,
   type NodeAddresses,
   type Recovered,
@@ -301,14 +301,14 @@ export class Node {
   recover({ force, listenAddr, advertiseAddr }: RecoverRequest): Promise<Recovered> {
     return this.#changes.run(async () => {
       const keys = await this.#managerKeys()
-      if (!force) await refuseIfLed(this.#env, this.localManager())
+      if (!force) await refuseIfLeaderExists(this.#env, this.localManager())
       const listen = listenAddr || (this.#savedState()?.listenAddr ?? '')
       const isMoved = listenAddr !== '' || advertiseAddr !== ''
       const moved = isMoved
         ? this.#resolve({ listenAddr: listen, advertiseAddr, dataPathAddr: '' })
         : undefined
       const { membership } = await this.#leadAlone(keys, moved)
-      return recovered(this.#server().manager, membership)
+      return summarizeRecovery(this.#server().manager, membership)
     })
   }
 
@@ -351,7 +351,7 @@ export class Node {
         const state = directory.readState()
         if (state === undefined) throw new SwarmError('Internal', 'the backup holds no state')
         const { advertiseFrom, ...addresses } = this.#resolve(
-          restoredAddresses(state, request, this.#env.network.interfaces()),
+          chooseRestoredAddresses(state, request, this.#env.network.interfaces()),
         )
         // Unless the user names an address, the node goes on following the interface that it has followed before.
         const source = request.advertiseAddr !== '' && advertiseFrom !== undefined && { advertiseFrom }
@@ -391,7 +391,7 @@ export class Node {
     }
     const keys = await directory.loadKeys(unlockKey)
     if (keys === undefined) return this.#enter('locked', lockedText)
-    const state = currentAddresses(saved, this.#env.network.interfaces(), this.#options.defaultAdvertiseAddr)
+    const state = refreshAddresses(saved, this.#env.network.interfaces(), this.#options.defaultAdvertiseAddr)
     if (state !== saved)
       this.#env.log.info(
         { from: saved.advertiseAddr, to: state.advertiseAddr },

@@ -27,7 +27,7 @@ export function buildStatus(state: LocalNodeState, error: string, roles: Roles |
   return {
     state,
     nodeId: membership.nodeId,
-    nodeAddr: nodeAddr(membership),
+    nodeAddr: chooseNodeAddr(membership),
     error: error || manager.pauseReason || worker.agent.waitReason,
     // Report a manager as available even while it is still starting (`pending`). Otherwise `docker stack deploy` would
     // fail immediately.
@@ -40,7 +40,7 @@ export function buildStatus(state: LocalNodeState, error: string, roles: Roles |
 }
 
 /** Returns a manager's advertised address. For other nodes, or if there is none, returns the detected local address. */
-function nodeAddr({ state, identity }: Membership): string {
+function chooseNodeAddr({ state, identity }: Membership): string {
   const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)?.host ?? ''
   const hasAdvertised = advertised !== '' && advertised !== '0.0.0.0'
   return identity.role === 'manager' && hasAdvertised ? advertised : state.localAddr

@@ -23,7 +23,7 @@ export interface LocalNetwork {
 }
 
 /** The result of a network lookup: the network, and whether the engine or the swarm owns it. */
-export interface Found {
+export interface FoundNetwork {
   readonly network: NetworkInspect
   readonly owner: 'engine' | 'swarm'
   /** The engine's ID for the network, if it exists on this engine. */
@@ -41,15 +41,15 @@ export function findNetworkToInspect(
   view: View | undefined,
   term: string,
   scope: string,
-): Found {
-  const networks = union(local, view).filter(({ network }) => scope === '' || network.Scope === scope)
-  const byFullId = withId(networks, term)
+): FoundNetwork {
+  const networks = mergeNetworks(local, view).filter(({ network }) => scope === '' || network.Scope === scope)
+  const byFullId = findById(networks, term)
   if (byFullId !== undefined) return byFullId
-  const stored = swarmNetwork(view, term, scope === 'swarm')
+  const stored = findSwarmNetwork(view, term, scope === 'swarm')
   if (stored !== undefined) {
-    return withId(networks, stored.id) ?? { network: toNetworkInspect(stored), owner: 'swarm' }
+    return findById(networks, stored.id) ?? { network: toNetworkInspect(stored), owner: 'swarm' }
   }
-  return unique(networks, term, (matches) => `${matches}: network ${term} is ambiguous`)
+  return findByNameOrPrefix(networks, term, (matches) => `${matches}: network ${term} is ambiguous`)
 }
 
 /**
@@ -60,17 +60,17 @@ export function findNetworkToRemove(
   local: readonly LocalNetwork[],
   view: View | undefined,
   term: string,
-): Found {
-  const networks = union(local, view)
-  const byFullId = withId(networks, term)
+): FoundNetwork {
+  const networks = mergeNetworks(local, view)
+  const byFullId = findById(networks, term)
   if (byFullId !== undefined) return byFullId
   const stored = view?.networks.get(term)
   if (stored !== undefined) return { network: toNetworkInspect(stored), owner: 'swarm' }
-  return unique(networks, term, (matches) => `network ${term} is ambiguous (${matches})`)
+  return findByNameOrPrefix(networks, term, (matches) => `network ${term} is ambiguous (${matches})`)
 }
 
 /** Finds a cluster network by ID, by unique ID prefix or, if `byName` is set, by name. */
-function swarmNetwork(view: View | undefined, term: string, byName: boolean): Network | undefined {
+function findSwarmNetwork(view: View | undefined, term: string, byName: boolean): Network | undefined {
   if (view === undefined || term === '') return undefined
   const byFullId = view.networks.get(term)
   if (byFullId !== undefined) return byFullId
@@ -84,10 +84,13 @@ function swarmNetwork(view: View | undefined, term: string, byName: boolean): Ne
  * Merges the swarm's networks (from the store) with the engine's. A swarm network that the engine has but the store
  * does not is about to be removed, so it is left out. If this node cannot read the store, nothing is left out.
  */
-export function union(local: readonly LocalNetwork[], view: View | undefined): readonly Found[] {
+export function mergeNetworks(
+  local: readonly LocalNetwork[],
+  view: View | undefined,
+): readonly FoundNetwork[] {
   // If the engine has both a fallback bridge and its successor, the later one wins.
   const backingNetworks = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))
-  const networks = visibleNetworks(view).map((network): Found => {
+  const networks = visibleNetworks(view).map((network): FoundNetwork => {
     const engineId = backingNetworks.get(network.id)
     return { network: toNetworkInspect(network), owner: 'swarm', ...(engineId !== undefined && { engineId }) }
   })
@@ -100,11 +103,15 @@ export function union(local: readonly LocalNetwork[], view: View | undefined): r
   return networks
 }
 
-function withId(networks: readonly Found[], id: string): Found | undefined {
+function findById(networks: readonly FoundNetwork[], id: string): FoundNetwork | undefined {
   return networks.find(({ network, engineId }) => network.Id === id || engineId === id)
 }
 
-function unique(candidates: readonly Found[], term: string, ambiguous: (matches: string) => string): Found {
+function findByNameOrPrefix(
+  candidates: readonly FoundNetwork[],
+  term: string,
+  ambiguous: (matches: string) => string,
+): FoundNetwork {
   const named = candidates.filter(({ network }) => network.Name === term)
   const prefixed = candidates.filter(({ network }) => network.Id.startsWith(term))
   for (const [key, matches] of Object.entries({ name: named, 'ID prefix': prefixed })) {

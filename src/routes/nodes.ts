@@ -18,13 +18,13 @@ export function nodeRoutes(app: FastifyInstance): void {
     const filters = Filters.parse(request.query, filterKeys)
     const manager = await request.access.read()
     const nodes = selectNodes(manager.view.nodes.list(), filters)
-    return sendList(reply, nodes, encoder(manager))
+    return sendList(reply, nodes, createEncoder(manager))
   })
 
   serve(app, operations.inspect, async (request, reply) => {
     const manager = await request.access.read()
     const node = findNode(manager.view, request.params.id)
-    return sendObject(reply, node, encoder(manager))
+    return sendObject(reply, node, createEncoder(manager))
   })
 
   serve(app, operations.update, async (request, reply) => {
@@ -42,7 +42,7 @@ export function nodeRoutes(app: FastifyInstance): void {
   })
 }
 
-function encoder(manager: Pick<ManagerReader, 'managerStatus'>): (node: Node) => Buffer {
+function createEncoder(manager: Pick<ManagerReader, 'managerStatus'>): (node: Node) => Buffer {
   return (node) => encodeNode(node, manager.managerStatus(node))
 }
 

@@ -17,7 +17,7 @@ const preconditions = ['If-Match', 'If-None-Match', 'If-Unmodified-Since']
  * Returns the hook that stores a write's key in `RequestAccess`, and responds if the request is a repeat. The hook
  * refuses a key or a precondition that this operation would ignore, because the client relies on it.
  */
-export function keyCheck(operation: Operation) {
+export function createKeyCheck(operation: Operation) {
   if (!isOwnWrite(operation)) return undefined
   const refused = operation.repeats === 'unchecked' ? [...preconditions, keyHeader] : preconditions
   return async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {

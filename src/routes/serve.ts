@@ -11,7 +11,7 @@ import type { TSchema } from 'typebox'
 import type { Spec } from '../model/spec/schema.js'
 import { requestDecoder } from './decode/request.js'
 import type { JsonReply } from './http/response.js'
-import { handleKeyed, keyCheck } from './repeats.js'
+import { handleKeyed, createKeyCheck } from './repeats.js'
 import type { ParamsOf, QueryOf, ResponseOf } from './schema/infer.js'
 import { isOperation, isOwnWrite, type RouteDefinition } from './schema/operation.js'
 import { splitRoute } from './schema/route-name.js'
@@ -71,7 +71,7 @@ export function serve<const O extends RouteDefinition>(
         : []),
     ],
     preValidation: (operation && requestDecoder(operation)) ?? [],
-    preHandler: (operation && keyCheck(operation)) ?? [],
+    preHandler: (operation && createKeyCheck(operation)) ?? [],
     handler: (request, reply) => {
       const handle = () => handler(typed(request), reply.code(status))
       const hasKey = operation !== undefined && isOwnWrite(operation) && request.access.key !== undefined

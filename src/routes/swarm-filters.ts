@@ -27,7 +27,7 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const isTask = parseBooleanFilter(filters.get('is-task'))
   // An invalid `is-task` value is passed on, so that the engine rejects it.
   if (isTask === undefined && !filters.has('network')) return { path: url }
-  const adapted = await withEngineNetworks(env, engine, filters)
+  const adapted = await addEngineNetworkIds(env, engine, filters)
   const engineFilters: Record<string, readonly string[]> = { ...adapted }
   if (isTask !== undefined) delete engineFilters['is-task']
   if (isTask === true) engineFilters['label'] = [...filters.get('label'), taskIdLabel]
@@ -51,7 +51,7 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
  * Returns `filters`, adapted for the engine. The engine may know a swarm network under a different ID, so that ID is
  * added for each swarm network that the `network` filter matches.
  */
-export async function withEngineNetworks(
+export async function addEngineNetworkIds(
   env: Env,
   engine: HostEngine,
   filters: Filters,

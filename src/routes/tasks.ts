@@ -31,20 +31,20 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
     if (filters.isEmpty) {
       // Task JSON embeds networks, so a change to either list must invalidate the cached response.
       const sources = [view.tasks.list(), view.networks.list()] as const
-      return wholeLists.send(reply, sources, () => selectTasks(view, filters), encoder(view))
+      return wholeLists.send(reply, sources, () => selectTasks(view, filters), createEncoder(view))
     }
     // For a discovery client, the view hides the labels that a task copies from its service. Filter by the service's.
     const getServiceLabels = (task: Task) => view.services.get(task.serviceId)?.spec.Labels
     const isDiscovery = request.access.role === 'discover'
     let tasks = selectTasks(view, filters, isDiscovery ? getServiceLabels : undefined)
     // Docker's CLI sends this filter while it waits for a service to converge.
-    if (clock && filters.has('_up-to-date')) tasks = asProgress(view, tasks, clock.nowMs())
-    return sendList(reply, tasks, encoder(view))
+    if (clock && filters.has('_up-to-date')) tasks = showUndecidedAsStarting(view, tasks, clock.nowMs())
+    return sendList(reply, tasks, createEncoder(view))
   })
 
   serve(app, operations.inspect, async ({ access, params }, reply) => {
     const { view } = await access.manager()
-    return sendObject(reply, findTask(view, params.id), encoder(view))
+    return sendObject(reply, findTask(view, params.id), createEncoder(view))
   })
 
   serve(app, operations.logs, (request, reply) =>
@@ -52,7 +52,7 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
   )
 }
 
-function encoder(view: View): (task: Task) => Buffer {
+function createEncoder(view: View): (task: Task) => Buffer {
   const findNetwork = (id: string) => view.networks.get(id)
   return (task) => encodeTask(task, findNetwork)
 }
@@ -61,7 +61,7 @@ function encoder(view: View): (task: Task) => Buffer {
  * Shows running tasks as STARTING while Skep has not yet decided whether their release works. Docker's CLI would
  * otherwise report success too early. Other lists show these tasks as RUNNING, because they receive requests.
  */
-function asProgress(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
+function showUndecidedAsStarting(view: View, tasks: readonly Task[], nowMs: number): readonly Task[] {
   const undecided = new Set<string | undefined>()
   for (const serviceId of new Set(tasks.map((task) => task.serviceId))) {
     const service = view.services.get(serviceId)
@@ -73,11 +73,11 @@ function asProgress(view: View, tasks: readonly Task[], nowMs: number): readonly
   })
 }
 
-/** Returns the tasks that match the filters. @param labelsOf returns the labels to match `label` filters against. */
+/** Returns the tasks that match the filters. @param getLabels returns the labels to match `label` filters against. */
 function selectTasks(
   view: View,
   filters: Filters,
-  labelsOf = (task: Task): ServiceSpec['Labels'] => task.serviceAnnotations.labels,
+  getLabels = (task: Task): ServiceSpec['Labels'] => task.serviceAnnotations.labels,
 ): readonly Task[] {
   const serviceIds = filters.get('service').map((ref) => findService(view, ref).id)
   const nodeIds = filters.get('node').map((ref) => findNode(view, ref).id)
@@ -90,13 +90,13 @@ function selectTasks(
     if (hidesPause(service)) return true
     return !isTaskDirty(service, task, view.nodes.get(task.nodeId))
   }
-  const selected = candidates(view, serviceIds, nodeIds).filter(
+  const selected = lookUpTasks(view, serviceIds, nodeIds).filter(
     (task) =>
       runtimes.includes(task.spec.Runtime ?? 'container') &&
       (states.length === 0 || states.includes(taskStateName(task.desiredState))) &&
       filters.allowsPrefix('id', task.id) &&
       filters.allowsPrefix('name', filters.has('name') ? taskName(task) : '') &&
-      filters.allowsLabels('label', labelsOf(task)) &&
+      filters.allowsLabels('label', getLabels(task)) &&
       (!filters.has('_up-to-date') || isUpToDate(task)),
   )
   if (filters.has('name')) selected.sort(byText(taskName))
@@ -104,18 +104,18 @@ function selectTasks(
 }
 
 /** Looks up tasks by service or node. Prefers the service index, as a service usually has fewer tasks than a node. */
-function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
+function lookUpTasks(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
   if (serviceIds.length > 0) {
-    const tasks = union(serviceIds.map((id) => view.tasks.by('service', id)))
+    const tasks = mergeTasks(serviceIds.map((id) => view.tasks.by('service', id)))
     if (nodeIds.length === 0) return tasks
     return tasks.filter(({ nodeId }) => nodeId !== undefined && nodeIds.includes(nodeId))
   }
-  if (nodeIds.length > 0) return union(nodeIds.map((id) => view.tasks.by('node', id)))
+  if (nodeIds.length > 0) return mergeTasks(nodeIds.map((id) => view.tasks.by('node', id)))
   return view.tasks.list()
 }
 
 /** Merges task lists into one list without duplicates, sorted by ID. */
-function union(lists: readonly (readonly Task[])[]): readonly Task[] {
+function mergeTasks(lists: readonly (readonly Task[])[]): readonly Task[] {
   const [only = [], ...others] = lists
   if (others.length === 0) return only
   return [...new Set(lists.flat())].sort((a, b) => (a.id < b.id ? -1 : 1))

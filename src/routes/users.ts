@@ -50,7 +50,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
     const lifetimeMs = lifetimeSeconds * 1000
     const added = await control.addUser({ name, role, stacks, lifetimeMs, csrPem, replace })
     const user = toUser({ id: name, role, stacks, expiresAtMs: added.expiresAtMs })
-    const host = portAddress(view, swarm.status().nodeAddr)
+    const host = getUserPortAddress(view, swarm.status().nodeAddr)
     return sendJson(reply, {
       user,
       certificate: added.certificatePem,
@@ -100,7 +100,7 @@ export function userRoutes(app: FastifyInstance, { backend: { swarm } }: RouteCo
 async function listStackContents(access: RequestAccess, view: View, stacks: readonly string[]) {
   if (stacks.length === 0) return { existing: [], warnings: [] }
   const { volumes, warnings } = await listVolumes(access, view, { skipSizes: true })
-  return { existing: stacks.flatMap((stack) => stackContents(view, stack, volumes)), warnings }
+  return { existing: stacks.flatMap((stack) => describeStackContents(view, stack, volumes)), warnings }
 }
 
 function toUser({
@@ -120,7 +120,7 @@ function encodeRecord(record: AuditRecord): Buffer {
 }
 
 /** Returns the address that a new credential names: the swarm's first public name, or else this manager's address. */
-function portAddress(view: View, nodeAddr: string): string {
+function getUserPortAddress(view: View, nodeAddr: string): string {
   const { Labels } = existingCluster(view).spec
   const { host: bound = '', port = 0 } = readLabel(Labels, 'skep.access.listen') ?? {}
   const publicNames = readLabel(Labels, 'skep.access.names') ?? []
@@ -134,7 +134,7 @@ function portAddress(view: View, nodeAddr: string): string {
  * of them, even those of an earlier owner: `docker stack rm` keeps data, grants and history.
  * @param volumes those of all nodes. A stack may mount every volume that is named after it.
  */
-function stackContents(
+function describeStackContents(
   view: View,
   stack: string,
   volumes: NodeVolumeList['volumes'],

@@ -41,12 +41,17 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     app,
     operations.list,
     list,
-    unless(({ volumes }) => volumes.size > 0),
+    proxyUnless(({ volumes }) => volumes.size > 0),
   )
-  serve(app, operations.inspect, inspect, unless<FastifyRequest & VolumeRequest>(isShared))
+  serve(app, operations.inspect, inspect, proxyUnless<FastifyRequest & VolumeRequest>(namesClusterVolume))
   createRoute(app, backend)
   updateRoute(app, backend)
-  serve(app, operations.remove, remove, unless<FastifyRequest & VolumeRequest>(isShared, removeLocal))
+  serve(
+    app,
+    operations.remove,
+    remove,
+    proxyUnless<FastifyRequest & VolumeRequest>(namesClusterVolume, removeLocal),
+  )
 
   async function list({ access, url, query }: RequestOf<typeof operations.list>, reply: FastifyReply) {
     // Only an administrator sees the engine's volumes.
@@ -94,7 +99,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
    * cluster volume (as decided by `concerns`) continue to our own handler instead.
    * @param inSwarm handles the request in place of the proxy, if this node is in a swarm.
    */
-  function unless<Request extends FastifyRequest>(
+  function proxyUnless<Request extends FastifyRequest>(
     concerns: (view: View, request: Request) => boolean,
     inSwarm?: (request: Request, reply: FastifyReply) => Promise<unknown>,
   ) {
@@ -149,7 +154,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
 }
 
 /** True if the volume name or ID in the URL matches at least one cluster volume. */
-function isShared(view: View, { params }: VolumeRequest): boolean {
+function namesClusterVolume(view: View, { params }: VolumeRequest): boolean {
   try {
     return findVolume(view, params.id) !== undefined
   } catch (error) {
@@ -160,7 +165,7 @@ function isShared(view: View, { params }: VolumeRequest): boolean {
 
 function selectVolumes(view: View, filters: Filters): readonly Volume[] {
   const dangling = filters.get('dangling').map((value) => ['1', 'true'].includes(value.toLowerCase()))
-  const mounted = dangling.length === 0 ? new Set<string>() : mountedSources(view)
+  const mounted = dangling.length === 0 ? new Set<string>() : listMountedSources(view)
   return view.volumes.list().filter(({ spec }) => {
     const isMounted = mounted.has(spec.Name) || mounted.has(`group:${spec.Group ?? ''}`)
     return (
@@ -173,7 +178,7 @@ function selectVolumes(view: View, filters: Filters): readonly Volume[] {
 }
 
 /** Returns the sources of all cluster volume mounts in all services. */
-function mountedSources(view: View): ReadonlySet<string> {
+function listMountedSources(view: View): ReadonlySet<string> {
   const mounts = view.services
     .list()
     .flatMap(liveReleases)

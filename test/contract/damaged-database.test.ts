@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import Database from 'better-sqlite3'
 import { KeyReadWriter } from '../../src/ca/index.js'
 import { errorText } from '../../src/model/errors.js'
-import { dataSealer } from '../../src/node/raft-store/data-key-rotation.js'
+import { createDataSealer } from '../../src/node/raft-store/data-key-rotation.js'
 import { openManagerDatabase } from '../../src/node/raft-store/manager-database.js'
 import { SwarmDirectory } from '../../src/node/membership/state-file.js'
 import { SqliteLog } from '../../src/raft/index.js'
@@ -34,7 +34,7 @@ test('the database of a manager that stopped cleanly', async (t) => {
   const { certificates, managerDatabase: path } = new SwarmDirectory(realEnv.files, skepd.dataRoot)
   const loaded = await KeyReadWriter.load(realEnv.files, certificates)
   assert.ok(loaded.state === 'loaded' && loaded.keys.dataKey)
-  const sealer = dataSealer(loaded.keys.dataKey, undefined)
+  const sealer = createDataSealer(loaded.keys.dataKey, undefined)
   const good = readFileSync(path)
 
   const put = (bytes: Buffer, sql?: string) => {

@@ -14,5 +14,5 @@ type NewMetric<Kind> = <const L extends string = never>(
   labelNames?: readonly L[],
 ) => Kind extends 'gauge' ? Gauge<L> : Counter<L>
 
-export const ofNode = ['node_id', 'hostname'] as const
+export const nodeLabelNames = ['node_id', 'hostname'] as const
 export const nanosPerCpu = 1e9

@@ -29,7 +29,7 @@ const emptyHistograms: readonly (readonly [name: string, help: string])[] = [
 ]
 
 /** Registers the duration histograms. Like Docker's, they use the default buckets of Prometheus. */
-export function durationHistograms(registry: Registry): Measure {
+export function registerHistograms(registry: Registry): Measure {
   const newHistogram = (name: string, help: string) => new Histogram({ name, help, registers: [registry] })
   for (const [name, help] of emptyHistograms) newHistogram(name, help)
   const histograms = measured.map(([name, help, duration]) => ({

@@ -4,9 +4,9 @@ import type { Measure } from '../../env/measure.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Backend } from '../../routes/backend.js'
 import type { Collector } from './collector.js'
-import { durationHistograms } from './durations.js'
+import { registerHistograms } from './durations.js'
 import { engineMetrics } from './engine.js'
-import { serviceSeries } from './service-series.js'
+import { formatServiceSeries } from './service-series.js'
 import { cronMetrics, diskMetrics, nodeMetrics, problemMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
 
@@ -20,9 +20,9 @@ export class Metrics {
   /** Scrapes run one at a time, because they share the gauges. */
   readonly #scrapes = new SerialQueue()
 
-  constructor(ofFeatures: readonly Collector[]) {
+  constructor(featureCollectors: readonly Collector[]) {
     this.contentType = this.#gauges.contentType
-    this.measure = durationHistograms(this.#histograms)
+    this.measure = registerHistograms(this.#histograms)
     const registers = [this.#gauges]
     const collectors = [
       swarmMetrics,
@@ -33,7 +33,7 @@ export class Metrics {
       cronMetrics,
       problemMetrics,
       diskMetrics,
-      ...ofFeatures,
+      ...featureCollectors,
     ]
     this.#collects = collectors.map((collector) =>
       collector(
@@ -47,12 +47,12 @@ export class Metrics {
   text(env: Env, backend: Backend, enginePage?: () => Promise<string | undefined>): Promise<string> {
     return this.#scrapes.run(async () => {
       // This comes first, because it computes the services' states in slices. The problems then find them cached.
-      const ofServices = await serviceSeries(env, backend.swarm.localManager())
+      const serviceText = await formatServiceSeries(env, backend.swarm.localManager())
       this.#gauges.resetMetrics()
       for (const collect of this.#collects) await collect(env, backend)
-      const page = (await Registry.merge([this.#histograms, this.#gauges]).metrics()) + ofServices
-      const ofEngine = await enginePage?.()
-      return ofEngine === undefined ? page : mergePages(page, ofEngine)
+      const page = (await Registry.merge([this.#histograms, this.#gauges]).metrics()) + serviceText
+      const engineText = await enginePage?.()
+      return engineText === undefined ? page : mergePages(page, engineText)
     })
   }
 }

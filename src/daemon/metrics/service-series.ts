@@ -10,7 +10,7 @@ import type { ManagerBackend } from '../../routes/backend.js'
  * the cost of a scrape when there are thousands of series.
  * @param manager undefined on a node that is not a manager, which reports no services.
  */
-export async function serviceSeries(
+export async function formatServiceSeries(
   env: Env,
   manager: Pick<ManagerBackend, 'view' | 'clock'> | undefined,
 ): Promise<string> {
@@ -20,7 +20,7 @@ export async function serviceSeries(
   const nowMs = manager?.clock.nowMs() ?? 0
   await inSlices(env, manager?.view.services.list() ?? [], (service) => {
     if (manager === undefined) return
-    const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(getStackName(service))}"`
+    const labels = `service="${escapeLabelValue(service.spec.Name)}",stack="${escapeLabelValue(getStackName(service))}"`
     const current =
       skipFailing(service.id, () => shownState(service, serviceState(manager.view, service, nowMs))) ??
       unknownState
@@ -43,6 +43,6 @@ export async function serviceSeries(
 }
 
 /** Escapes a label value. Source: the Prometheus text format, label_value. */
-function escaped(value = ''): string {
+function escapeLabelValue(value = ''): string {
   return value.replaceAll(/[\\"\n]/g, (character) => (character === '\n' ? '\\n' : `\\${character}`))
 }

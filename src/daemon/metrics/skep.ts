@@ -10,7 +10,7 @@ import { sumReservations } from '../../manager/scheduler/index.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import { countManagers, listManagers } from '../../routes/manager-count.js'
 import { problemFacts } from '../../routes/status.js'
-import { nanosPerCpu, ofNode, type Collector } from './collector.js'
+import { nanosPerCpu, nodeLabelNames, type Collector } from './collector.js'
 
 /** Metrics that Docker lacks, meant for alerts on problems that affect users. Every manager reports them. */
 export const skepMetrics: Collector = (gauge) => {
@@ -29,7 +29,7 @@ export const skepMetrics: Collector = (gauge) => {
   const lag = gauge(
     'skep_raft_lag_entries',
     'Entries of the raft log that a manager has yet to confirm; only the leader knows',
-    ofNode,
+    nodeLabelNames,
   )
 
   return (_env, { swarm }) => {
@@ -51,13 +51,17 @@ export const skepMetrics: Collector = (gauge) => {
 
 /** CPUs and memory of each node, and how much of them tasks have reserved. */
 export const nodeMetrics: Collector = (gauge) => {
-  const cpus = gauge('skep_node_cpus', 'CPUs that a node offers to tasks', ofNode)
-  const reservedCpus = gauge('skep_node_reserved_cpus', 'CPUs that tasks have reserved on a node', ofNode)
-  const memory = gauge('skep_node_memory_bytes', 'Memory that a node offers to tasks', ofNode)
+  const cpus = gauge('skep_node_cpus', 'CPUs that a node offers to tasks', nodeLabelNames)
+  const reservedCpus = gauge(
+    'skep_node_reserved_cpus',
+    'CPUs that tasks have reserved on a node',
+    nodeLabelNames,
+  )
+  const memory = gauge('skep_node_memory_bytes', 'Memory that a node offers to tasks', nodeLabelNames)
   const reservedMemory = gauge(
     'skep_node_reserved_memory_bytes',
     'Memory that tasks have reserved on a node',
-    ofNode,
+    nodeLabelNames,
   )
 
   return async (env, { swarm }) => {
@@ -77,13 +81,17 @@ export const nodeMetrics: Collector = (gauge) => {
 
 /** The number of used and free addresses in each subnet of the cluster's networks. */
 export const subnetMetrics: Collector = (gauge) => {
-  const ofSubnet = ['network', 'subnet'] as const
+  const subnetLabelNames = ['network', 'subnet'] as const
   const used = gauge(
     'skep_network_used_addresses',
     'Addresses of an overlay network that are in use',
-    ofSubnet,
+    subnetLabelNames,
   )
-  const free = gauge('skep_network_free_addresses', 'Addresses of an overlay network that are left', ofSubnet)
+  const free = gauge(
+    'skep_network_free_addresses',
+    'Addresses of an overlay network that are left',
+    subnetLabelNames,
+  )
 
   return async (env, { swarm }) => {
     const view = swarm.localManager()?.view
@@ -102,24 +110,24 @@ function getNodeLabels({ id, description }: Node) {
   return { node_id: id, hostname: description?.Hostname ?? '' }
 }
 
-const ofService = ['service', 'stack'] as const
+const serviceLabelNames = ['service', 'stack'] as const
 
 /** The last result and the next run of each cron job. Every manager reports them. */
 export const cronMetrics: Collector = (gauge) => {
   const next = gauge(
     'skep_cron_next_run_timestamp_seconds',
     'When a cron job runs next, as Unix time',
-    ofService,
+    serviceLabelNames,
   )
   const last = gauge(
     'skep_cron_last_run_timestamp_seconds',
     'When the last run of a cron job ended, as Unix time, with its result: succeeded, failed, timed-out or replaced',
-    [...ofService, 'result'],
+    [...serviceLabelNames, 'result'],
   )
   const success = gauge(
     'skep_cron_last_success_timestamp_seconds',
     'When a cron job last succeeded, as Unix time; before the first success, when it was created',
-    ofService,
+    serviceLabelNames,
   )
 
   return (env, { swarm }) => {
@@ -136,11 +144,15 @@ export const cronMetrics: Collector = (gauge) => {
 
 /** The effects of a full disk. Each node reports its own, so these metrics exist even while no manager runs. */
 export const diskMetrics: Collector = (gauge) => {
-  const pressure = gauge('skep_node_disk_pressure', '1 while a disk of this node is short of room', ofNode)
+  const pressure = gauge(
+    'skep_node_disk_pressure',
+    '1 while a disk of this node is short of room',
+    nodeLabelNames,
+  )
   const paused = gauge(
     'skep_manager_disk_full',
     '1 while this manager does not vote, because its disk is full',
-    ofNode,
+    nodeLabelNames,
   )
 
   return (_env, { swarm, daemon }) => {

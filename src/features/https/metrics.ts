@@ -1,5 +1,5 @@
 import { siteStates } from './manager/problems.js'
-import { ofNode, type Collector } from '../../daemon/metrics/collector.js'
+import { nodeLabelNames, type Collector } from '../../daemon/metrics/collector.js'
 import { TrafficMeter } from './worker/traffic-meter.js'
 
 /** Every manager reports the certificates of sites, and every node with a proxy its own share of their requests. */
@@ -14,7 +14,7 @@ export const siteMetrics: Collector = (gauge, counter) => {
     "When a site's certificate expires, as Unix time",
     ['host', 'service'],
   )
-  const ofSite = [...ofNode, 'service'] as const
+  const ofSite = [...nodeLabelNames, 'service'] as const
   const requests = counter(
     'skep_site_requests_total',
     "Requests for a site that this node's proxies have answered",

@@ -1,20 +1,32 @@
-import { nanosPerCpu, ofNode, type Collector } from '../../daemon/metrics/collector.js'
+import { nanosPerCpu, nodeLabelNames, type Collector } from '../../daemon/metrics/collector.js'
 import { stackLabel } from '../../model/stacks/stack.js'
 import { UsageSampler } from './worker/sampler.js'
 
-const ofTask = [...ofNode, 'service', 'stack', 'slot', 'task_id'] as const
+const ofTask = [...nodeLabelNames, 'service', 'stack', 'slot', 'task_id'] as const
 
 /** Resource usage of this node and its tasks. Each node reports only its own, so a scrape calls no other nodes. */
 export const usageMetrics: Collector = (gauge, counter) => {
   const node = {
-    cpu: counter('skep_node_cpu_seconds_total', 'CPU time that all processes of this node have used', ofNode),
-    memory: gauge('skep_node_used_memory_bytes', 'Memory that all processes of this node use', ofNode),
+    cpu: counter(
+      'skep_node_cpu_seconds_total',
+      'CPU time that all processes of this node have used',
+      nodeLabelNames,
+    ),
+    memory: gauge(
+      'skep_node_used_memory_bytes',
+      'Memory that all processes of this node use',
+      nodeLabelNames,
+    ),
     freeDisk: gauge(
       'skep_node_disk_free_bytes',
       'Free space for the images and volumes of this node',
-      ofNode,
+      nodeLabelNames,
     ),
-    disk: gauge('skep_node_disk_bytes', 'Size of the disk with the images and volumes of this node', ofNode),
+    disk: gauge(
+      'skep_node_disk_bytes',
+      'Size of the disk with the images and volumes of this node',
+      nodeLabelNames,
+    ),
   }
   const task = {
     cpu: counter('skep_task_cpu_seconds_total', 'CPU time that a task has used', ofTask),

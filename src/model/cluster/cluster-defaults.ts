@@ -55,10 +55,10 @@ function hasAutoLock(spec: SwarmSpec | undefined): boolean {
 }
 
 function mergeSection<T extends object>(current: T | undefined, requested: T | undefined): T {
-  return { ...current, ...nonZero(requested) } as T
+  return { ...current, ...omitZeroValues(requested) } as T
 }
 
-function nonZero(given: object | undefined): object {
+function omitZeroValues(given: object | undefined): object {
   const isZero = (value: unknown) => value === undefined || value === 0 || value === '' || value === false
   return Object.fromEntries(Object.entries(given ?? {}).filter(([, value]) => !isZero(value)))
 }

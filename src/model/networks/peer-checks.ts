@@ -4,11 +4,11 @@ import { findReservedSubnet } from './reserved-ranges.js'
 
 /** Validates the addresses and keys that a node reports, before other nodes pass them to their kernels. */
 
-const subnets = (...texts: readonly string[]) => texts.flatMap((text) => parseIpSubnet(text) ?? [])
-const mapped = subnets('::ffff:0:0/96')
-const loopback = subnets('127.0.0.0/8', '::1/128')
+const parseSubnets = (...texts: readonly string[]) => texts.flatMap((text) => parseIpSubnet(text) ?? [])
+const mapped = parseSubnets('::ffff:0:0/96')
+const loopback = parseSubnets('127.0.0.0/8', '::1/128')
 /** Ranges that cannot identify a host: unspecified, multicast, IPv4-compatible, and link-local IPv6. */
-const nonHostRanges = subnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 'ff00::/8')
+const nonHostRanges = parseSubnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 'ff00::/8')
 
 const isInRanges = (ranges: typeof mapped, address: IpAddress) =>
   ranges.some((range) => isInSubnet(range, address))

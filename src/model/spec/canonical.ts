@@ -8,35 +8,36 @@ import type { SchemaNode, Spec } from './schema.js'
  * specs produce equal results.
  */
 export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S> {
-  return writerOf(schema)(value) as Spec<S>
+  return compileWriter(schema)(value) as Spec<S>
 }
 
 type Writer = (value: unknown) => unknown
 
 /** Compiles a schema into a function that normalizes values. Cached, because compiling is slower than normalizing. */
-const writerOf = memoize((schema: SchemaNode): Writer => {
-  if (schema.properties !== undefined) return structWriter(schema.properties)
+const compileWriter = memoize((schema: SchemaNode): Writer => {
+  if (schema.properties !== undefined) return compileStructWriter(schema.properties)
   if (schema.type === 'array') {
-    const writeItem = writerOf(schema.items ?? {})
+    const writeItem = compileWriter(schema.items ?? {})
     return (value) => ((value ?? []) as readonly unknown[]).map(writeItem)
   }
-  if (schema.type === 'object') return (value) => sorted((value ?? {}) as Readonly<Record<string, unknown>>)
+  if (schema.type === 'object')
+    return (value) => sortByKey((value ?? {}) as Readonly<Record<string, unknown>>)
   const zero = zeros[schema.type ?? '']
   return (value) => value ?? zero
 })
 
 /** Sorts a map by key. Returns an already sorted map (such as a stored one) as is, because copying is slow. */
-function sorted(map: Readonly<Record<string, unknown>>): object {
+function sortByKey(map: Readonly<Record<string, unknown>>): object {
   const names = Object.keys(map)
   const isSorted = names.every((name, index) => index === 0 || (names[index - 1] ?? '') < name)
   if (isSorted) return map
   return Object.fromEntries(names.sort().map((name) => [name, map[name]]))
 }
 
-function structWriter(properties: Readonly<Record<string, SchemaNode>>): Writer {
+function compileStructWriter(properties: Readonly<Record<string, SchemaNode>>): Writer {
   const fields = Object.entries(properties).map(([name, schema]) => ({
     name,
-    write: writerOf(schema),
+    write: compileWriter(schema),
     isAlways: schema.presence === 'always',
     keepsZero: schema.presence !== undefined || schema.properties !== undefined,
   }))

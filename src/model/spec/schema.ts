@@ -56,30 +56,32 @@ export function componentName(schema: TSchema): string | undefined {
  */
 export type Presence = 'always' | 'pointer'
 
-export const text = (description?: string, presence?: Presence) => Type.String(noted(description, presence))
-export const flag = (description?: string, presence?: Presence) => Type.Boolean(noted(description, presence))
+export const text = (description?: string, presence?: Presence) =>
+  Type.String(annotate(description, presence))
+export const flag = (description?: string, presence?: Presence) =>
+  Type.Boolean(annotate(description, presence))
 export const float64 = (description?: string, presence?: Presence) =>
-  Type.Number({ format: 'double', ...noted(description, presence) })
+  Type.Number({ format: 'double', ...annotate(description, presence) })
 export const list = <S extends TSchema>(items: S, description?: string) =>
-  Type.Array(items, noted(description))
-export const texts = (description?: string) => Type.Array(Type.String(), noted(description))
+  Type.Array(items, annotate(description))
+export const texts = (description?: string) => Type.Array(Type.String(), annotate(description))
 
 /** A string from a fixed set. `manager/control` validates the value, so that it can return Docker's error texts. */
 export const word = (words: readonly string[], description?: string, presence?: Presence) =>
-  Type.String({ examples: words, ...noted(description, presence) })
+  Type.String({ examples: words, ...annotate(description, presence) })
 
 /** A byte string. It stays in base64, the form in which Go writes it to JSON. */
-export const base64 = (description?: string) => Type.String({ format: 'byte', ...noted(description) })
+export const base64 = (description?: string) => Type.String({ format: 'byte', ...annotate(description) })
 
 export const stringMap = (description?: string, presence?: Presence) =>
   Type.Unsafe<Record<string, string>>({
     type: 'object',
     additionalProperties: { type: 'string' },
-    ...noted(description, presence),
+    ...annotate(description, presence),
   })
 
 const integer = (format: string) => (description?: string, presence?: Presence) =>
-  Type.Integer({ format, ...noted(description, presence) })
+  Type.Integer({ format, ...annotate(description, presence) })
 
 export const int64 = integer('int64')
 export const int = integer('int')
@@ -92,7 +94,7 @@ export const nanoseconds = (description: string, presence?: Presence) =>
 /** Adds an example value for the OpenAPI document. */
 export const example = <S extends TSchema>(value: unknown, schema: S): S => ({ ...schema, example: value })
 
-function noted(description?: string, presence?: Presence): { description?: string; presence?: Presence } {
+function annotate(description?: string, presence?: Presence): { description?: string; presence?: Presence } {
   const annotations: { description?: string; presence?: Presence } = {}
   if (description !== undefined) annotations.description = description
   if (presence !== undefined) annotations.presence = presence

@@ -94,11 +94,11 @@ export function isChosen(copy: LocalVolume): boolean {
 
 /** Parses what users type for `skep volume`: the path of a bind mount, or else the name of a volume. */
 export function parseVolumeName(text: string): VolumeName {
-  if (text.startsWith('/')) return { type: 'bind', source: withoutEndSlash(text) }
+  if (text.startsWith('/')) return { type: 'bind', source: trimEndSlash(text) }
   return { type: 'volume', source: text }
 }
 
-const withoutEndSlash = (path: string) => path.replace(/(?<=[^/])\/+$/, '')
+const trimEndSlash = (path: string) => path.replace(/(?<=[^/])\/+$/, '')
 
 const none: readonly never[] = []
 
@@ -121,7 +121,7 @@ export function listSpecMounts({
       if (source !== '' && isLocalVolume(mount)) localMounts.push({ type, source, ...common })
     } else if ((type || 'bind') === 'bind' && !systemPath.test(source)) {
       if (isReadOnly && !readValidLabel(Labels, 'skep.data')?.includes(target)) continue
-      localMounts.push({ type: 'bind', source: withoutEndSlash(source), ...common })
+      localMounts.push({ type: 'bind', source: trimEndSlash(source), ...common })
     }
   }
   return localMounts

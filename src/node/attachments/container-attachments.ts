@@ -10,7 +10,7 @@ import { activeStates } from '../../worker/executor/dockerd/container-states.js'
 import type { AssignedTask } from '../../model/tasks/assigned-task.js'
 import { SwarmError } from '../../model/errors.js'
 import { buildLabel, buildNetwork } from './build-network.js'
-import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
+import { buildDockerBody, networkRefs, splitEndpoints } from './create-body.js'
 import { EngineApi } from '../../worker/engine/api.js'
 import {
   parseContainerEvent,
@@ -21,7 +21,7 @@ import {
   getContainerId,
   resolveSwarmNetwork,
 } from './memberships.js'
-import { podmanBody, type PreparedNetwork } from './podman.js'
+import { buildPodmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
 import { chosenSettings, localEndpoint } from './requests.js'
 
@@ -91,12 +91,12 @@ export class ContainerAttachments {
    * addresses only when it starts.
    * @returns undefined, without calling `create`, if the body names no swarm network.
    * @throws {SwarmError} Unavailable if no manager is reachable. On Podman, also the same errors as `start` and
-   *   `podmanBody`.
+   *   `buildPodmanBody`.
    */
   async create<T>(body: CreateBody, create: (body: CreateBody) => Promise<T>): Promise<T | undefined> {
     const endpoints = splitEndpoints(body, await this.#find(networkRefs(body)))
     if (endpoints.requests.length === 0) return undefined
-    if (!this.#isPodman) return create(dockerBody(body, endpoints))
+    if (!this.#isPodman) return create(buildDockerBody(body, endpoints))
     // Podman refuses a container whose networks or namespace do not exist.
     try {
       return await this.#run(noContainer, async (reconciler) => {
@@ -106,7 +106,7 @@ export class ContainerAttachments {
           if (result === undefined) return undefined
           prepared.push(result)
         }
-        return create(podmanBody(body, endpoints, prepared))
+        return create(buildPodmanBody(body, endpoints, prepared))
       })
     } finally {
       // The networks and the network namespace were set up only so that Podman would create the container. Release them
@@ -173,28 +173,28 @@ export class ContainerAttachments {
    * @throws {SwarmError} AlreadyExists; Unimplemented on Podman; the errors of `start`.
    */
   async connect(ref: string, networkRef: string, settings: EndpointSettings): Promise<boolean> {
-    const found = await this.#engine.findContainer(ref)
-    if (found === undefined) return false
-    if (getNamespaceRequest(found) !== undefined) throw cannotConnect()
+    const inspected = await this.#engine.findContainer(ref)
+    if (inspected === undefined) return false
+    if (getNamespaceRequest(inspected) !== undefined) throw cannotConnect()
     const identity = (await this.#find([networkRef])).get(networkRef)
     if (identity === undefined) return false
     const { name: network, id: networkId } = identity
     const request = { network, networkId, settings: chosenSettings(settings) }
-    if (!activeStates.has(found.State.Status) && !this.#isPodman) {
+    if (!activeStates.has(inspected.State.Status) && !this.#isPodman) {
       // For a stopped container, Docker replaces the endpoint in a swarm network, but keeps it in a local network. The
       // engine sees a local network here, so disconnect first.
-      const memberships = listMemberships(found, await this.#engine.listNetworks())
+      const memberships = listMemberships(inspected, await this.#engine.listNetworks())
       const { endpoint, mode } = memberships.find((membership) => membership.network === network) ?? {}
-      if (endpoint !== undefined) await this.#engine.disconnectNetwork(endpoint.name, found.Id)
+      if (endpoint !== undefined) await this.#engine.disconnectNetwork(endpoint.name, inspected.Id)
       await this.#engine.connectNetwork(
         network,
-        found.Id,
+        inspected.Id,
         localEndpoint({ ...request, ...(mode && { mode }) }),
       )
       return true
     }
-    return this.#change(found.Id, async (reconciler) => {
-      const container = (await this.#engine.findContainer(found.Id)) ?? found
+    return this.#change(inspected.Id, async (reconciler) => {
+      const container = (await this.#engine.findContainer(inspected.Id)) ?? inspected
       const memberships = listMemberships(container, await this.#engine.listNetworks())
       if (memberships.some((membership) => membership.network === network))
         throw new SwarmError(

@@ -20,13 +20,13 @@ export interface SplitEndpoints {
  */
 export function splitEndpoints(
   body: CreateBody,
-  found: ReadonlyMap<string, NetworkIdentity>,
+  swarmNetworks: ReadonlyMap<string, NetworkIdentity>,
 ): SplitEndpoints {
   const mode = body.HostConfig?.NetworkMode ?? ''
   const endpoints = body.NetworkingConfig?.EndpointsConfig ?? {}
   const requests = new Map<string, EndpointRequest>()
-  for (const [ref, { id, name }] of found) {
-    const isMain = found.get(mode)?.id === id
+  for (const [ref, { id, name }] of swarmNetworks) {
+    const isMain = swarmNetworks.get(mode)?.id === id
     const settings = chosenSettings(ownValue(endpoints, ref) ?? {})
     const containerMac = isMain ? body.MacAddress : undefined
     const MacAddress = settings.MacAddress || containerMac || ''
@@ -37,7 +37,7 @@ export function splitEndpoints(
       ...(isMain && { mode }),
     })
   }
-  const others = Object.fromEntries(Object.entries(endpoints).filter(([ref]) => !found.has(ref)))
+  const others = Object.fromEntries(Object.entries(endpoints).filter(([ref]) => !swarmNetworks.has(ref)))
   return { requests: [...requests.values()], others }
 }
 
@@ -45,12 +45,14 @@ export function splitEndpoints(
  * Builds the container create request to send to Docker. It refers to swarm networks by name, because their IDs in the
  * engine are not known until the container starts. Docker accepts the names of networks that do not exist yet.
  */
-export function dockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
+export function buildDockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
   const main = requests.find(({ mode }) => mode !== undefined)
-  const own = Object.fromEntries(requests.map((request) => [request.network, localEndpoint(request)]))
+  const swarmEndpoints = Object.fromEntries(
+    requests.map((request) => [request.network, localEndpoint(request)]),
+  )
   return {
     ...body,
     ...(main !== undefined && { HostConfig: { ...body.HostConfig, NetworkMode: main.network } }),
-    NetworkingConfig: { EndpointsConfig: { ...own, ...others } },
+    NetworkingConfig: { EndpointsConfig: { ...swarmEndpoints, ...others } },
   }
 }

@@ -19,7 +19,7 @@ export interface PreparedNetwork {
  * @param prepared one entry for each of `requests`.
  * @throws {SwarmError} InvalidArgument for settings that do not work with such a namespace.
  */
-export function podmanBody(
+export function buildPodmanBody(
   body: CreateBody,
   { requests, others }: SplitEndpoints,
   prepared: readonly PreparedNetwork[],

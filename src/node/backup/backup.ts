@@ -71,14 +71,14 @@ export async function createBackup(
         content: { sizeBytes: env.files.size(copy) ?? 0, pieces: env.files.stream(copy) },
       },
     ]
-    return { manifest, content: withoutCopy(env.files, copy, writeBackup(manifest, files, env.nowMs())) }
+    return { manifest, content: removeCopyAtEnd(env.files, copy, writeBackup(manifest, files, env.nowMs())) }
   } catch (error) {
     await env.files.remove(copy)
     throw error
   }
 }
 
-async function* withoutCopy(
+async function* removeCopyAtEnd(
   files: Files,
   copy: string,
   content: AsyncGenerator<Buffer>,
@@ -98,7 +98,7 @@ async function copyTogether(
   backupKey: Buffer | undefined,
 ): Promise<readonly TarFile[]> {
   for (;;) {
-    const before = certificateFiles(files.read(directory.keyFile) ?? '', keys, backupKey)
+    const before = listCertificateFiles(files.read(directory.keyFile) ?? '', keys, backupKey)
     const dataKeys = dataKeyIds(keys)
     await files.remove(copy)
     await copyDatabase(copy)
@@ -110,14 +110,14 @@ function dataKeyIds({ dataKey, pendingDataKey }: KeyReadWriter): string {
   return `${dataKey?.id} ${pendingDataKey?.id}`
 }
 
-function certificateFiles(
+function listCertificateFiles(
   keyText: string,
   keys: KeyReadWriter,
   backupKey: Buffer | undefined,
 ): readonly TarFile[] {
   const { credentials, unlockKey } = keys
   const isLockedByUnlockKey = unlockKey !== undefined && backupKey === undefined
-  const keyFile = isLockedByUnlockKey ? keyText : relocked(keyText, unlockKey, backupKey)
+  const keyFile = isLockedByUnlockKey ? keyText : relockKeyFile(keyText, unlockKey, backupKey)
   return [
     { name: 'certificates/swarm-root-ca.crt', content: Buffer.from(credentials.rootPem) },
     { name: 'certificates/swarm-node.crt', content: Buffer.from(credentials.certificatePem) },
@@ -129,7 +129,7 @@ function certificateFiles(
  * Encrypts the key file with `key` instead of `unlockKey`. Also resets `kekVersion`, the version of the unlock key that protects the
  * file. After a restore, any unlock key of the cluster then counts as newer than `key`, and replaces it.
  */
-function relocked(keyText: string, unlockKey: Buffer | undefined, key: Buffer | undefined): string {
+function relockKeyFile(keyText: string, unlockKey: Buffer | undefined, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, unlockKey)
   if ('locked' in file || key === undefined) {
     throw new SwarmError('Unavailable', 'the key file is being locked: try again')

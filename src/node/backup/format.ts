@@ -42,11 +42,11 @@ export function writeBackup(
   nowMs: number,
 ): AsyncGenerator<Buffer> {
   const content = Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`)
-  return writeTar(withSums([{ name: manifestName, content }, ...files]), nowMs)
+  return writeTar(appendChecksums([{ name: manifestName, content }, ...files]), nowMs)
 }
 
 /** Adds the file of checksums. The caller must read each file before it takes the next. */
-function* withSums(files: readonly TarFile[]): Generator<TarFile> {
+function* appendChecksums(files: readonly TarFile[]): Generator<TarFile> {
   const sums: string[] = []
   for (const { name, content } of files) {
     const hash = createHash('sha256')
@@ -80,7 +80,7 @@ export async function readBackup(
   const sums = new Map<string, string>()
   const entries = readTar(archive)
   for (;;) {
-    const next = await broken(entries.next())
+    const next = await reportAsDamaged(entries.next())
     if (next.done === true) break
     const { name, sizeBytes, content } = next.value
     if (name === sumsName) {
@@ -96,26 +96,28 @@ export async function readBackup(
       manifest = parseManifest(bytes)
       onManifest(manifest)
     } else {
-      await take(name, hashed(content, hash))
+      await take(name, hashWhileReading(content, hash))
     }
     sums.set(name, hash.digest('hex'))
   }
-  throw invalid(manifest === undefined ? 'it is none' : `its ${sumsName} is missing: it is not whole`)
+  throw createInvalidError(
+    manifest === undefined ? 'it is none' : `its ${sumsName} is missing: it is not whole`,
+  )
 }
 
 /** Awaits `step`. If it fails, throws an error saying that the backup is damaged. */
-async function broken<T>(step: Promise<T>): Promise<T> {
+async function reportAsDamaged<T>(step: Promise<T>): Promise<T> {
   try {
     return await step
   } catch (error) {
-    throw invalid(errorText(error), error)
+    throw createInvalidError(errorText(error), error)
   }
 }
 
-async function* hashed(content: AsyncIterable<Buffer>, hash: Hash): AsyncGenerator<Buffer> {
+async function* hashWhileReading(content: AsyncIterable<Buffer>, hash: Hash): AsyncGenerator<Buffer> {
   const pieces = content[Symbol.asyncIterator]()
   for (;;) {
-    const { done, value } = await broken(pieces.next())
+    const { done, value } = await reportAsDamaged(pieces.next())
     if (done === true) return
     hash.update(value)
     yield value
@@ -123,17 +125,17 @@ async function* hashed(content: AsyncIterable<Buffer>, hash: Hash): AsyncGenerat
 }
 
 async function readSmall(name: string, sizeBytes: number, content: AsyncIterable<Buffer>): Promise<Buffer> {
-  if (sizeBytes > maxSmallBytes) throw invalid(`its ${name} is too long`)
-  return readAll(hashed(content, createHash('sha256')))
+  if (sizeBytes > maxSmallBytes) throw createInvalidError(`its ${name} is too long`)
+  return readAll(hashWhileReading(content, createHash('sha256')))
 }
 
 function parseManifest(bytes: Buffer): BackupManifest {
   const manifest = tryParseJson(bytes)
-  if (manifest === undefined) throw invalid(`its ${manifestName} is no JSON`)
+  if (manifest === undefined) throw createInvalidError(`its ${manifestName} is no JSON`)
   if (!Value.Check(ManifestSchema, manifest))
-    throw invalid(`its ${manifestName} is none that this version reads`)
+    throw createInvalidError(`its ${manifestName} is none that this version reads`)
   const problem = formatProblem(manifest.version, manifest.clusterVersion)
-  if (problem !== undefined) throw invalid(problem)
+  if (problem !== undefined) throw createInvalidError(problem)
   return manifest
 }
 
@@ -144,10 +146,10 @@ function checkSums(actual: ReadonlyMap<string, string>, text: string): void {
     if (line !== '') expected.set(line.slice(66), line.slice(0, 64))
   }
   for (const name of new Set([...actual.keys(), ...expected.keys()])) {
-    if (actual.get(name) !== expected.get(name)) throw invalid(`its ${name} is damaged`)
+    if (actual.get(name) !== expected.get(name)) throw createInvalidError(`its ${name} is damaged`)
   }
 }
 
-function invalid(reason: string, cause?: unknown): SwarmError {
+function createInvalidError(reason: string, cause?: unknown): SwarmError {
   return new SwarmError('InvalidArgument', `this backup cannot be used: ${reason}`, { cause })
 }

@@ -47,7 +47,7 @@ export function resolveAddresses(
   const requestedHost =
     requested.advertiseAddr === '' ? (requested.defaultAdvertiseAddr ?? '') : requested.advertiseAddr
   const advertise = resolveAdvertise(requestedHost, listen, interfaces)
-  const local = localAddress(listen, advertise.host, interfaces)
+  const local = chooseLocalAddress(listen, advertise.host, interfaces)
   // Called only to validate the flag.
   dataPathAddress(requested.dataPathAddr, interfaces)
   return { listen, advertise, dataPath: requested.dataPathAddr, local }
@@ -69,7 +69,7 @@ export function parseHostPort(text: string, defaultPort: number): HostPort | und
 function resolveListen(text: string, interfaces: readonly NetworkInterface[]): HostPort {
   const parsed = parseHostPort(text, defaultClusterPort)
   if (parsed === undefined || parsed.host === '') throw badRequest(listenHint)
-  const host = interfaceAddress(parsed.host, interfaces) ?? parsed.host
+  const host = findInterfaceAddress(parsed.host, interfaces) ?? parsed.host
   if (isIP(host) === 0) throw badRequest(listenHint)
   return { host, port: parsed.port }
 }
@@ -82,7 +82,7 @@ function resolveAdvertise(
   if (requested !== '') {
     const parsed = parseHostPort(requested, listen.port)
     if (parsed === undefined || parsed.host === '') throw badRequest(advertiseHint)
-    const host = interfaceAddress(parsed.host, interfaces) ?? parsed.host
+    const host = findInterfaceAddress(parsed.host, interfaces) ?? parsed.host
     if (isIP(host) === 0 || isWildcard(host)) throw badRequest(advertiseHint)
     return { host, port: parsed.port }
   }
@@ -97,12 +97,12 @@ function resolveAdvertise(
  */
 export function dataPathAddress(text: string, interfaces: readonly NetworkInterface[]): string {
   if (text === '') return ''
-  const host = interfaceAddress(text, interfaces) ?? text
+  const host = findInterfaceAddress(text, interfaces) ?? text
   if (isIP(host) === 0 || isWildcard(host)) throw badRequest(dataPathHint)
   return host
 }
 
-function localAddress(
+function chooseLocalAddress(
   listen: HostPort,
   advertisedIp: string,
   interfaces: readonly NetworkInterface[],
@@ -123,7 +123,7 @@ function localAddress(
  * auto-detected, or given as an interface name, is resolved again.
  * @param state the saved addresses. `advertiseFrom` is the `--advertise-addr` that the user passed to init or join.
  */
-export function currentAddresses<
+export function refreshAddresses<
   S extends {
     readonly listenAddr: string
     readonly advertiseAddr: string
@@ -135,7 +135,7 @@ export function currentAddresses<
   const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)
   const listen = parseHostPort(state.listenAddr, defaultClusterPort)
   if (advertised === undefined || listen === undefined) return state
-  const host = currentHost(advertised.host, state.advertiseFrom, interfaces, defaultAdvertiseAddr)
+  const host = refreshHost(advertised.host, state.advertiseFrom, interfaces, defaultAdvertiseAddr)
   if (host === advertised.host) return state
   const moved = (address: string) => (address === advertised.host ? host : address)
   return {
@@ -147,7 +147,7 @@ export function currentAddresses<
   }
 }
 
-function currentHost(
+function refreshHost(
   known: string,
   from: string | undefined,
   interfaces: readonly NetworkInterface[],
@@ -160,7 +160,7 @@ function currentHost(
   try {
     if (text === '') return isWildcard(known) ? known : detectAddress(interfaces)
     if (requested === undefined || requested === '') return known
-    const host = interfaceAddress(requested, interfaces) ?? requested
+    const host = findInterfaceAddress(requested, interfaces) ?? requested
     return isIP(host) === 0 || isWildcard(host) ? known : host
   } catch (error) {
     if (error instanceof SwarmError) return known
@@ -172,7 +172,7 @@ function currentHost(
  * Returns an interface's address, preferring IPv4, or undefined if there is no such interface. Throws if the interface
  * has no usable address, or if the choice is ambiguous.
  */
-function interfaceAddress(name: string, interfaces: readonly NetworkInterface[]): string | undefined {
+function findInterfaceAddress(name: string, interfaces: readonly NetworkInterface[]): string | undefined {
   const device = interfaces.find((candidate) => candidate.name === name)
   if (device === undefined) return undefined
   for (const version of [4, 6]) {

@@ -37,7 +37,7 @@ export class FairShare extends Budget {
   }
 
   /** Charges each message on `socket` to the node's budget. Pauses all sockets of this budget while it is exceeded. */
-  limit(socket: WebSocket, costOf: MessageCost): void {
+  limit(socket: WebSocket, estimateCost: MessageCost): void {
     this.#sockets.add(socket)
     socket.once('close', () => {
       this.#sockets.delete(socket)
@@ -46,7 +46,7 @@ export class FairShare extends Budget {
       this.#cancelTimer = undefined
     })
     socket.on('message', (data: Buffer, isBinary) => {
-      this.spend(costOf(data, isBinary))
+      this.spend(estimateCost(data, isBinary))
       this.#pauseIfOverdrawn()
     })
     if (this.#cancelTimer === undefined) this.#pauseIfOverdrawn()

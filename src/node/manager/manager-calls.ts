@@ -73,7 +73,7 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): readonly 
     onLeader(reachabilityCall, (_request, { members }) => members.reachabilities()),
     handleStream(logsCall, async ({ starts, ...request }, { signal }) => {
       const batches = started().dispatcher.logs({ ...request, starts: decodeLogStarts(starts) }, signal)
-      return { reply: null, output: logFrames(batches) }
+      return { reply: null, output: encodeLogFrames(batches) }
     }),
     onLeader(volumeRemovedCall, async (removal, manager, caller) => {
       await repeatable(() => manager.noteRemoval(requireNode(caller).nodeId, removal))
@@ -130,7 +130,7 @@ export function requireNode({ identity }: Caller): NodeIdentity {
   return identity
 }
 
-async function* logFrames(batches: AsyncIterable<LogBatch>): AsyncIterable<Buffer> {
+async function* encodeLogFrames(batches: AsyncIterable<LogBatch>): AsyncIterable<Buffer> {
   for await (const batch of batches) yield encodeLogFrame(batch)
 }
 

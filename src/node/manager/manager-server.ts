@@ -78,7 +78,7 @@ export class ManagerServer {
     this.raftStore = raftStore
     this.getCallee = port.getCallee
     this.state = port.state
-    this.ownAddress = ownAddress(port.listen)
+    this.ownAddress = toLocalAddress(port.listen)
     this.#server = port.server
     this.#leader = port.leader
     this.#tunnels = port.tunnels
@@ -241,7 +241,7 @@ function followUnlockKey(env: IoEnv, store: Store, keys: KeyReadWriter): void {
   })
 }
 
-function ownAddress({ host, port }: HostPort): HostPort {
+function toLocalAddress({ host, port }: HostPort): HostPort {
   if (host === '0.0.0.0') return { host: '127.0.0.1', port }
   return host === '::' ? { host: '::1', port } : { host, port }
 }

@@ -89,7 +89,7 @@ export async function joinCluster(
   let localAddress = ''
   const verify = (socket: TLSSocket) => (localAddress = socket.localAddress ?? '')
   const manager = new CallClient(env).to(managerPeer(env, address, { tls: joinTlsOptions(rootPem), verify }))
-  const issued = await withRetries(env, signal, () => manager.call(certificateCall, request))
+  const issued = await callWithRetries(env, signal, () => manager.call(certificateCall, request))
   checkIssued(env, issued, key, rootPem)
   const credentials = { key, certificatePem: issued.certificatePem, rootPem }
   const keys = await KeyReadWriter.create(
@@ -111,9 +111,11 @@ export async function fetchRoot(
   signal: AbortSignal,
 ): Promise<string> {
   const parsed = token === '' ? undefined : parseJoinToken(token)
-  const rootPem = await withRetries(env, signal, () => askForRoot(env, address)).catch((error: unknown) => {
-    throw error instanceof SwarmError ? noManagerAt(address, error) : error
-  })
+  const rootPem = await callWithRetries(env, signal, () => askForRoot(env, address)).catch(
+    (error: unknown) => {
+      throw error instanceof SwarmError ? addJoinRemedy(address, error) : error
+    },
+  )
   if (parsed !== undefined) checkRootDigest(parsed, rootPem)
   return rootPem
 }
@@ -127,7 +129,7 @@ function listManagers({ managers = [] }: IssuedCertificate, address: HostPort): 
 }
 
 /** Adds a remedy to a connection error. The usual cause is a wrong port, such as the API port. */
-function noManagerAt(address: HostPort, error: SwarmError): SwarmError {
+function addJoinRemedy(address: HostPort, error: SwarmError): SwarmError {
   const remedy = `No manager answers at ${formatHostPort(address)}: check the address and port with "docker swarm join-token worker" on a manager`
   return new SwarmError(error.code, `${error.message}. ${remedy}`, { cause: error })
 }
@@ -179,7 +181,7 @@ export async function askForRoot(env: IoEnv, address: HostPort): Promise<string>
 }
 
 /** Retries while the manager is unreachable, because it may still be starting. Does not retry a refusal. */
-async function withRetries<T>(env: IoEnv, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+async function callWithRetries<T>(env: IoEnv, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted()
     try {

@@ -10,7 +10,7 @@ export interface SealedStore {
 }
 
 /** Returns the `Sealer` that encrypts a manager's data on disk. During a key rotation, it writes with the new key. */
-export function dataSealer(dataKey: DataKey, pendingDataKey: DataKey | undefined): Sealer {
+export function createDataSealer(dataKey: DataKey, pendingDataKey: DataKey | undefined): Sealer {
   const keys = [dataKey, ...(pendingDataKey === undefined ? [] : [pendingDataKey])]
   return new Sealer(new Map(keys.map(({ id, key }) => [id, key])), (pendingDataKey ?? dataKey).id)
 }

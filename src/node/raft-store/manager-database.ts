@@ -92,16 +92,16 @@ async function checkStructure(db: Database, mayBeNew: boolean): Promise<boolean>
   if (!isNew && dataEpoch !== epoch) throw new Error(`its header names the epoch ${dataEpoch}, not ${epoch}`)
 
   const tables = await db.read("SELECT sql FROM sqlite_schema WHERE type = 'table'")
-  const existing = new Set(tables.map((table) => canonical(textColumn(table, 'sql'))))
+  const existing = new Set(tables.map((table) => normalizeSql(textColumn(table, 'sql'))))
   for (const sql of schema) {
-    if (!existing.has(canonical(sql))) {
-      throw new Error(`the table ${canonical(sql).split(' ')[2]} is missing or has changed`)
+    if (!existing.has(normalizeSql(sql))) {
+      throw new Error(`the table ${normalizeSql(sql).split(' ')[2]} is missing or has changed`)
     }
   }
   return isNew
 }
 
-const canonical = (sql: string): string => sql.replace('IF NOT EXISTS ', '').replace(/\s+/g, ' ')
+const normalizeSql = (sql: string): string => sql.replace('IF NOT EXISTS ', '').replace(/\s+/g, ' ')
 
 async function checkManifests(db: Database, sealer: Sealer, loaded: readonly Manifest[]): Promise<void> {
   for (const { name, summary } of loaded) {

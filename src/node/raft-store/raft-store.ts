@@ -23,7 +23,7 @@ import { ObjectPersistence, encodeSnapshot } from '../../store/persistence.js'
 import { Store } from '../../store/store.js'
 import { checkSupported, UnsupportedStateError } from '../../store/unsupported.js'
 import { databaseFailure } from '../membership/damage.js'
-import { DataKeyRotation, dataSealer } from './data-key-rotation.js'
+import { DataKeyRotation, createDataSealer } from './data-key-rotation.js'
 import { openManagerDatabase, type ManagerDatabase } from './manager-database.js'
 import { dialMember } from './raft-dial.js'
 import type { SavedNodeState, SwarmDirectory } from '../membership/state-file.js'
@@ -184,7 +184,7 @@ async function openParts(
   })
   for (const { table, object } of stored.objects) checkSupported(table, object)
   if (stored.appliedIndex > 0) store.restore(stored.appliedIndex, stored.objects)
-  const id = memberId(state)
+  const id = requireMemberId(state)
   const context = () => encodeMemberContext({ nodeId: identity.nodeId, addr: state.advertiseAddr })
   const transport = new PeerTransport(env, {
     id,
@@ -233,10 +233,10 @@ async function openParts(
 function createSealer({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {
   if (dataKey === undefined)
     throw new SwarmError('Internal', 'the key file of this manager holds no data key')
-  return dataSealer(dataKey, pendingDataKey)
+  return createDataSealer(dataKey, pendingDataKey)
 }
 
-function memberId({ raftMemberId }: SavedNodeState): string {
+function requireMemberId({ raftMemberId }: SavedNodeState): string {
   if (raftMemberId === undefined) throw new SwarmError('Internal', 'the node state names no raft member')
   return raftMemberId
 }

@@ -16,13 +16,13 @@ export function isFullDiskError(env: IoEnv, path: string, error: unknown): boole
 }
 
 /** Returns the tasks whose service has been removed. */
-export function orphanedTasks({ tasks, services }: View): readonly Task[] {
+export function listOrphanedTasks({ tasks, services }: View): readonly Task[] {
   return tasks.unsorted().filter(({ serviceId }) => serviceId !== undefined && !services.get(serviceId))
 }
 
 /** Names the other nodes that still have tasks of removed services, except nodes that are down. */
-export function hostsWithOrphans(view: View, ownId: string): readonly string[] {
-  const nodeIds = new Set(orphanedTasks(view).map(({ nodeId }) => nodeId))
+export function listHostsWithOrphans(view: View, ownId: string): readonly string[] {
+  const nodeIds = new Set(listOrphanedTasks(view).map(({ nodeId }) => nodeId))
   const hostnames: string[] = []
   for (const nodeId of nodeIds) {
     const node = view.nodes.get(nodeId)
@@ -33,7 +33,7 @@ export function hostsWithOrphans(view: View, ownId: string): readonly string[] {
 }
 
 /** The error for a removal that is committed, but could not be carried out. */
-export function containersStay(hosts: readonly string[], reason: string): SwarmError {
+export function createLeftoverError(hosts: readonly string[], reason: string): SwarmError {
   return new SwarmError(
     'Unavailable',
     `the service is removed, but containers stay on ${hosts.join(', ')}: ${reason}. Make room on this manager's disk, or run "docker rm -f" there`,

@@ -20,7 +20,13 @@ import type { Membership } from '../membership/membership.js'
 import { joinRaft, leaveRaft } from '../raft-store/raft-membership.js'
 import type { ManagerCounts } from '../membership/refusals.js'
 import type { SwarmDirectory } from '../membership/state-file.js'
-import { containersStay, diskPollMs, FullDiskPause, hostsWithOrphans, orphanedTasks } from './full-disk.js'
+import {
+  createLeftoverError,
+  diskPollMs,
+  FullDiskPause,
+  listHostsWithOrphans,
+  listOrphanedTasks,
+} from './full-disk.js'
 
 export interface ManagerRoleOptions extends Pick<
   ManagerServerOptions,
@@ -146,7 +152,7 @@ export class ManagerRole {
     const manager = this.#lastManager
     const { nodeId } = this.#membership
     if (manager === undefined || !this.#isDiskFull || !isOnlyManager(manager, nodeId)) return
-    const localTasks = orphanedTasks(manager.view).filter((task) => task.nodeId === nodeId)
+    const localTasks = listOrphanedTasks(manager.view).filter((task) => task.nodeId === nodeId)
     // Podman needs free space to remove a container. Free it only once a task has stopped, or the task could fill it.
     let piecesLeft = piecesForEngine
     const freeUpSpace = () => {
@@ -155,14 +161,14 @@ export class ManagerRole {
     const discards = localTasks.map(({ id }) => this.#options.discardTask(id, freeUpSpace))
     const discarded = Promise.all(discards).then(() => '', errorText)
     const failure = (await inTime(this.#env, removalMs, discarded)) ?? 'they have not stopped yet'
-    if (failure !== '') throw containersStay(['this node'], failure)
+    if (failure !== '') throw createLeftoverError(['this node'], failure)
     for (;;) {
       // Read through the queue, so that a restart of the manager finishes first.
       const server = await this.#changes.run(() => this.#server)
-      const hosts = hostsWithOrphans((this.#lastManager ?? manager).view, nodeId)
+      const hosts = listHostsWithOrphans((this.#lastManager ?? manager).view, nodeId)
       if (hosts.length === 0) return
       if (server === undefined || this.#env.monotonicMs() >= this.#removalEndsMs)
-        throw containersStay(hosts, "this manager's disk is full")
+        throw createLeftoverError(hosts, "this manager's disk is full")
       await sleep(this.#env, removalPollMs)
     }
   }
@@ -241,7 +247,7 @@ export class ManagerRole {
     // If the swarm has other managers, they report this one.
     const leaderWatch = isOnlyManager(server.manager, this.#membership.nodeId) ? this.#leaderWatch : undefined
     const { view } = server.manager
-    const isRemoving = orphanedTasks(view).length > 0
+    const isRemoving = listOrphanedTasks(view).length > 0
     leaderWatch?.onLeadership(view, false)
     const stopped = this.#stopServer(leaderWatch)
     this.#pause.begin()

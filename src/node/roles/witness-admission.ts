@@ -42,11 +42,11 @@ function load(
     throw new Error(`${directory.certificates} holds the certificate of a node that is not a witness`)
   }
   const { listenAddr, advertiseAddr } = options
-  const listen = withPort(listenAddr) ?? state.listenAddr
+  const listen = addDefaultPort(listenAddr) ?? state.listenAddr
   const moved = {
     ...state,
     listenAddr: listen,
-    advertiseAddr: withPort(advertiseAddr) ?? state.advertiseAddr,
+    advertiseAddr: addDefaultPort(advertiseAddr) ?? state.advertiseAddr,
   }
   return { keys: loaded.keys, state: moved }
 }
@@ -79,7 +79,7 @@ async function join(
   return { keys, state }
 }
 
-function withPort(address: string | undefined): string | undefined {
+function addDefaultPort(address: string | undefined): string | undefined {
   if (address === undefined) return undefined
   const parsed = parseHostPort(address, defaultClusterPort)
   if (parsed === undefined) throw new Error(`invalid address ${JSON.stringify(address)}`)

@@ -40,7 +40,7 @@ export function planInit(request: SwarmInitRequest): InitPlan {
     caConfig: request.Spec?.CAConfig ?? {},
     availability: parseAvailability(request.Availability),
     ...planPools(request),
-    dataPathPort: dataPathPort(request.DataPathPort ?? 0),
+    dataPathPort: chooseDataPathPort(request.DataPathPort ?? 0),
   }
 }
 
@@ -86,7 +86,7 @@ function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | '
   return { addressPools: pools.length === 0 ? null : pools, subnetSize }
 }
 
-function dataPathPort(port: number): number {
+function chooseDataPathPort(port: number): number {
   if (port === 0) return defaultDataPathPort
   if (port < 1024 || port > 49151) {
     throw new SwarmError('Unknown', `Datapath port number is not in valid range (1024-49151) : ${port}`)

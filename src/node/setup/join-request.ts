@@ -32,8 +32,8 @@ export function planJoin(
   if (listenAddr === '') throw badRequest('invalid ListenAddr "": invalid empty address')
   const remoteAddr = request.RemoteAddrs?.[0]
   if (remoteAddr === undefined) throw badRequest('at least 1 RemoteAddr is required to join')
-  const address = remoteAddress(remoteAddr)
-  const state = joinState(request, listenAddr, defaultAdvertiseAddr, interfaces)
+  const address = parseRemoteAddress(remoteAddr)
+  const state = resolveJoinAddresses(request, listenAddr, defaultAdvertiseAddr, interfaces)
   return {
     address,
     token: request.JoinToken ?? '',
@@ -42,7 +42,7 @@ export function planJoin(
   }
 }
 
-function remoteAddress(text: string): HostPort {
+function parseRemoteAddress(text: string): HostPort {
   if (text === '') throw badRequest('invalid remoteAddr "": invalid empty address')
   const parsed = parseHostPort(text, defaultClusterPort)
   if (parsed === undefined || parsed.host === '') {
@@ -52,7 +52,7 @@ function remoteAddress(text: string): HostPort {
 }
 
 /** Resolves the node's addresses. If no advertise address is found, managers use the connection's source address. */
-function joinState(
+function resolveJoinAddresses(
   request: SwarmJoinRequest,
   listenAddr: string,
   defaultAdvertiseAddr: string | undefined,
@@ -62,11 +62,11 @@ function joinState(
   const advertiseFrom = request.AdvertiseAddr ?? ''
   // Resolve the listen and data path addresses first. Pass a dummy advertise address, so that the call cannot fail on
   // that one.
-  const sure = resolveAddresses(
+  const partial = resolveAddresses(
     { listenAddr, advertiseAddr: '127.0.0.1', dataPathAddr, defaultAdvertiseAddr: undefined },
-    withLoopback(interfaces),
+    addLoopback(interfaces),
   )
-  const listen = formatHostPort(sure.listen)
+  const listen = formatHostPort(partial.listen)
   try {
     const { advertise, dataPath, local } = resolveAddresses(
       { listenAddr, advertiseAddr: request.AdvertiseAddr ?? '', dataPathAddr, defaultAdvertiseAddr },
@@ -78,15 +78,15 @@ function joinState(
     if (!(error instanceof SwarmError)) throw error
     return {
       listenAddr: listen,
-      advertiseAddr: formatHostPort({ host: anyHost, port: sure.listen.port }),
-      dataPathAddr: sure.dataPath,
+      advertiseAddr: formatHostPort({ host: anyHost, port: partial.listen.port }),
+      dataPathAddr: partial.dataPath,
       localAddr: '',
       advertiseFrom,
     }
   }
 }
 
-function withLoopback(interfaces: readonly NetworkInterface[]): readonly NetworkInterface[] {
+function addLoopback(interfaces: readonly NetworkInterface[]): readonly NetworkInterface[] {
   const loopback = { name: 'lo', addresses: ['127.0.0.1'], isLoopback: true, isDevice: false }
   const hasLoopback = interfaces.some(({ addresses }) => addresses.includes('127.0.0.1'))
   return hasLoopback ? interfaces : [...interfaces, loopback]

@@ -58,7 +58,7 @@ export interface Recovered {
  * ones in the backup are used, provided that they belong to this machine.
  * @throws {SwarmError} InvalidArgument if no advertise address is given and the one in the backup is not local.
  */
-export function restoredAddresses(
+export function chooseRestoredAddresses(
   state: NodeAddresses,
   { listenAddr, advertiseAddr }: RestoreRequest,
   interfaces: readonly NetworkInterface[],
@@ -86,7 +86,7 @@ export function restoredAddresses(
 }
 
 /** @throws {SwarmError} FailedPrecondition if the swarm has a leader. */
-export async function refuseIfLed(env: Env, manager: Manager | undefined): Promise<void> {
+export async function refuseIfLeaderExists(env: Env, manager: Manager | undefined): Promise<void> {
   if (manager === undefined) return
   try {
     await manager.readBarrier()
@@ -135,7 +135,7 @@ export async function demoteOthers({ control, view }: Manager, nodeId: string): 
   }
 }
 
-export function recovered({ view }: Manager, { nodeId, state }: Membership): Recovered {
+export function summarizeRecovery({ view }: Manager, { nodeId, state }: Membership): Recovered {
   const managers = view.nodes.list().filter(({ id, role }) => role === 'manager' && id !== nodeId)
   const networks = view.networks.list().filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] !== 'true')
   return {

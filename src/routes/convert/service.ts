@@ -18,11 +18,11 @@ import { head, omitEmpty, versionObject } from './meta.js'
 export type ServiceStatus = NonNullable<ServiceResponse['ServiceStatus']>
 
 /** Encodes a service as Docker's JSON. Shape: moby api/types/swarm/service.go. */
-export const encodeService = memoize((service: Service) => Buffer.concat(parts(service)))
+export const encodeService = memoize((service: Service) => Buffer.concat(encodeParts(service)))
 
 /** Like `encodeService`, but includes the `ServiceStatus` field. */
 export function encodeServiceWithStatus(service: Service, status: ServiceStatus): Buffer {
-  const [before, after] = parts(service)
+  const [before, after] = encodeParts(service)
   return Buffer.concat([before, Buffer.from(`,"ServiceStatus":${JSON.stringify(status)}`), after])
 }
 
@@ -43,7 +43,7 @@ export function hidesPause(service: Service): boolean {
 }
 
 /** A service's JSON, split at the position of the `ServiceStatus` field. */
-const parts = memoize(encode)
+const encodeParts = memoize(encode)
 
 /** The spec needs no conversion, because src/manager/control stores it in canonical form. */
 function encode(service: Service): readonly [before: Buffer, after: Buffer] {

@@ -52,7 +52,7 @@ function decodeParameter(
   if (texts.length > 1) throw invalidInput({ parameter }, 'repeated', 'is repeated')
   const [text] = texts
   if (!text && isRequired) throw invalidInput({ parameter }, 'missing', 'is required')
-  if (text !== undefined) return scalar(schema, toJsonValue(text, schema), { parameter })
+  if (text !== undefined) return readScalar(schema, toJsonValue(text, schema), { parameter })
   if (schema.type === 'boolean') return schema.default ?? false
   return schema.default
 }
@@ -75,14 +75,14 @@ export function decodeStrictly(schema: TSchema, value: JsonValue): unknown {
 function read(schema: SchemaNode, value: JsonValue, field: string): unknown {
   if (schema.type === 'object') {
     if (!(value instanceof JsonObject)) throw invalidInput({ field }, 'invalid', 'must be a JSON object')
-    return members(schema, value, field)
+    return readMembers(schema, value, field)
   }
-  if (schema.type !== 'array') return scalar(schema, value, { field })
+  if (schema.type !== 'array') return readScalar(schema, value, { field })
   if (!Array.isArray(value)) throw invalidInput({ field }, 'invalid', 'must be a list')
   return value.map((item: JsonValue, at) => read(schema.items ?? {}, item, `${field}[${at}]`))
 }
 
-function members(schema: SchemaNode, { fields }: JsonObject, parent: string): object {
+function readMembers(schema: SchemaNode, { fields }: JsonObject, parent: string): object {
   const { properties = {}, required = [] } = schema
   const extraSchema = getExtraMemberSchema(schema)
   const joinPath = (name: string) => (parent === '' ? name : `${parent}.${name}`)
@@ -109,7 +109,7 @@ function getExtraMemberSchema({ properties, additionalProperties }: SchemaNode):
   return allowsAny ? {} : undefined
 }
 
-function scalar(schema: SchemaNode, value: JsonValue, location: InputLocation): unknown {
+function readScalar(schema: SchemaNode, value: JsonValue, location: InputLocation): unknown {
   const mustBe = (wanted: string) => invalidInput(location, 'invalid', `must be ${wanted}`)
   switch (schema.type) {
     case 'boolean':

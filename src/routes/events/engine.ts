@@ -12,7 +12,7 @@ import type { ContainerNames } from '../container-names.js'
 import type { NetworkInspect } from '../convert/network.js'
 import type { Query } from '../http/query.js'
 import { localNetworks } from '../local-networks.js'
-import { withEngineNetworks } from '../swarm-filters.js'
+import { addEngineNetworkIds } from '../swarm-filters.js'
 
 /** Adapts a client's filters for the engine. `containerEventRewriter` applies the filter `container` in its place. */
 export async function toEngineQuery(
@@ -22,7 +22,7 @@ export async function toEngineQuery(
   filters: Filters,
 ): Promise<Query> {
   if (!filters.has('network') && !filters.has('container')) return query
-  const { container: _container, ...others } = await withEngineNetworks(env, engine, filters)
+  const { container: _container, ...others } = await addEngineNetworkIds(env, engine, filters)
   return { ...query, filters: JSON.stringify(others) }
 }
 

@@ -13,7 +13,7 @@ import { sendJson } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
 import { viewIfManager } from '../access/request-access.js'
-import type { Found, LocalNetwork } from '../find-network.js'
+import type { FoundNetwork, LocalNetwork } from '../find-network.js'
 import { localNetworks } from '../local-networks.js'
 import { reachWarning } from './reach.js'
 import { serve } from '../serve.js'
@@ -73,7 +73,7 @@ function belongsToSwarm({ Driver: driver, Scope: scope }: NetworkSpec): boolean 
 export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
-): Readonly<Record<Found['owner'], readonly string[]>> {
+): Readonly<Record<FoundNetwork['owner'], readonly string[]>> {
   const listNames = (isOfSwarm: boolean) =>
     local
       .filter(({ network }) => (network.Scope === 'swarm') === isOfSwarm)

@@ -16,7 +16,7 @@ import { networkOperations as operations, type networkOperations } from '../sche
 import { viewIfManager, type CallerManager, type RequestAccess } from '../access/request-access.js'
 import { connectRoutes } from './connect.js'
 import { createRoute } from './create.js'
-import { findNetworkToInspect, findNetworkToRemove, union, visibleNetworks } from '../find-network.js'
+import { findNetworkToInspect, findNetworkToRemove, mergeNetworks, visibleNetworks } from '../find-network.js'
 import { localNetwork, localNetworks } from '../local-networks.js'
 import { listFilterKeys, selectNetworks, wantsDangling } from './match.js'
 import { buildIpamStatus, listMembers } from './members.js'
@@ -41,7 +41,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
       const dangling = wantsDangling(filters)
       const local = await listLocal(access, filters.toQuery(['dangling']))
       // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
-      const networks = union(local, await viewIfManager(access))
+      const networks = mergeNetworks(local, await viewIfManager(access))
         .filter(({ engineId }) => engineId !== undefined || dangling !== false)
         .map(({ network }) => network)
       return sendUnchecked(reply, selectNetworks(networks, filters).map(toSummary))

@@ -76,7 +76,7 @@ function buildServices(
   // Docker lists standalone containers as the tasks of a service without a name.
   const standalone = tasks.filter(({ spec }) => spec.NetworkAttachmentSpec !== undefined)
   if (standalone.length > 0) {
-    const Tasks = standalone.map((task) => taskInfo(view, task, network))
+    const Tasks = standalone.map((task) => buildTaskInfo(view, task, network))
     services.set('', { VIP: '', Ports: [], LocalLBIndex: 0, Tasks })
   }
   for (const id of new Set(tasks.map(({ serviceId }) => serviceId))) {
@@ -89,13 +89,13 @@ function buildServices(
       VIP: withoutPrefix(vip?.addr ?? ''),
       Ports: ports.map((port) => `Target: ${port.TargetPort}, Publish: ${port.PublishedPort}`),
       LocalLBIndex: 0,
-      Tasks: serviceTasks.map((task) => taskInfo(view, task, network)),
+      Tasks: serviceTasks.map((task) => buildTaskInfo(view, task, network)),
     })
   }
   return Object.fromEntries(services)
 }
 
-function taskInfo(view: View, task: Task, network: Network) {
+function buildTaskInfo(view: View, task: Task, network: Network) {
   const node = view.nodes.get(task.nodeId)
   return {
     Name: getContainerName(task),

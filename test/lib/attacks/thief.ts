@@ -7,7 +7,7 @@ import { AcmeClient } from '../../../src/features/https/manager/acme.js'
 import { createHostCsr } from '../../../src/ca/csr.js'
 import { generateKey, parseKeyFile, parsePrivateKey } from '../../../src/ca/index.js'
 import type { Web } from '../../../src/env/web.js'
-import { dataSealer } from '../../../src/node/raft-store/data-key-rotation.js'
+import { createDataSealer } from '../../../src/node/raft-store/data-key-rotation.js'
 import { loadObjects } from '../../../src/store/persistence.js'
 import { eventually } from '../eventually.js'
 import { realEnv } from '../cluster/real-env.js'
@@ -25,7 +25,7 @@ export function stealAccountKey(dataRoot: string): Promise<string> {
       )
       assert.ok('key' in keys && keys.dataKey)
       const db = await realEnv.openDatabase(join(copy, 'manager.db'), [])
-      const stored = await loadObjects(db, dataSealer(keys.dataKey, undefined))
+      const stored = await loadObjects(db, createDataSealer(keys.dataKey, undefined))
       await db.close()
       return stored.objects.flatMap(({ object }) =>
         'acmeKeyPem' in object ? (object.acmeKeyPem ?? []) : [],

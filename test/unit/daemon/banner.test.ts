@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { banner, type NodeMembership, type Started } from '../../../src/daemon/banner.js'
+import { formatBanner, type NodeMembership, type Started } from '../../../src/daemon/banner.js'
 
 const unix = { kind: 'unix', path: '/run/skepd.sock' } as const
 const tcp = { kind: 'tcp', host: '127.0.0.1', port: 2376 } as const
@@ -15,7 +15,8 @@ const started: Started = {
 }
 
 test('the banner suggests an address that works without further client setup', () => {
-  const suggested = (change: Partial<Started>) => /export (.*)/.exec(banner({ ...started, ...change }))?.[1]
+  const suggested = (change: Partial<Started>) =>
+    /export (.*)/.exec(formatBanner({ ...started, ...change }))?.[1]
   assert.equal(suggested({ addresses: [unix, tcp] }), 'DOCKER_HOST=tcp://127.0.0.1:2376')
   assert.equal(suggested({ addresses: [tcp, unix], hasTls: true }), 'DOCKER_HOST=unix:///run/skepd.sock')
   assert.equal(
@@ -27,7 +28,7 @@ test('the banner suggests an address that works without further client setup', (
 test("the banner suggests only commands that work in the node's current state", () => {
   const first = (change: Partial<NodeMembership>) => {
     const membership = { ...started.membership, ...change }
-    return /export .*\n {2}(.*)/.exec(banner({ ...started, membership }))?.[1]
+    return /export .*\n {2}(.*)/.exec(formatBanner({ ...started, membership }))?.[1]
   }
   assert.equal(first({}), 'docker swarm init')
   assert.equal(first({ knowsItsAddress: false }), 'docker swarm init --advertise-addr 127.0.0.1')
@@ -39,7 +40,7 @@ test("the banner suggests only commands that work in the node's current state", 
 
 test('the banner shows the dashboard URL only if a browser can open it', () => {
   const address = 'http://127.0.0.1:2376/ui'
-  assert.ok(banner({ ...started, addresses: [tcp] }).includes(address))
-  assert.ok(!banner({ ...started, addresses: [tcp], hasDashboard: false }).includes('/ui'))
-  assert.ok(!banner({ ...started, addresses: [tcp], hasTls: true }).includes('/ui'))
+  assert.ok(formatBanner({ ...started, addresses: [tcp] }).includes(address))
+  assert.ok(!formatBanner({ ...started, addresses: [tcp], hasDashboard: false }).includes('/ui'))
+  assert.ok(!formatBanner({ ...started, addresses: [tcp], hasTls: true }).includes('/ui'))
 })

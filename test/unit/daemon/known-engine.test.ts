@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import {
-  engineSockets,
-  engineToOpen,
+  findEngineSockets,
+  chooseEngine,
   followDockerSocket,
   readEngineOfTasks,
   writeEngineOfTasks,
@@ -46,12 +46,12 @@ test('a node that started on the simulated engine stays on it, and logs how to s
   const known = await readEngineOfTasks(env, dataRoot)
 
   const socket = join(dataRoot, 'docker.sock')
-  assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [] }), { engine: 'simulated' })
+  assert.deepEqual(chooseEngine(env, 'auto', known, { sockets: [] }), { engine: 'simulated' })
   assert.deepEqual(said, [])
-  assert.deepEqual(engineToOpen(env, 'auto', known, { sockets: [socket] }), { engine: 'simulated' })
+  assert.deepEqual(chooseEngine(env, 'auto', known, { sockets: [socket] }), { engine: 'simulated' })
   assert.match(said.join(), new RegExp(`stay on the simulated engine.*skepd with --engine unix://${socket}`))
-  assert.deepEqual(engineToOpen(env, `unix://${socket}`, known), { engine: `unix://${socket}` })
-  assert.deepEqual(engineToOpen(env, 'auto', known, { isService: true }), { engine: 'auto' })
+  assert.deepEqual(chooseEngine(env, `unix://${socket}`, known), { engine: `unix://${socket}` })
+  assert.deepEqual(chooseEngine(env, 'auto', known, { isService: true }), { engine: 'auto' })
 })
 
 test("the engine of the user's Docker context comes first, unless it is skepd itself or does not run", (t) => {
@@ -68,7 +68,7 @@ test("the engine of the user's Docker context comes first, unless it is skepd it
   const said: string[] = []
   const log = { ...new SimulatedEnv().log, warn: (_fields: object, text: string) => void said.push(text) }
   const found = (variables: object, own: readonly string[] = [], isService = false) =>
-    engineSockets(new SimulatedEnv(1, { log }), own, {
+    findEngineSockets(new SimulatedEnv(1, { log }), own, {
       environment: { DOCKER_CONFIG: config, ...variables },
       isService,
       exists: (path) => [colima, usual, '/run/user/1/docker.sock'].includes(String(path)),

@@ -6,7 +6,7 @@ import { importObjects } from '../../../src/migrate/plan/objects.js'
 import { vxlanIdsOption } from '../../../src/model/objects.js'
 import { firstVxlanId } from '../../../src/model/networks/reserved-ranges.js'
 import { TaskState } from '../../../src/model/tasks/task-state.js'
-import { currentAddresses } from '../../../src/node/cluster-port/addresses.js'
+import { refreshAddresses } from '../../../src/node/cluster-port/addresses.js'
 import { assertKeepsTasks, takeOver } from '../../lib/fakes/imported-swarm.js'
 import { SimulatedEnv } from '../../lib/fakes/simulated-env.js'
 import { aPlan, RecordedSwarm } from './fixture.js'
@@ -265,7 +265,7 @@ describe('the addresses of a node', () => {
     })
     const after = (own: string) => {
       const saved = nodeState('m1', none, aPlan(), [eth('eth0', '192.168.0.1'), eth('eth1', own)])
-      return currentAddresses(saved, [eth('eth0', '192.168.0.1'), eth('eth1', '10.0.0.9')], undefined)
+      return refreshAddresses(saved, [eth('eth0', '192.168.0.1'), eth('eth1', '10.0.0.9')], undefined)
         .advertiseAddr
     }
     assert.deepEqual([after('10.0.0.1'), after('172.16.0.1')], ['10.0.0.9:2377', '10.0.0.1:2377'])

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { mergePages } from '../../../../src/daemon/metrics/index.js'
-import { serviceSeries } from '../../../../src/daemon/metrics/service-series.js'
+import { formatServiceSeries } from '../../../../src/daemon/metrics/service-series.js'
 import { aNode, aService, newObject } from '../../../lib/fakes/builders.js'
 import { instantStore } from '../../../lib/fakes/instant-store.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
@@ -118,7 +118,7 @@ test('user-supplied label values are escaped', async () => {
   await store.update((tx) =>
     tx.create('services', newObject(aService({ id: 'web', spec: { Name: 'web', Labels } }))),
   )
-  const text = await serviceSeries(env, store)
+  const text = await formatServiceSeries(env, store)
   assert.match(text, /^skep_service_desired_tasks\{service="web",stack="a\\"b\\\\c\\nd"\} 1$/m)
 })
 

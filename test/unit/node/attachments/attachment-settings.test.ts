@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { swarmNetworkNameLabel } from '../../../../src/worker/engine/swarm-networks.js'
-import { dockerBody, networkRefs, splitEndpoints } from '../../../../src/node/attachments/create-body.js'
+import { buildDockerBody, networkRefs, splitEndpoints } from '../../../../src/node/attachments/create-body.js'
 import { getNamespaceRequest, resolveSwarmNetwork } from '../../../../src/node/attachments/memberships.js'
-import { namespaceTask, podmanBody } from '../../../../src/node/attachments/podman.js'
+import { namespaceTask, buildPodmanBody } from '../../../../src/node/attachments/podman.js'
 import {
   chosenSettings,
   parseContainerRequest,
@@ -73,18 +73,18 @@ test('a new container gets the names of its swarm networks, and keeps its other 
   ])
   const main = { ...web, mode: 'net1', settings: { ...none, MacAddress: body.MacAddress } }
   const second = { network: 'db', networkId: 'net2', settings: { ...none, Aliases: ['x'] } }
-  assert.deepEqual(dockerBody(body, splitEndpoints(body, found)), {
+  assert.deepEqual(buildDockerBody(body, splitEndpoints(body, found)), {
     ...body,
     HostConfig: { NetworkMode: 'web', Init: true },
     NetworkingConfig: { EndpointsConfig: { web: localEndpoint(main), db: localEndpoint(second), local: {} } },
   })
-  assert.equal(dockerBody({}, splitEndpoints({}, found)).HostConfig, undefined)
+  assert.equal(buildDockerBody({}, splitEndpoints({}, found)).HostConfig, undefined)
 })
 
 test('on Podman, the prepared namespace publishes the ports of its container', () => {
   const prepared = [{ attachment, plan: { NetworkMode: 'ns:/a1', Dns: ['127.0.0.11'] } }]
   const create = (HostConfig: HostConfig, requests = [web]) =>
-    podmanBody({ HostConfig }, { requests, others: {} }, prepared)
+    buildPodmanBody({ HostConfig }, { requests, others: {} }, prepared)
   const PortBindings = { '53/udp': [{ HostIp: '::', HostPort: '5353' }], 80: [{}], '81/tcp': null }
   const body = create({ PortBindings, Dns: ['10.0.0.53'] })
   assert.deepEqual(body.HostConfig, { NetworkMode: 'ns:/a1', PortBindings: {}, Dns: ['127.0.0.11'] })
@@ -102,7 +102,7 @@ test('on Podman, the prepared namespace publishes the ports of its container', (
 
 test('on Podman, a network that needs no namespace replaces the network mode', () => {
   const NetworkingConfig = { EndpointsConfig: { lan: {} } }
-  const body = podmanBody(
+  const body = buildPodmanBody(
     { HostConfig: { NetworkMode: 'net1' } },
     { requests: [{ ...web, mode: 'net1' }], others: { local: {} } },
     [{ attachment, plan: { NetworkMode: 'lan', NetworkingConfig } }],
@@ -127,7 +127,7 @@ test('on Podman, only the network that the network mode names replaces it', () =
     plan: { NetworkMode, NetworkingConfig: {} },
   }))
   const modeOf = (second: EndpointRequest) =>
-    podmanBody({ HostConfig: { NetworkMode: 'db' } }, { requests: [web, second], others: {} }, prepared)
+    buildPodmanBody({ HostConfig: { NetworkMode: 'db' } }, { requests: [web, second], others: {} }, prepared)
       .HostConfig?.NetworkMode
   const db = { ...web, network: 'db' }
   assert.deepEqual([modeOf({ ...db, mode: 'db' }), modeOf(db)], ['lan2', 'db'])
@@ -135,7 +135,7 @@ test('on Podman, only the network that the network mode names replaces it', () =
 
 test('on Podman, a container without host settings keeps its labels, and stores empty settings', () => {
   const prepared = [{ attachment, plan: {} }]
-  const { Labels } = podmanBody({ Labels: { own: '1' } }, { requests: [web], others: {} }, prepared)
+  const { Labels } = buildPodmanBody({ Labels: { own: '1' } }, { requests: [web], others: {} }, prepared)
   assert.deepEqual(
     [Labels?.['own'], parseContainerRequest(Labels)?.host],
     ['1', { NetworkMode: '', Dns: [], PortBindings: {} }],

@@ -20,7 +20,7 @@ import {
   mayBeMember,
   listMemberships,
 } from '../../../../src/node/attachments/memberships.js'
-import { podmanBody } from '../../../../src/node/attachments/podman.js'
+import { buildPodmanBody } from '../../../../src/node/attachments/podman.js'
 import type { ContainerInspect, NetworkSummary } from '../../../../src/client/responses.js'
 import { Reconciler } from '../../../../src/node/attachments/reconciler.js'
 import {
@@ -201,7 +201,7 @@ test('sweeps free the addresses of removed containers, and restore those that ma
 test('on Podman, a container in a prepared namespace cannot publish a port on one address', () => {
   const prepared = [{ attachment: attachment('a1', '', '10.0.1.2'), plan: { NetworkMode: 'ns:/a1' } }]
   const body = (HostIp: string) =>
-    podmanBody(
+    buildPodmanBody(
       { HostConfig: { NetworkMode: 'web', PortBindings: { '80/tcp': [{ HostIp, HostPort: '8088' }] } } },
       { requests: [{ network: 'web', networkId: 'net1', settings: {}, mode: 'web' }], others: {} },
       prepared,

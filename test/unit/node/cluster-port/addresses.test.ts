@@ -4,7 +4,7 @@ import { hasCode } from '../../../../src/model/errors.js'
 import {
   dataPathAddress,
   parseHostPort,
-  currentAddresses,
+  refreshAddresses,
   resolveAddresses,
 } from '../../../../src/node/cluster-port/addresses.js'
 import type { NetworkInterface } from '../../../../src/env/io.js'
@@ -126,7 +126,7 @@ describe('addresses of a node', () => {
       interfaces = [lo, eth0],
     ) => {
       const from = advertiseFrom === undefined ? {} : { advertiseFrom }
-      const { advertiseFrom: _from, ...rest } = currentAddresses(
+      const { advertiseFrom: _from, ...rest } = refreshAddresses(
         { ...state, ...more, ...from },
         interfaces,
         flag,
@@ -216,6 +216,6 @@ test('a restart keeps the saved state itself if there is no better address', () 
   ] as const
   for (const [fields, flag] of cases) {
     const saved = { ...state, ...fields }
-    assert.equal(currentAddresses(saved, [eth0, eth1], flag), saved, JSON.stringify([fields, flag]))
+    assert.equal(refreshAddresses(saved, [eth0, eth1], flag), saved, JSON.stringify([fields, flag]))
   }
 })

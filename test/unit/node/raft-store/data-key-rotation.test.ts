@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test'
 import { createUnlockKey, KeyReadWriter } from '../../../../src/ca/index.js'
 import { DatabaseThread } from '../../../../src/env/db/database-thread.js'
 import { blobColumn, reseal, Sealer, type SealedColumn } from '../../../../src/env/db/index.js'
-import { DataKeyRotation, dataSealer } from '../../../../src/node/raft-store/data-key-rotation.js'
+import { DataKeyRotation, createDataSealer } from '../../../../src/node/raft-store/data-key-rotation.js'
 import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/fakes/simulated-env.js'
 import { newNode, newRoot } from '../../ca/helpers.js'
@@ -64,7 +64,13 @@ async function newDirectory(t: TestContext) {
     newNode(env, newRoot(env)),
   )
   const dataKey = await keys.createDataKey(env)
-  return { directory, keys, dataKey, sealer: dataSealer(dataKey, undefined), db: await open(t, directory) }
+  return {
+    directory,
+    keys,
+    dataKey,
+    sealer: createDataSealer(dataKey, undefined),
+    db: await open(t, directory),
+  }
 }
 
 const store = (db: DatabaseThread, sealer: Sealer) => ({
@@ -119,7 +125,7 @@ test('an interrupted rotation continues at the next start', async (t) => {
 
   const { dataKey, pendingDataKey } = keys
   assert.ok(dataKey && pendingDataKey)
-  const again = dataSealer(dataKey, pendingDataKey)
+  const again = createDataSealer(dataKey, pendingDataKey)
   assert.equal(again.currentKeyId, 2)
   const second = new DataKeyRotation(env, keys, again, [store(db, again)])
   await eventually('the rotation to end', () => keys.pendingDataKey === undefined)

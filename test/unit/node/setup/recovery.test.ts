@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { defaultSwarmSpec, mergedSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
-import { restoredAddresses } from '../../../../src/node/setup/recovery.js'
+import { chooseRestoredAddresses } from '../../../../src/node/setup/recovery.js'
 
 const interfaces = [{ name: 'eth0', addresses: ['10.0.0.5'], isLoopback: false, isDevice: true }]
 const at = (listenAddr: string, advertiseAddr: string) => ({
@@ -13,7 +13,7 @@ const at = (listenAddr: string, advertiseAddr: string) => ({
 const nothing = { listenAddr: '', advertiseAddr: '' }
 
 test('a restored manager keeps the addresses that this machine has', () => {
-  assert.deepEqual(restoredAddresses(at('0.0.0.0:4000', '10.0.0.5:4000'), nothing, interfaces), {
+  assert.deepEqual(chooseRestoredAddresses(at('0.0.0.0:4000', '10.0.0.5:4000'), nothing, interfaces), {
     listenAddr: '0.0.0.0:4000',
     advertiseAddr: '10.0.0.5:4000',
     dataPathAddr: '',
@@ -23,15 +23,15 @@ test('a restored manager keeps the addresses that this machine has', () => {
 test('a restore on another address needs --advertise-addr, and nothing else', () => {
   const elsewhere = at('10.0.0.1:4000', '10.0.0.1:4000')
   assert.throws(
-    () => restoredAddresses(elsewhere, nothing, interfaces),
+    () => chooseRestoredAddresses(elsewhere, nothing, interfaces),
     /the backed-up manager had the address 10.0.0.1:4000, which this machine does not have: set --advertise-addr/,
   )
-  assert.deepEqual(restoredAddresses(elsewhere, { ...nothing, advertiseAddr: 'eth0' }, interfaces), {
+  assert.deepEqual(chooseRestoredAddresses(elsewhere, { ...nothing, advertiseAddr: 'eth0' }, interfaces), {
     listenAddr: '0.0.0.0:4000',
     advertiseAddr: 'eth0',
     dataPathAddr: '',
   })
-  const { listenAddr } = restoredAddresses(
+  const { listenAddr } = chooseRestoredAddresses(
     elsewhere,
     { listenAddr: '10.0.0.5:9', advertiseAddr: '1.2.3.4' },
     interfaces,
@@ -66,9 +66,9 @@ test('a restored manager keeps its data path address only together with its adve
   const two = [...interfaces, { name: 'eth1', addresses: ['10.1.0.5'], isLoopback: false, isDevice: true }]
   const state = { ...at('127.0.0.2:4000', '10.0.0.5:4000'), dataPathAddr: 'eth1' }
   const kept = { listenAddr: '127.0.0.2:4000', advertiseAddr: '10.0.0.5:4000', dataPathAddr: 'eth1' }
-  assert.deepEqual(restoredAddresses(state, nothing, two), kept)
-  assert.equal(restoredAddresses(state, { ...nothing, advertiseAddr: 'eth0' }, two).dataPathAddr, '')
-  assert.deepEqual(restoredAddresses(at('a:b:c', '0.0.0.0:1'), nothing, two), {
+  assert.deepEqual(chooseRestoredAddresses(state, nothing, two), kept)
+  assert.equal(chooseRestoredAddresses(state, { ...nothing, advertiseAddr: 'eth0' }, two).dataPathAddr, '')
+  assert.deepEqual(chooseRestoredAddresses(at('a:b:c', '0.0.0.0:1'), nothing, two), {
     listenAddr: '0.0.0.0:2377',
     advertiseAddr: '0.0.0.0:1',
     dataPathAddr: '',
