@@ -34,7 +34,7 @@ findPastFaults({
     from: 2,
   },
   'join returns before the manager has its vote': {
-    patches: [['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null']],
+    patches: [['node/node.js', '.raftStore.hasVote === false', '.raftStore.hasVote === null']],
     until: /has joined, but has no vote/,
     from: 1,
   },
