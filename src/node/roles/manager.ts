@@ -382,8 +382,7 @@ export class ManagerRole {
       bootstrap,
       recovery: this.#getRecovery(),
     })
-    started = server
-    this.#server = server
+    this.#server = started = server
     this.#lastManager = server.manager
     this.#pause.end()
     this.#watchLeadership(server, parts)

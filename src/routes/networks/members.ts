@@ -45,7 +45,7 @@ function listPeers(view: View, { spec }: Network, tasks: readonly Task[]): reado
     return view.nodes
       .list()
       .filter(({ status }) => status.state === 'ready' || status.state === 'disconnected')
-  const ids = new Set(tasks.map(({ nodeId }) => nodeId))
+  const ids = new Set(tasks.map(({ nodeId }) => nodeId).filter((id) => id !== undefined))
   const nodes = [...ids].sort().map((id) => view.nodes.get(id))
   return nodes.filter((node) => node !== undefined)
 }
