@@ -101,9 +101,10 @@ test('after two bad releases, a retry and a scale, a rollback returns to the goo
   await s.release('exits')
   await s.update((spec) => ({ ...spec }))
   await s.update(scaledTo(3))
-  assert.deepEqual([s.serving(), s.state()], [old(2), 'paused'])
+  assert.deepEqual([s.serving(), s.state()], [old(3), 'paused'])
   await s.act(s.h.rollbackService(s.id))
-  assert.deepEqual(s.serving(), old(3))
+  const { Image } = s.h.service(s.id).spec.TaskTemplate?.ContainerSpec ?? {}
+  assert.deepEqual([s.serving(), Image], [old(3), 'app:1'])
 })
 
 test('a paused release that has since worked in all slots is the good one', async (t) => {
