@@ -37,8 +37,9 @@ function describeProject(name: string, port: number, application: { build: strin
 
 /** The site shows the variable RELEASE and the built file `line`. All programs start and stop at once. */
 export const projectFiles = {
-  Dockerfile: 'FROM site\nCOPY line /line\nCMD NAME="$RELEASE $(cat /line)" exec site\n',
-  '.dockerignore': '*\n!line\n',
+  Dockerfile: 'FROM site\nCOPY large /large\nCOPY line /line\nCMD NAME="$RELEASE $(cat /line)" exec site\n',
+  '.dockerignore': '*\n!large\n!line\n',
+  large: '',
   line: '0',
   'compose.yaml': describeProject('shop', sitePort, { build: '.' }),
 }
@@ -52,6 +53,7 @@ export type Verb =
   | 'deploy'
   | 'variable'
   | 'line'
+  | 'large'
   | 'unchanged'
   | 'ps'
   | 'logs'
@@ -85,6 +87,10 @@ const runApplication = [
   healthy('web'),
 ]
 const build = 'docker build --tag shop .'
+const replaceApplication = [
+  `${build} && docker stop shop-web-1 shop-worker-1 && docker rm shop-web-1 shop-worker-1 shop-migrate-1`,
+  ...runApplication,
+]
 const servers = 'shop-db-1 shop-cache-1 shop-web-1 shop-worker-1'
 
 /** Plain `docker` is the limit: a script that knows what has changed, and does only that. */
@@ -93,6 +99,7 @@ export const commands = {
     deploy: ['skep deploy'],
     variable: ['skep deploy'],
     line: ['skep deploy'],
+    large: ['skep deploy'],
     unchanged: ['skep deploy'],
     ps: ['skep ps'],
     logs: ['skep logs web'],
@@ -107,6 +114,7 @@ export const commands = {
     deploy: [up],
     variable: [up],
     line: [up],
+    large: [up],
     unchanged: [up],
     ps: ['docker compose ps'],
     logs: ['docker compose logs web'],
@@ -125,10 +133,8 @@ export const commands = {
       ...runApplication,
     ],
     variable: ['docker stop shop-web-1 && docker rm shop-web-1', runWeb, healthy('web')],
-    line: [
-      `${build} && docker stop shop-web-1 shop-worker-1 && docker rm shop-web-1 shop-worker-1 shop-migrate-1`,
-      ...runApplication,
-    ],
+    line: replaceApplication,
+    large: replaceApplication,
     unchanged: [`docker inspect ${servers}`],
     ps: ['docker ps'],
     logs: ['docker logs shop-web-1'],

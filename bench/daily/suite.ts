@@ -19,6 +19,8 @@ interface Step {
   readonly releases?: true
 }
 
+const largeLayerMb = 200
+
 const steps: readonly Step[] = [
   { verb: 'deploy', name: 'first deployment', times: 0.9, releases: true },
   { verb: 'variable', name: 'one variable', times: 0.5, releases: true },
@@ -31,6 +33,7 @@ const steps: readonly Step[] = [
   { verb: 'restart', name: '`restart`, until it is healthy', times: 1.2, rival: 'docker' },
   { verb: 'stop', name: '`stop`', times: 1 },
   { verb: 'start', name: '`start`, until it is healthy', times: 0.9 },
+  { verb: 'large', name: `a new layer of ${largeLayerMb} MB`, times: 1, releases: true },
   { verb: 'down', name: '`down`', times: 1.2 },
 ]
 
@@ -88,6 +91,7 @@ async function playRound(outside: Machine, side: Side, setting: Setting, samples
   const shell = setting === 'ssh' ? side.laptop : side.local
   const note = samples.note.bind(samples, contender)
   for (const { verb, name, times, rival = 'compose', releases } of steps) {
+    if (verb === 'large' && setting !== 'host') continue
     const goal = setting === 'host' ? { rival, times } : nearCompose
     const release = releases && (await edit(shell, verb))
     const [startMs, startCpuMs] = [performance.now(), cpuMsOfCgroup(cgroup)]
@@ -106,6 +110,7 @@ async function playRound(outside: Machine, side: Side, setting: Setting, samples
       note(`${name}, until the command ends, s`, endS)
     }
     note(`${name}: the host's CPU time, s`, (cpuMsOfCgroup(cgroup) - startCpuMs) / 1000, nearCompose)
+    if (verb === 'large') await shell(': >large')
     if (verb === 'start' && contender === 'skep') note("Skep's memory, MB", memoryMb(host, 'skep'))
   }
 }
@@ -114,5 +119,7 @@ async function playRound(outside: Machine, side: Side, setting: Setting, samples
 async function edit(shell: Shell, verb: Verb): Promise<string> {
   const word = `${verb}-${Date.now()}`
   await shell(verb === 'line' ? `echo ${word} >line` : `export RELEASE=${word}`)
+  // The build is cached before the clock starts, because it takes all contenders equally long.
+  if (verb === 'large') await shell(`head -c ${largeLayerMb}000000 /dev/urandom >large && docker build . && sync`)
   return word
 }

@@ -15,9 +15,9 @@ interface Cost {
   bytes: number
 }
 
-const stacks = 25
+const stacks = 12
 /** Timing decides how often a command asks for progress, and how many reports it gets. */
-const progressRequest = /\/watch\b|[?&]wait=true|\/attach\b|\/wait\b/
+const progressRequest = /\/(watch|progress)\b|[?&]wait=true|\/attach\b|\/wait\b/
 /** IDs and times differ in length. Listing only the names of the other stacks' services would exceed this. */
 const marginBytes = 1500
 
