@@ -205,7 +205,7 @@ const StoredDataSchema = responseStruct(
     source: example('shop_data', text('Name of the volume, or path on the node.')),
     target: example('/data', text('Path in the container.')),
     nodes: list(
-      responseStruct('DataNode', nodeRef, 'A node that has data of a service.'),
+      responseStruct('StoredDataNode', nodeRef, 'A node that has data of a service.'),
       'Empty if the swarm keeps no record, as for NFS or scratch.',
     ),
     slots: list(int64('A slot.'), 'The replicas that have written to it, according to that record.'),
