@@ -48,7 +48,7 @@ umask 022
 rm -rf "$prefix/compile-cache"
 mkdir "$prefix/compile-cache" && cd "$prefix/compile-cache" || exit
 echo '{ name: sample, services: { web: { image: web, ports: [80], volumes: ["./web:/web"] } } }' >compose.yaml
-for command in ps config --help; do
+for command in ps 'deploy --timeout 1ms' --help; do
   # Node.js keeps the functions that have run, even if the command fails for lack of a daemon.
   env -i PATH="$PATH" DOCKER_HOST=unix:///dev/null "$prefix/dist/bin/skep.js" $command >/dev/null 2>&1
 done
