@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash } from '../env/hash.js'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash } from '../../env/hash.js'
 import type { Route, Tls } from '../labels/http.js'
 import { readValidLabel, type Labels } from '../labels/index.js'
 import type { ServiceSpec } from '../spec/index.js'

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash } from '../../../env/hash.js'
 import { mapValues } from '../../../env/own.js'
 import { composeServiceLabel } from '../../../model/stacks/container-names.js'
 import type { Named } from '../../model.js'
