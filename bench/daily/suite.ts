@@ -120,6 +120,6 @@ async function edit(shell: Shell, verb: Verb): Promise<string> {
   const word = `${verb}-${Date.now()}`
   await shell(verb === 'line' ? `echo ${word} >line` : `export RELEASE=${word}`)
   // The build is cached before the clock starts, because it takes all contenders equally long.
-  if (verb === 'large') await shell(`head -c ${largeLayerMb}000000 /dev/urandom >large && docker build . && sync`)
+  if (verb === 'large') await shell(`head -c ${largeLayerMb}000000 /dev/urandom >large && docker build .`)
   return word
 }
