@@ -41,6 +41,7 @@ import {
   readReplicaData,
   readServices,
   readSwarmObjects,
+  type SkepSwarm,
   type SwarmObjects,
 } from './swarm-objects.js'
 
@@ -160,6 +161,7 @@ export class Coordinator {
     if (plan.goal === 'undo') await runUndo(order, this.#host)
     if (plan.goal === 'finish') await runClean(order)
     if (changes.length === 0) return order.end()
+    // The switch has aborted, because the swarm has changed since it was planned.
     const undo: SavedOrder = {
       ...emptyOrder,
       plan: { ...plan, id: newId(this.#host.env), goal: 'undo' },
@@ -191,13 +193,12 @@ export class Coordinator {
     }
     if (request.goal === 'undo' && plan.goal === 'finish')
       throw wrongState('"skep migrate --finish" has begun')
-    if (!plan.hosts.some((host) => host.nodeId === coordinatorId && isManager(host)))
-      throw wrongState(
-        `run this command on a manager: ${plan.hosts
-          .filter(isManager)
-          .map(({ hostname }) => hostname)
-          .join(', ')}`,
-      )
+    const managers = plan.hosts.filter(isManager)
+    if (!managers.some(({ nodeId }) => nodeId === coordinatorId)) {
+      const hostnames = managers.map(({ hostname }) => hostname).join(', ')
+      throw wrongState(`run this command on a manager: ${hostnames}`)
+    }
+
     const skipped = await this.#skippedIds(plan, request)
     const objects = await this.#readSkep()
     const current = withCurrentAddresses(plan, objects)
@@ -209,9 +210,13 @@ export class Coordinator {
       const order = { ...emptyOrder, plan: { ...current, ...head }, skipped }
       return { report: reportFinish(responses), prepare: () => Promise.resolve(order) }
     }
-    const skep = objects && {
-      objects,
-      replicaData: lacksReplicas(plan.placements, objects) ? await readReplicaData(this.#host.skepd) : [],
+
+    let skep: SkepSwarm | undefined
+    if (objects !== undefined) {
+      const replicaData = lacksReplicas(plan.placements, objects)
+        ? await readReplicaData(this.#host.skepd)
+        : []
+      skep = { objects, replicaData }
     }
     const isEarly = [...responses.inventories.values()].every(({ phase }) =>
       ['docker', 'prepared'].includes(phase),
@@ -284,10 +289,8 @@ export class Coordinator {
       const unlockKeys = isManager(host) && goal === 'undo' ? this.#host.keys.unlockKeys : []
       const tunnelPeers = needsTunnels ? hosts.filter((other) => other !== host).map(({ addr }) => addr) : []
       try {
-        inventories.set(
-          host.nodeId,
-          await (await this.#peers.getCalls(host)).inventory({ goal, unlockKeys, paths, tunnelPeers }),
-        )
+        const calls = await this.#peers.getCalls(host)
+        inventories.set(host.nodeId, await calls.inventory({ goal, unlockKeys, paths, tunnelPeers }))
       } catch (error) {
         failures.set(host.nodeId, errorText(error))
       }

@@ -108,12 +108,11 @@ export class Order {
 
   get progress(): MigrationProgress {
     const { plan, failure } = this.#saved
-    const hosts = plan.hosts.map((host) => ({
-      hostname: host.hostname,
-      ...(this.#isSkipped(host)
-        ? { state: 'skipped' }
-        : (this.#lines.get(host.nodeId) ?? { state: 'waiting' })),
-    }))
+    const hosts = plan.hosts.map((host) => {
+      const { hostname, nodeId } = host
+      if (this.#isSkipped(host)) return { hostname, state: 'skipped' }
+      return { hostname, state: 'waiting', ...this.#lines.get(nodeId) }
+    })
     const ofSkipped = plan.hosts.filter((host) => this.#isSkipped(host)).map(skipWarnings[plan.goal])
     const warnings = [...this.#saved.warnings, ...ofSkipped]
     return {
@@ -170,7 +169,8 @@ export class Order {
     const plan = isManager(host) ? this.plan : { ...this.plan, digests: [], placements: [] }
     return async (show) => {
       if (this.#lines.get(host.nodeId)?.state !== stepTexts[step]) show(stepTexts[step])
-      const result = await (await this.#host.getCalls(host)).step({ step, plan })
+      const calls = await this.#host.getCalls(host)
+      const result = await calls.step({ step, plan })
       if (result === null) return false
       await this.warn(result.map((text) => `On ${host.hostname}, ${text}`))
       return true
@@ -238,5 +238,9 @@ export function limited(
   condition: () => Promise<boolean>,
 ): () => Promise<boolean> {
   let untilMs: number | undefined
-  return async () => (await condition()) || env.monotonicMs() > (untilMs ??= env.monotonicMs() + timeoutMs)
+  return async () => {
+    if (await condition()) return true
+    untilMs ??= env.monotonicMs() + timeoutMs
+    return env.monotonicMs() > untilMs
+  }
 }

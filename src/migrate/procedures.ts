@@ -49,9 +49,11 @@ export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): P
   }
   await order.onEachHost(async (host) => {
     await order.steps(host, 'stop-tasks', 'stop-docker')
-    const left = () => order.hosts.filter((other) => !order.hasDone('stop-docker', other))
-    if (host.nodeId === plan.coordinatorId)
-      await order.until(async () => !hasMajority(left(), plan.hosts), host)
+    // Skep starts only once Docker has lost its majority, so that the two swarms never both have a leader.
+    if (host.nodeId === plan.coordinatorId) {
+      const listDockerHosts = () => order.hosts.filter((other) => !order.hasDone('stop-docker', other))
+      await order.until(async () => !hasMajority(listDockerHosts(), plan.hosts), host)
+    }
     await order.steps(host, 'start-skep', 'start-containers')
     await order.once('await-node', (show) => hasJoined(order, host, skepd, show), host)
     await order.steps(host, 'attach-containers')
@@ -139,14 +141,11 @@ async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promis
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))
   // Find services with local data where a new task runs on another node or has new anonymous volumes, because the plan
   // now points to the wrong data. Other new tasks are harmless: Skep just restarts the task that they replaced.
-  const moved = plan.placements.filter(
-    ({ serviceId, nodeIds, volumes }) =>
-      nodeIds.length > 0 &&
-      newcomers.some(
-        ({ ServiceID, NodeID = '' }) =>
-          ServiceID === serviceId && (volumes.length > 0 || !nodeIds.includes(NodeID)),
-      ),
-  )
+  const moved = plan.placements.filter(({ serviceId, nodeIds, volumes }) => {
+    if (nodeIds.length === 0) return false
+    const tasks = newcomers.filter(({ ServiceID }) => ServiceID === serviceId)
+    return tasks.some(({ NodeID = '' }) => volumes.length > 0 || !nodeIds.includes(NodeID))
+  })
   return [
     ...changesSince(plan.digests, objects),
     ...moved.map(({ name }) => `service ${name} got a new task`),
@@ -171,13 +170,10 @@ async function haveStarted(order: Order, host: PlannedHost, skepd: DockerApi, sh
   const ended = tasks.filter((task) => !isRunning(task) && task.DesiredState !== 'running')
   show(`starting tasks: ${running} of ${counted(tasks.length, 'task')} running`)
   if (running + ended.length < tasks.length) return false
-  const getServiceName = (id = '') =>
-    order.plan.placements.find(({ serviceId }) => serviceId === id)?.name ?? id
-  await order.warn(
-    ended.map(
-      ({ ServiceID }) =>
-        `On ${host.hostname}, a task of ${getServiceName(ServiceID)} has ended: see "docker service ps --no-trunc ${getServiceName(ServiceID)}"`,
-    ),
-  )
+  const warnings = ended.map(({ ServiceID = '' }) => {
+    const name = order.plan.placements.find(({ serviceId }) => serviceId === ServiceID)?.name ?? ServiceID
+    return `On ${host.hostname}, a task of ${name} has ended: see "docker service ps --no-trunc ${name}"`
+  })
+  await order.warn(warnings)
   return true
 }

@@ -165,7 +165,7 @@ export const readUnlockKey = async (api: DockerApi): Promise<string> =>
 /** Reads all swarm objects from a manager. Throws the same errors as `DockerApi.get`. */
 export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
   const swarm = await api.get('/swarm', shapes.swarm)
-  const [unlockKey, nodes, services, tasks, all, secrets, configs] = await Promise.all([
+  const [unlockKey, nodes, services, tasks, allNetworks, secrets, configs] = await Promise.all([
     readUnlockKey(api),
     readNodes(api),
     readServices(api),
@@ -174,15 +174,15 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
     api.get('/secrets', shapes.secrets),
     api.get('/configs', shapes.configs),
   ])
-  const networks = all.filter(({ Scope }) => Scope === 'swarm')
+  const networks = allNetworks.filter(({ Scope }) => Scope === 'swarm')
   const specs = services.flatMap(({ Spec, PreviousSpec = {} }) => [Spec, PreviousSpec])
   const unlisted = new Set(specs.flatMap(joinedNetworks).flatMap(({ Target }) => Target ?? []))
   for (const { Id } of networks) unlisted.delete(Id)
-  const found: (Static<typeof NetworkSchema> | undefined)[] = await Promise.all(
+  const inspected: (Static<typeof NetworkSchema> | undefined)[] = await Promise.all(
     // Ignore a 404, because a service's `PreviousSpec` may refer to a network that has since been removed.
     [...unlisted].map((id) => tolerating([404], api.get(`/networks/${id}?scope=swarm`, shapes.network))),
   )
-  const predefinedNetworks = found.filter((network) => network !== undefined)
+  const predefinedNetworks = inspected.filter((network) => network !== undefined)
   return { swarm, unlockKey, nodes, services, tasks, networks, predefinedNetworks, secrets, configs }
 }
 
@@ -193,12 +193,12 @@ export async function readSwarmObjects(api: DockerApi): Promise<SwarmObjects> {
 export async function readReplicaData(skepd: DockerApi): Promise<readonly ReplicaData[]> {
   const { volumes = [] } = await skepd.get('/skep/v1/volumes', shapes.nodeVolumes)
   const nodeIds = new Map(volumes.flatMap(({ nodeId, users }) => users.map((replica) => [replica, nodeId])))
-  return [...nodeIds]
-    .flatMap(([replica, nodeId]) => {
-      const slot = parseSlot(replica)
-      return slot === undefined ? [] : { service: parseServiceName(replica), slot, nodeId }
-    })
-    .sort((a, b) => a.slot - b.slot)
+  const replicas: ReplicaData[] = []
+  for (const [replica, nodeId] of nodeIds) {
+    const slot = parseSlot(replica)
+    if (slot !== undefined) replicas.push({ service: parseServiceName(replica), slot, nodeId })
+  }
+  return replicas.sort((a, b) => a.slot - b.slot)
 }
 
 export const getHostname = ({ ID, Description }: ApiNode): string => Description.Hostname ?? ID

@@ -25,7 +25,7 @@ export class SubnetSpace {
 
   /**
    * Allocates the lowest free subnet with this prefix length, from the first pool that has one.
-   * @param routed subnets to avoid. If they leave no room, the widest are ignored first.
+   * @param routed subnets to avoid. If they leave no free subnet, the widest are ignored first.
    */
   next(
     pools: readonly IpSubnet[],

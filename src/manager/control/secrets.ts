@@ -135,8 +135,7 @@ export function obstacleToFileRemoval(
     return `${kind} '${Name}' is in use by the following ${names.length === 1 ? 'service' : 'services'}: ${names.join(', ')}`
   // The CSI plugin needs the secret to detach and delete the volume.
   const volume = tx.volumes.list().find(({ spec }) => spec.Secrets?.some(({ Secret }) => Secret === id))
-  return (
-    volume &&
-    `secret '${Name}' is in use by the cluster volume ${tx.visibility.includes(undefined) ? volume.spec.Name : hidden}`
-  )
+  if (volume === undefined) return undefined
+  const volumeName = tx.visibility.includes(undefined) ? volume.spec.Name : hidden
+  return `secret '${Name}' is in use by the cluster volume ${volumeName}`
 }

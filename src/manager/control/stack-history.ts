@@ -42,8 +42,9 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
  * state is appended as an extra entry with the next deployment number.
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
+  const deployments = listDeployments(view, stack)
   const changed = unrecordedState(view, stack)
-  return [...listDeployments(view, stack), ...(changed === undefined ? [] : [changed])]
+  return changed === undefined ? [...deployments] : [...deployments, changed]
 }
 
 /** Returns the ID by which the API names an entry of the history: that of its last run, if it has one. */
@@ -61,16 +62,20 @@ export function findDeployment(view: View, id: string): StackState | undefined {
   const attempted = findAttempt(view, id)
   if (attempted !== undefined) return attempted
   const stack = id.split('.').slice(0, -2).join('.')
-  const found = stackHistory(view, stack).find((state) => buildUntrackedId(state) === id)
-  if (found === undefined) return undefined
-  const { attempt: _laterRun, ...untracked } = found
+  const entry = stackHistory(view, stack).find((state) => buildUntrackedId(state) === id)
+  if (entry === undefined) return undefined
+  const { attempt: _laterRun, ...untracked } = entry
   return untracked
 }
 
-/** Returns the entry for what a user has last asked of a stack. */
+/**
+ * Returns the history's last entry that a user has asked for. Skips a state that results only from scaling or an
+ * automatic rollback.
+ */
 function findLastRequested(view: View, stack: string): StackState | undefined {
   const last = listDeployments(view, stack).at(-1)
-  return last && !hasUsersChange(view, last) ? last : stackHistory(view, stack).at(-1)
+  if (last !== undefined && !hasUsersChange(view, last)) return last
+  return stackHistory(view, stack).at(-1)
 }
 
 /**
@@ -97,28 +102,32 @@ export function lastWorkingDeployment(view: View, stack: string): number | undef
 /** Whether a user has changed a service since the last deployment. Scaling and a failed service's return do not count. */
 function hasUsersChange(view: View, last: Deployment): boolean {
   const open = openDeployment(view, last.stack)
-  const returned = (open ? deployedServices(view, open) : []).flatMap((service) =>
-    whyUndone(view, service) === undefined ? [] : service.spec.Name,
-  )
+  const deployed = open === undefined ? [] : deployedServices(view, open)
+  const returned = deployed
+    .filter((service) => whyUndone(view, service) !== undefined)
+    .map(({ spec }) => spec.Name)
   const compared = ({ services }: Content) =>
     services.filter(({ Name }) => !returned.includes(Name)).map((spec) => ({ ...spec, Mode: undefined }))
   return !isDeepStrictEqual(compared(last), compared(unrecordedState(view, last.stack) ?? last))
 }
 
 /**
- * Records the changes of single services before the next deployment hides them.
+ * Adds a history entry for the services that were updated one by one, before the next deployment overwrites them.
  * @returns the number of the last deployment that has worked.
  */
 export function closeDeployment(tx: Tx, stack: string): number | undefined {
-  const [last, open] = [listDeployments(tx, stack).at(-1), openDeployment(tx, stack)]
+  const last = listDeployments(tx, stack).at(-1)
+  const open = openDeployment(tx, stack)
   const changed = unrecordedState(tx, stack)
   if (changed !== undefined) keep(tx, changed)
   if (open !== undefined) return servesSoFar(tx, open) ? open.number : open.attempt.lastGood
-  const works = () =>
-    listStackServices(tx, stack).every(
-      (service) => service.cron !== undefined || isSettled(serviceState(tx, service, tx.clusterMs)),
-    )
-  if (changed === undefined || works()) return (changed ?? last)?.number
+  if (changed === undefined) return last?.number
+
+  // The separate updates count as a working deployment if all services have settled since.
+  const isWorking = listStackServices(tx, stack).every(
+    (service) => service.cron !== undefined || isSettled(serviceState(tx, service, tx.clusterMs)),
+  )
+  if (isWorking) return changed.number
   return last?.attempt?.isRepaired ? last.attempt.lastGood : last?.number
 }
 
@@ -128,13 +137,9 @@ function servesSoFar(tx: Tx, deployment: Attempted): boolean {
     ['scheduled', 'stopped'].includes(serviceState(tx, service, tx.clusterMs).state) ||
     hasReached(tx, service, 'serving', tx.clusterMs)
   const { state, cause } = deployment.attempt
-  return (
-    state === 'running' &&
-    cause === undefined &&
-    deployedServices(tx, deployment).every(
-      (service) => hasNamedRelease(tx, deployment, service) && serves(service),
-    )
-  )
+  if (state !== 'running' || cause !== undefined) return false
+  const services = deployedServices(tx, deployment)
+  return services.every((service) => hasNamedRelease(tx, deployment, service) && serves(service))
 }
 
 interface Deployed {
@@ -164,31 +169,30 @@ export function beginDeployment(
   { nonce, model, sources, author, message, lastGood, isRollback, listed, dropped, resumed }: Deployed,
 ): void {
   const allResumed = [...new Set([...resumed, ...stillResumed(tx, stack, lastGood)])]
-  const pruned = dropped.flatMap(({ kind, name, isDeferred }) =>
-    isDeferred && (kind === 'service' || kind === 'network')
-      ? tx[`${kind}s`].by('name', name.toLowerCase()).map(({ id }) => ({ kind, id, name }))
-      : [],
-  )
+  const pruned = listDeferredRemovals(tx, dropped)
   const changed = changedState(tx, stack, tx.nowMs, pruned)
   if (changed !== undefined) keep(tx, { ...changed, ...(author && { author }) })
   const kept = listDeployments(tx, stack)
-  const own = kept.at(-1)
-  if (own === undefined) return
+  const entry = kept.at(-1)
+  if (entry === undefined) return
   if (tx.removedStacks.get(stack) !== undefined) tx.remove('removedStacks', stack)
   const running = runningDeployment(tx, stack)
-  if (running !== undefined && running.id !== own.id) storeVerdict(tx, running, { state: 'superseded' })
+  if (running !== undefined && running.id !== entry.id) storeVerdict(tx, running, { state: 'superseded' })
+
+  // A deployment that begins again before it is done has proven nothing, so the new run inherits its open questions.
   const repeated = openDeployment(tx, stack)?.attempt
-  // A deployment that begins again before it is done has proven nothing.
-  const good = kept.find(({ number }) => number === (repeated ? repeated.lastGood : lastGood))
-  const unproven = repeated?.services.flatMap((service) => (service.isChanged ? service.name : [])) ?? []
-  const displaced = dropped
-    .flatMap(({ kind, name, action, note }) =>
-      kind === 'service' && action === 'remove' && note ? name : [],
-    )
-    .concat(repeated?.displaced ?? [])
-  const joined = running?.id === own.id ? running.attempt : undefined
+  const goodNumber = repeated === undefined ? lastGood : repeated.lastGood
+  const good = kept.find(({ number }) => number === goodNumber)
+  const unproven = (repeated?.services ?? []).filter(({ isChanged }) => isChanged).map(({ name }) => name)
+  // A removal has a note if it could not wait, because a new service needs the old one's port, route or data.
+  const removedFirst = dropped.filter(
+    ({ kind, action, note }) => kind === 'service' && action === 'remove' && note,
+  )
+  const displaced = [...removedFirst.map(({ name }) => name), ...(repeated?.displaced ?? [])]
+
+  const joined = running?.id === entry.id ? running.attempt : undefined
   const attempt: Attempt = {
-    id: joined?.id ?? `${own.id}.${nonce}`,
+    id: joined?.id ?? `${entry.id}.${nonce}`,
     ...(author && { author }),
     ...(message && { message }),
     // A run keeps the author and the message with which it began.
@@ -205,18 +209,31 @@ export function beginDeployment(
     ...(tx.byDeployer && { byDeployer: true }),
     ...(displaced.length > 0 && { displaced }),
     ...(allResumed.length > 0 && { resumed: allResumed }),
-    ...(good && { lastGood: (hasSameServices(good, own) ? own : good).number }),
+    ...(good && { lastGood: hasSameServices(good, entry) ? entry.number : good.number }),
   }
-  const earlier = listAttempts(own).filter(({ id }) => id !== attempt.id)
-  tx.update('deployments', own.id, {
+  const earlier = listAttempts(entry).filter(({ id }) => id !== attempt.id)
+  tx.update('deployments', entry.id, {
     attempt,
     earlier: earlier.slice(-deploymentLimit),
     ...(model && { model }),
-    ...(sources.length > 0 && { sources: mergeSources(own, sources) }),
-    ...(message && own.message === undefined && { message }),
+    ...(sources.length > 0 && { sources: mergeSources(entry, sources) }),
+    ...(message && entry.message === undefined && { message }),
   })
-  const surplus = kept.filter((entry) => entry !== good).slice(0, Math.max(0, kept.length - deploymentLimit))
-  for (const { id } of surplus) tx.remove('deployments', id)
+
+  // Delete the oldest entries, but never the last good one.
+  const surplus = Math.max(0, kept.length - deploymentLimit)
+  const deletable = kept.filter((other) => other !== good)
+  for (const { id } of deletable.slice(0, surplus)) tx.remove('deployments', id)
+}
+
+/** Lists the services and networks that a deployment removes only once it has worked. */
+function listDeferredRemovals(tx: Tx, dropped: readonly StackChange[]): Pruned[] {
+  const pruned: Pruned[] = []
+  for (const { kind, name, isDeferred } of dropped) {
+    if (!isDeferred || (kind !== 'service' && kind !== 'network')) continue
+    for (const { id } of tx[`${kind}s`].by('name', name.toLowerCase())) pruned.push({ kind, id, name })
+  }
+  return pruned
 }
 
 /** Returns `Attempt.resumed` of a deployment that the next one interrupts before it has worked. */

@@ -83,7 +83,7 @@ function checkWord(name: string, value: string | undefined, words: readonly stri
 function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']>): typeof secrets {
   const resolveSecretId = (ref = '') =>
     (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
-  const missing = secrets.flatMap(({ Secret = '' }) => (resolveSecretId(Secret) === undefined ? Secret : []))
+  const missing = secrets.map(({ Secret = '' }) => Secret).filter((ref) => resolveSecretId(ref) === undefined)
   if (missing.length === 0)
     return secrets.map((secret) => ({ ...secret, Secret: resolveSecretId(secret.Secret) ?? '' }))
   const what = missing.length === 1 ? 'secret' : 'secrets'

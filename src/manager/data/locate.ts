@@ -37,7 +37,7 @@ export type LocateResult =
   | { readonly kind: 'contested'; readonly node: NodeRef }
   /** No node has shown the data. `seenOn` has the same directory, but only the user knows whether it is current. */
   | { readonly kind: 'missing'; readonly seenOn?: FoundDirectory }
-  /** A node that may have newer files has not answered yet. */
+  /** A node that may have newer files has not responded yet. */
   | { readonly kind: 'unanswered' }
 
 /** A directory that a node has reported, with its marker. */

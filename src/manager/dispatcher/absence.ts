@@ -55,7 +55,7 @@ export class Absence {
     this.#earliestMs = env.monotonicMs() + graceMs
     this.#latestMs = env.monotonicMs() + restartGraceMs - elapsedMs
     // If skepd announced its shutdown, its containers may still be running even if a firewall blocks our probes, so
-    // start with the latest deadline. Once the host answers a probe, the probes determine the deadline.
+    // start with the latest deadline. Once the host responds to a probe, the probes determine the deadline.
     this.#expireAt(evidence === 'daemon-stopped' ? this.#latestMs : this.#earliestMs)
     if (quietMs === 0) this.#begin()
     else this.#cancelProbe = env.after(quietMs, () => this.#begin())

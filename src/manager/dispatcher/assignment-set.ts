@@ -79,7 +79,7 @@ export class AssignmentSet {
           maybeUnused.push(...fileRefs(sent))
           continue
         }
-        if (needsFiles(task)) files.push(...this.#use(task))
+        if (needsFiles(task)) files.push(...this.#addFiles(task))
         else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
         if (this.#noteVolumes(task) || sent === undefined || !isAlreadySent(sent, task)) {
           tasks.push({ op: 'update', kind: 'task', task: taskAssignment(this.#view, task) })
@@ -106,25 +106,35 @@ export class AssignmentSet {
   /** @returns whether the task's cluster volumes have changed since they were sent. */
   #noteVolumes(task: Task): boolean {
     if (task.assignment?.volumes === undefined) return false
-    const [sent, current] = [this.#volumes.get(task.id), volumeAssignment(this.#view, task)]
+    const sent = this.#volumes.get(task.id)
+    const current = volumeAssignment(this.#view, task)
     this.#volumes.set(task.id, current)
     return !isDeepStrictEqual(sent, current)
   }
 
-  #use(task: Task): AssignmentChange[] {
-    return fileRefs(task).flatMap((ref) => {
-      const file = this.#files.has(fileKey(ref)) ? undefined : fileAssignment(this.#view, ref)
-      if (file === undefined) return []
+  /** Returns the task's secrets and configs that the node lacks, and records them as sent. */
+  #addFiles(task: Task): AssignmentChange[] {
+    const changes: AssignmentChange[] = []
+    for (const ref of fileRefs(task)) {
+      if (this.#files.has(fileKey(ref))) continue
+      const file = fileAssignment(this.#view, ref)
+      if (file === undefined) continue
       this.#files.add(fileKey(ref))
-      return [{ op: 'update' as const, kind: ref.kind, file }]
-    })
+      changes.push({ op: 'update', kind: ref.kind, file })
+    }
+    return changes
   }
 
   #release(refs: readonly FileRef[]): AssignmentChange[] {
     if (refs.length === 0) return []
     const needed = new Set([...this.#tasks.values()].filter(needsFiles).flatMap(fileRefs).map(fileKey))
-    const gone = refs.filter((ref) => !needed.has(fileKey(ref)) && this.#files.delete(fileKey(ref)))
-    return gone.map(({ kind, id }) => ({ op: 'remove', kind, id }))
+    const changes: AssignmentChange[] = []
+    for (const ref of refs) {
+      if (needed.has(fileKey(ref))) continue
+      const wasSent = this.#files.delete(fileKey(ref))
+      if (wasSent) changes.push({ op: 'remove', kind: ref.kind, id: ref.id })
+    }
+    return changes
   }
 }
 

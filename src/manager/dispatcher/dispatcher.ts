@@ -453,13 +453,15 @@ class Term implements SessionHost {
   async #takeReport(session: Session, { report, updates }: StatusReport): Promise<void> {
     const { nodeId } = session
     const refused: RefusedStatus[] = []
-    const own = updates.filter(({ taskId }) => {
+    const accepted: StatusReport['updates'][number][] = []
+    for (const update of updates) {
+      const { taskId } = update
       const task = this.#store.view.tasks.get(taskId)
-      if (task === undefined || task.nodeId === nodeId) return task !== undefined
-      refused.push({ taskId, reason: 'cannot update a task not assigned this node' })
-      return false
-    })
-    refused.push(...(await this.#noteStatuses(own)))
+      if (task === undefined) continue
+      if (task.nodeId === nodeId) accepted.push(update)
+      else refused.push({ taskId, reason: 'cannot update a task not assigned this node' })
+    }
+    refused.push(...(await this.#noteStatuses(accepted)))
     session.send({ type: 'status-ack', report, refused })
   }
 

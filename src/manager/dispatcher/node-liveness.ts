@@ -157,7 +157,7 @@ export class NodeLiveness {
     const watched = this.#watched.get(nodeId)
     if (watched === undefined) return
     const node = this.#view.nodes.get(nodeId)
-    // TCP may notice a dead host long after its last message. That must not start the time again.
+    // TCP may notice a dead host long after its last message. The grace period still counts from that message.
     const leftMs = Math.min(this.#timeoutMs, getDeadline(watched) - this.#env.monotonicMs())
     const lost = { cause: 'lost', graceMs: Math.max(reconnectMs, leftMs) } as const
     if (closeCode === CloseCode.GoingAway) {

@@ -79,14 +79,13 @@ export class SessionFacts {
 
 function readFacts(view: View, leaderId: string) {
   const { spec, rootCa } = getCluster(view) ?? {}
+  const managers: { nodeId: string; addr: string; weight: number }[] = []
+  for (const { id: nodeId, managerAddr: addr } of view.nodes.list()) {
+    if (addr === undefined) continue
+    managers.push({ nodeId, addr, weight: nodeId === leaderId ? leaderWeight : managerWeight })
+  }
   return {
-    managers: view.nodes
-      .list()
-      .flatMap(({ id: nodeId, managerAddr: addr }) =>
-        addr === undefined
-          ? []
-          : { nodeId, addr, weight: nodeId === leaderId ? leaderWeight : managerWeight },
-      ),
+    managers,
     heartbeatPeriodMs: (spec?.Dispatcher?.HeartbeatPeriod ?? 0) / nanosPerMs || defaultHeartbeatMs,
     rootCaPem: rootCa?.certPem ?? '',
     ...fieldGroup({ cleanAbovePercent: spec && cleanAbovePercent(spec.Labels) }),

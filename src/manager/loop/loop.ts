@@ -217,7 +217,8 @@ function recordErrors(env: Env, store: Store): { readonly errors: LoopErrors; st
   )
 
   function record(tx: Tx): void {
-    const [cluster, loopErrors] = [getCluster(tx), errors.list]
+    const cluster = getCluster(tx)
+    const loopErrors = errors.list
     if (cluster !== undefined && !isDeepStrictEqual(cluster.loopErrors, loopErrors))
       tx.update('clusters', cluster.id, { loopErrors })
   }

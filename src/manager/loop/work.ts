@@ -60,7 +60,8 @@ export class Work {
     ended?: (isCommitted: boolean) => void,
   ): void {
     let hasThrown = false
-    // The store rejects only after earlier commits, and the loop must not repeat the keys until then.
+    // Mark the keys as failed at once. The store rejects only after the earlier commits, and the loop might retry them
+    // before that.
     const blaming = (tx: Tx) => {
       try {
         fn(tx)

@@ -9,7 +9,8 @@ import { CommandError, type CommandRunner } from '../../worker/dataplane/apply/c
  * dockerd is stopped. Calling it again is safe.
  *
  * Behaviour: moby libnetwork, service_linux.go, and encryption.go and ov_network.go in drivers/overlay.
- * @throws {CommandError | KernelError} when a listing or a removal fails. A missing program or kernel feature is not an error.
+ * @throws {CommandError | KernelError} when a listing or a removal fails. A missing command or kernel feature is not an
+ * error.
  */
 export async function removeLeftovers(runner: CommandRunner, table: ConnectionTable): Promise<void> {
   const [rules, rules6, states, policies, mounts, addresses] = await Promise.all([
@@ -34,7 +35,7 @@ export async function removeLeftovers(runner: CommandRunner, table: ConnectionTa
   await forgetFormerTasks(table, addresses)
 }
 
-/** Returns the lines that a program prints, or none if the host lacks the program or its kernel feature. */
+/** Returns the lines that a command prints, or none if the host lacks the command or its kernel feature. */
 async function list(runner: CommandRunner, command: string, ...args: string[]): Promise<Lines> {
   try {
     return (await runner.run(command, args)).split('\n')
@@ -134,7 +135,7 @@ async function forgetFormerTasks(table: ConnectionTable, addresses: Lines): Prom
     bridge.addSubnet(address, Number(length))
   }
   await forgetConnections(table, undefined, (address) => bridge.check(address)).catch((error: unknown) => {
-    // A kernel without nf_conntrack_netlink answers like this.
+    // A kernel without nf_conntrack_netlink returns EINVAL.
     if (!(error instanceof KernelError && error.code === 'EINVAL')) throw error
   })
 }

@@ -1,7 +1,6 @@
 // Prepares the swarm state that skepd will start from, while Docker's swarm is still running.
 import { KeyReadWriter, certificateIdentity } from '../../ca/index.js'
 import { splitIntoChunks } from '../../env/chunks.js'
-import { groupBy } from '../../env/group-by.js'
 import { newId } from '../../env/id.js'
 import type { IoEnv, NetworkInterface } from '../../env/io.js'
 import { recordTask } from '../../manager/data/record-task.js'
@@ -80,8 +79,9 @@ export function nodeState(
   const findHost = (id: string) => plan.hosts.find((host) => host.nodeId === id)
   const listenAddr = docker.ListenAddr || `0.0.0.0:${defaultClusterPort}`
   const port = parseHostPort(listenAddr, defaultClusterPort)?.port ?? defaultClusterPort
-  const { addr = '', managerAddr = docker.AdvertiseAddr || formatHostPort({ host: addr, port }) } =
-    findHost(nodeId) ?? {}
+  const host = findHost(nodeId)
+  const addr = host?.addr ?? ''
+  const managerAddr = host?.managerAddr ?? (docker.AdvertiseAddr || formatHostPort({ host: addr, port }))
   const advertised = parseHostPort(managerAddr, port)?.host ?? addr
   return {
     listenAddr,
@@ -98,7 +98,9 @@ export function nodeState(
 
 function untilLeading({ raft }: RaftStore): Promise<void> {
   return new Promise((resolve) => {
-    raft.onLeadershipChange(({ isLeader }) => isLeader && resolve())
+    raft.onLeadershipChange(({ isLeader }) => {
+      if (isLeader) resolve()
+    })
     if (raft.leadership.isLeader) resolve()
   })
 }
@@ -119,15 +121,10 @@ export async function writeToStore(store: Store, { objects, idle }: SwarmContent
   // Before any task starts under Skep, record which node holds each task's local data. If the first start then fails,
   // the replacement task goes to the same node.
   const started = store.view.tasks.list().filter(({ migrated, status }) => migrated ?? status.container)
-  const latest = [
-    ...groupBy(
-      started.sort((a, b) => a.createdAtMs - b.createdAtMs),
-      replicaName,
-    ).values(),
-  ]
-  await writeEach(
-    latest.flatMap((tasks) => tasks.slice(-1)),
-    (tx, task) => recordTask(tx, { ...task, status: { ...task.status, state: TaskState.Running } }),
+  started.sort((a, b) => a.createdAtMs - b.createdAtMs)
+  const latestByReplica = new Map(started.map((task) => [replicaName(task), task]))
+  await writeEach([...latestByReplica.values()], (tx, task) =>
+    recordTask(tx, { ...task, status: { ...task.status, state: TaskState.Running } }),
   )
   // If several nodes have a copy, nothing shows which one is right. The user must choose.
   await writeEach(idle, (tx, { service, volume, nodeIds: [nodeId, ...others] }) => {

@@ -86,11 +86,11 @@ const listEndpoints = ({ NetworkSettings: { Networks = {} } }: Inspected) =>
 
 /** Finds the standalone containers, and decides which of them run again after the migration. */
 export async function surveyStandalone(engine: DockerApi): Promise<StandaloneSurvey> {
-  const all = await listNetworks(engine)
-  const ofDocker = all.filter(({ Scope }) => Scope === 'swarm')
+  const networks = await listNetworks(engine)
+  const ofDocker = networks.filter(({ Scope }) => Scope === 'swarm')
   // An engine has a swarm network only while a container uses it, so every unknown name counts as one.
   const isLocal = (name: string) =>
-    all.some(
+    networks.some(
       ({ Name, Scope, Labels }) =>
         Name === name && Scope !== 'swarm' && Labels?.[swarmNetworkIdLabel] === undefined,
     )
@@ -106,21 +106,23 @@ export async function surveyStandalone(engine: DockerApi): Promise<StandaloneSur
       .flatMap((mode = '') => /^container:(.+)/.exec(mode)?.[1] ?? [])
       .map((ownerId) => containers.get(ownerId))
     const endpoints = listEndpoints(inspected).filter(({ key }) => !isLocal(key))
-    const reasons = {
-      'it was started with --rm, so Docker deletes it and its anonymous volumes': AutoRemove === true,
-      "it mounts Skep's socket. Create it again afterwards": Mounts.some(
-        ({ Source = '' }) => userSource(Source) !== Source,
-      ),
-      'it names a swarm network by its ID. Create it again afterwards': ofDocker.some(
-        ({ Id, Name }) =>
-          NetworkMode !== Name && endpoints.some(({ key }) => key === Name) && Id.startsWith(NetworkMode),
-      ),
-      'it shares a namespace with a container that does not return. Create it again afterwards': owners.some(
-        (owner) => owner?.returns !== true,
-      ),
-      'it is paused. Start it afterwards': State === 'paused',
+
+    /** Says why the container cannot run again after the migration, if so. */
+    function explainLoss(): string | undefined {
+      if (AutoRemove === true)
+        return 'it was started with --rm, so Docker deletes it and its anonymous volumes'
+      if (Mounts.some(({ Source = '' }) => userSource(Source) !== Source))
+        return "it mounts Skep's socket. Create it again afterwards"
+      const joined = ofDocker.filter(({ Name }) => endpoints.some(({ key }) => key === Name))
+      if (joined.some(({ Id, Name }) => NetworkMode !== Name && Id.startsWith(NetworkMode)))
+        return 'it names a swarm network by its ID. Create it again afterwards'
+      if (owners.some((owner) => owner?.returns !== true))
+        return 'it shares a namespace with a container that does not return. Create it again afterwards'
+      if (State === 'paused') return 'it is paused. Start it afterwards'
+      return undefined
     }
-    const [reason] = Object.entries(reasons).find(([, applies]) => applies) ?? []
+
+    const reason = explainLoss()
     const name = Names[0]?.slice(1) ?? id
     const isLive = liveStates.includes(State)
     if (isLive && reason !== undefined) lostContainers.push({ name, reason })
@@ -147,9 +149,9 @@ export async function surveyStandalone(engine: DockerApi): Promise<StandaloneSur
 /** Adds a new survey to the saved one. The saved one knows the containers that an interrupted step has changed since. */
 export function mergeStandalone(
   saved: readonly Standalone[],
-  found: readonly Standalone[],
+  surveyed: readonly Standalone[],
 ): readonly Standalone[] {
-  return found.map((container) => {
+  return surveyed.map((container) => {
     const before = saved.find(({ id }) => id === container.id) ?? container
     return {
       ...container,
@@ -225,9 +227,9 @@ export async function resumeInOrder(
   const running: Standalone[] = []
   const warnings: string[] = []
   for (const container of containers) {
-    const own = await resume(container, container.needsSwarm ? lateRetries : 0)
-    warnings.push(...own)
-    if (container.returns && own.length === 0) running.push(container)
+    const failures = await resume(container, container.needsSwarm ? lateRetries : 0)
+    warnings.push(...failures)
+    if (container.returns && failures.length === 0) running.push(container)
   }
   return { running, warnings }
 }

@@ -43,10 +43,9 @@ export function applyNetwork(
     const note = Attachable && !isAttachable ? `${shared}, and only services can join it` : shared
     return { kind: 'network', name, action: 'keep', note }
   }
-  const changed = [
-    ...(isDeepStrictEqual(existing.spec.Labels, spec.Labels) ? [] : ['labels']),
-    ...(Attachable === isAttachable ? [] : [`attachable: ${isAttachable} -> ${Attachable}`]),
-  ]
+  const changed: string[] = []
+  if (!isDeepStrictEqual(existing.spec.Labels, spec.Labels)) changed.push('labels')
+  if (Attachable !== isAttachable) changed.push(`attachable: ${isAttachable} -> ${Attachable}`)
   if (changed.length === 0) return { kind: 'network', name, action: 'keep' }
   validateNetworkSpec(spec, true)
   tx.update('networks', existing.id, { spec: { ...existing.spec, Labels, Attachable } })
@@ -55,11 +54,11 @@ export function applyNetwork(
 
 function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): void {
   const before = getImmutableSettings(existing)
-  const changed = Object.entries(getImmutableSettings(desired)).flatMap(([key, value]) =>
-    isDeepStrictEqual(value, before[key])
-      ? []
-      : `${key}: ${JSON.stringify(before[key])} -> ${JSON.stringify(value)}`,
-  )
+  const changed: string[] = []
+  for (const [key, value] of Object.entries(getImmutableSettings(desired))) {
+    if (isDeepStrictEqual(value, before[key])) continue
+    changed.push(`${key}: ${JSON.stringify(before[key])} -> ${JSON.stringify(value)}`)
+  }
   if (changed.length === 0) return
   throw wrongState(
     `network ${existing.Name} cannot change (${changed.join(', ')}): give it a new \`name\`, and its services move to the new network. Or remove the network and its services first`,
@@ -91,14 +90,13 @@ export function* dropNetworks(
   for (const network of tx.networks.by('stack', stack)) {
     const { Name: name } = network.spec
     if (names.has(name)) continue
-    const obstacle = prune ? obstacleToRemoval(tx, network, getStackVisibility(stack)) : undefined
-    if (!prune || obstacle !== undefined) {
-      yield {
-        kind: 'network',
-        name,
-        action: 'leave',
-        ...(obstacle !== undefined && { note: `not removed yet: ${obstacle}`, isDeferred: true }),
-      }
+    if (!prune) {
+      yield { kind: 'network', name, action: 'leave' }
+      continue
+    }
+    const obstacle = obstacleToRemoval(tx, network, getStackVisibility(stack))
+    if (obstacle !== undefined) {
+      yield { kind: 'network', name, action: 'leave', note: `not removed yet: ${obstacle}`, isDeferred: true }
       continue
     }
     tx.remove('networks', network.id)
