@@ -22,9 +22,9 @@ const maxBodyBytes = 64 * 1024
 export async function serveControlSocket(path: string, service: Served): Promise<Server> {
   const routes = new Map<string, (body: unknown) => Promise<unknown>>([
     ['/status', () => service.status()],
-    ['/unlock', (body) => service.unlock(checked(unlockShape, body).key)],
-    ['/check', (body) => service.coordinator.check(checked(requestShape, body))],
-    ['/start', (body) => service.coordinator.start(checked(requestShape, body))],
+    ['/unlock', (body) => service.unlock(checkShape(unlockShape, body).key)],
+    ['/check', (body) => service.coordinator.check(checkShape(requestShape, body))],
+    ['/start', (body) => service.coordinator.start(checkShape(requestShape, body))],
   ])
   const handle = async (request: IncomingMessage) => {
     const route = routes.get(request.url ?? '')
@@ -54,7 +54,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
 }
 
 /** @throws {SwarmError} InvalidArgument if the message does not match `shape`. */
-function checked<S extends TSchema>(shape: Shape<S>, value: unknown): Static<S> {
+function checkShape<S extends TSchema>(shape: Shape<S>, value: unknown): Static<S> {
   if (shape.validate(value)) return value
   throw badRequest(`a message has an unknown format${shape.errors(value)}`)
 }

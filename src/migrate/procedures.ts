@@ -41,7 +41,7 @@ export async function runSwitch(order: Order, { dockerd, skepd }: OwnDaemons): P
     let changes: readonly string[] = []
     await order.until(async (show) => {
       show('checking the swarm again')
-      changes = await changesDuring(order, dockerd)
+      changes = await listChangesSincePlan(order, dockerd)
       return true
     })
     if (changes.length > 0) return changes
@@ -135,7 +135,7 @@ function setNodes(order: Order, dockerd: DockerApi, to: 'pause' | 'active'): Pro
   })
 }
 
-async function changesDuring({ plan, saved }: Order, dockerd: DockerApi): Promise<readonly string[]> {
+async function listChangesSincePlan({ plan, saved }: Order, dockerd: DockerApi): Promise<readonly string[]> {
   const objects = await readSwarmObjects(dockerd)
   const known = new Set(saved.taskIds)
   const newcomers = objects.tasks.filter((task) => isRunning(task) && !known.has(task.ID))

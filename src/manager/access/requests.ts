@@ -106,7 +106,7 @@ function createConfiners(user: User, whole: View): Confiners {
         kinds.flatMap((kind) => stack[`${kind}s`].map(({ Name }) => `${kind} ${Name}`)),
       )
       const services = stack.services.map((sent) => {
-        const existing = administratorsService(whole, name, sent)
+        const existing = findAdministratorsService(whole, name, sent)
         if (existing === undefined) return { spec: confineSpec(sent, declared), tolerated: [] }
         const spec = existing.isConfined ? confineSpec(sent, declared) : sent
         return { spec, tolerated: existing.reasons }
@@ -134,7 +134,7 @@ function createConfiners(user: User, whole: View): Confiners {
  * Finds the stack's service with this name, if it has settings that only an administrator may give it. A deployment may
  * repeat these. The leader refuses it unless the whole spec stays as it is.
  */
-function administratorsService(view: View, stack: string, { Name }: ServiceSpec) {
+function findAdministratorsService(view: View, stack: string, { Name }: ServiceSpec) {
   const { spec } = view.services.by('stack', stack).find((service) => service.spec.Name === Name) ?? {}
   const violations = spec === undefined ? [] : findStoredViolations({ view, stack }, spec)
   if (violations.length === 0) return undefined

@@ -52,7 +52,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
   const isNamed = (name: string) => seesName(view, user, undefined, name)
   const hidesValues = user.role === 'view'
   const table = <T extends Meta, I extends string>(source: ReadTable<T, I>, show: Show<T>) =>
-    filteredTable(source, show, () => view.stacks.list())
+    filterTable(source, show, () => view.stacks.list())
   const where = <T extends Meta, I extends string>(
     source: ReadTable<T, I>,
     isVisible: (object: T) => boolean,
@@ -166,7 +166,7 @@ export const restrictedView = memoize((user: User, view: View): View => {
 })
 
 /** @param grantsOf returns a value that changes with the grants, on which `show` depends. */
-function filteredTable<T extends Meta, I extends string>(
+function filterTable<T extends Meta, I extends string>(
   source: ReadTable<T, I>,
   show: Show<T>,
   grantsOf: () => object,

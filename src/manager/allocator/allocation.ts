@@ -114,7 +114,9 @@ export class Allocation {
   allocateService(view: View, service: NewObject<Service>): Endpoint {
     const spec = service.spec.EndpointSpec ?? {}
     const current = service.endpoint
-    const desired = liveReleases(service).flatMap((release) => vipNetworkIds(view, release, this.#ingressId))
+    const desired = liveReleases(service).flatMap((release) =>
+      listVipNetworkIds(view, release, this.#ingressId),
+    )
     const held = this.#virtualIps.get(service.id) ?? []
     const virtualIPs: VirtualIP[] = []
     try {
@@ -130,12 +132,14 @@ export class Allocation {
           'all ports that the swarm can choose from are in use: name a published port, or remove one',
         )
       if ('takenBy' in outcome)
-        throw new AllocationError(portTaken(service, outcome.port, view.services.get(outcome.takenBy)))
+        throw new AllocationError(
+          describePortConflict(service, outcome.port, view.services.get(outcome.takenBy)),
+        )
       this.#keepVirtualIps(service.id, virtualIPs)
       const endpoint = { spec, ports: outcome.ports, virtualIPs }
       return current !== undefined && isDeepStrictEqual(current, endpoint) ? current : endpoint
     } catch (error) {
-      this.#giveBack(except(virtualIPs, held))
+      this.#giveBack(subtractVirtualIps(virtualIPs, held))
       throw error
     }
   }
@@ -174,12 +178,14 @@ export class Allocation {
     if (task.migrated !== undefined) this.freeTask(task.id)
     const taken: Held[] = []
     try {
-      const networks = taskNetworks(view, task, service, this.#ingressId).map(({ networkId, aliases }) => {
-        const requested = task.networks.find((network) => network.networkId === networkId)?.addresses
-        const addresses = this.#networks.nextAddresses(networkId, requested)
-        taken.push(...addresses.map((addr) => ({ networkId, addr })))
-        return { networkId, addresses, aliases }
-      })
+      const networks = listTaskNetworks(view, task, service, this.#ingressId).map(
+        ({ networkId, aliases }) => {
+          const requested = task.networks.find((network) => network.networkId === networkId)?.addresses
+          const addresses = this.#networks.nextAddresses(networkId, requested)
+          taken.push(...addresses.map((addr) => ({ networkId, addr })))
+          return { networkId, addresses, aliases }
+        },
+      )
       if (taken.length > 0) this.#held.set(task.id, taken)
       return networks
     } catch (error) {
@@ -226,7 +232,7 @@ export class Allocation {
 
   /** Records these VIPs for the service, and frees its other VIPs. */
   #keepVirtualIps(serviceId: string, virtualIps: readonly VirtualIP[]): void {
-    this.#free(except(this.#virtualIps.get(serviceId) ?? [], virtualIps))
+    this.#free(subtractVirtualIps(this.#virtualIps.get(serviceId) ?? [], virtualIps))
     this.#virtualIps.set(serviceId, virtualIps)
   }
 
@@ -244,7 +250,10 @@ export class Allocation {
   }
 }
 
-function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): readonly VirtualIP[] {
+function subtractVirtualIps(
+  virtualIps: readonly VirtualIP[],
+  kept: readonly VirtualIP[],
+): readonly VirtualIP[] {
   const isKept = (virtualIp: VirtualIP) =>
     kept.some((other) => other.networkId === virtualIp.networkId && other.addr === virtualIp.addr)
   return virtualIps.filter((virtualIp) => !isKept(virtualIp))
@@ -254,7 +263,7 @@ function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): r
  * Returns the IDs of the networks in which a release needs a VIP: first the ingress network, if it publishes a port on
  * the routing mesh, then those in its spec. Omits networks that do not exist.
  */
-function vipNetworkIds(
+function listVipNetworkIds(
   view: View,
   { spec }: Pick<Service, 'spec'>,
   ingressId: string | undefined,
@@ -266,7 +275,7 @@ function vipNetworkIds(
   return targets.filter((networkId) => view.networks.get(networkId) !== undefined)
 }
 
-function taskNetworks(
+function listTaskNetworks(
   view: View,
   task: NewObject<Task>,
   service: Service | undefined,
@@ -300,7 +309,7 @@ export function getEndpoint(task: NewObject<Task>, service: Service | undefined)
 }
 
 /** Returns the error for the tasks of `service`. It names the port's owner only if the service's stack may see it. */
-function portTaken(service: NewObject<Service>, port: number, owner: Service | undefined): string {
+function describePortConflict(service: NewObject<Service>, port: number, owner: Service | undefined): string {
   const isShown =
     owner !== undefined && getStackVisibility(getStackName(service)).includes(getStackName(owner))
   const user = isShown ? `service '${owner.spec.Name}' (${owner.id})` : 'another service'

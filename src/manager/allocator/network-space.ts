@@ -136,7 +136,7 @@ export class NetworkSpaces {
       const chosen = requested
         .flatMap((text) => parseHostAddress(text) ?? [])
         .find((address) => address.family === family)
-      const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
+      const address = chosen === undefined ? findFirstFree(pools) : takeGiven(pools, chosen)
       if (address === undefined) {
         for (const other of taken) this.freeAddress(networkId, other)
         throw new AllocationError(
@@ -178,7 +178,7 @@ export class NetworkSpaces {
   }
 
   #takeSubnets(network: Network, defaults: DefaultPools, reserved: IpSubnet[]) {
-    return requestedConfigs(network).map(({ family, config }) => {
+    return listRequestedConfigs(network).map(({ family, config }) => {
       const subnet = this.#takeSubnet(network, config, family, defaults, reserved)
       const range = parseIpSubnet(config.IPRange ?? '')
       const pool = new AddressPool(subnet, range)
@@ -242,7 +242,7 @@ function getDriver({ Driver }: Network['spec']): string {
 }
 
 /** Returns a network's subnet configs, IPv4 first. Adds an empty one for each enabled family that has none. */
-function requestedConfigs({ spec }: Network) {
+function listRequestedConfigs({ spec }: Network) {
   const given = (spec.IPAM?.Config ?? []).map((config) => ({
     family: parseIpSubnet(config.Subnet ?? '')?.family ?? 4,
     config,
@@ -257,7 +257,7 @@ function requestedConfigs({ spec }: Network) {
 const auxiliaryAddresses = (network: Network) =>
   listAuxiliaryAddresses(network).flatMap((text) => parseIp(text) ?? [])
 
-function firstFree(pools: readonly AddressPool[]): string | undefined {
+function findFirstFree(pools: readonly AddressPool[]): string | undefined {
   for (const pool of pools) {
     const address = pool.next()
     if (address !== undefined) return pool.format(address)

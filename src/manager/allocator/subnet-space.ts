@@ -14,7 +14,7 @@ export class SubnetSpace {
   /** Reserves a specific subnet. Returns false if it overlaps a subnet in use. */
   take(subnet: IpSubnet): boolean {
     const taken = this.#taken[subnet.family]
-    const at = position(taken, subnet.base)
+    const at = findPosition(taken, subnet.base)
     const before = taken[at - 1]
     const after = taken[at]
     if ((before && doSubnetsOverlap(before, subnet)) || (after && doSubnetsOverlap(after, subnet)))
@@ -33,7 +33,7 @@ export class SubnetSpace {
     routed: readonly IpSubnet[] = [],
   ): IpSubnet | undefined {
     for (const pool of pools.filter((pool) => pool.prefixLength <= prefixLength)) {
-      const subnet = firstGap(pool, prefixLength, [...this.#taken[pool.family], ...routed])
+      const subnet = findFirstGap(pool, prefixLength, [...this.#taken[pool.family], ...routed])
       if (subnet !== undefined && this.take(subnet)) return subnet
     }
     if (routed.length === 0) return undefined
@@ -47,13 +47,13 @@ export class SubnetSpace {
 
   free(subnet: IpSubnet): void {
     const taken = this.#taken[subnet.family]
-    const at = position(taken, subnet.base)
-    const found = taken[at]
-    if (found?.base === subnet.base && found.prefixLength === subnet.prefixLength) taken.splice(at, 1)
+    const at = findPosition(taken, subnet.base)
+    const candidate = taken[at]
+    if (candidate?.base === subnet.base && candidate.prefixLength === subnet.prefixLength) taken.splice(at, 1)
   }
 }
 
-function firstGap(pool: IpSubnet, prefixLength: number, used: readonly IpSubnet[]): IpSubnet | undefined {
+function findFirstGap(pool: IpSubnet, prefixLength: number, used: readonly IpSubnet[]): IpSubnet | undefined {
   const { family, base } = pool
   let candidate = subnetAround({ family, value: base }, prefixLength)
   const size = countAddresses(candidate)
@@ -66,7 +66,7 @@ function firstGap(pool: IpSubnet, prefixLength: number, used: readonly IpSubnet[
 }
 
 /** Position of the first subnet that does not start before `base`. */
-function position(sorted: readonly IpSubnet[], base: bigint): number {
+function findPosition(sorted: readonly IpSubnet[], base: bigint): number {
   let low = 0
   let high = sorted.length
   while (low < high) {

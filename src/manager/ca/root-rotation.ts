@@ -36,7 +36,7 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
   }
 
   /** Returns the next ready nodes to ask for a renewal: those not asked yet, or due to be asked again. */
-  function nextToAsk(others: readonly Node[], isRotating: boolean): readonly Node[] {
+  function chooseNodesToAsk(others: readonly Node[], isRotating: boolean): readonly Node[] {
     const nowMs = env.monotonicMs()
     const ready = others.filter(({ status }) => status.state === 'ready')
     const underWay = ready.filter(({ certificate }) => certificate?.status === 'rotate').length
@@ -94,7 +94,7 @@ export const rootRotationLoop: LoopFactory = ({ env, store, newQueue }) => {
         await finish(cluster.id, cluster.rootCa)
         return
       }
-      const toAsk = nextToAsk(others, rotation !== undefined)
+      const toAsk = chooseNodesToAsk(others, rotation !== undefined)
       if (toAsk.length > 0) await ask(work, toAsk)
     },
   }

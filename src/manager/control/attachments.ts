@@ -62,7 +62,7 @@ export class Attachments {
       if (network.spec.Attachable !== true) {
         throw clusterError('PermissionDenied', `network ${ref} not manually attachable`)
       }
-      const aliases = checkedNames(tx, nodeId, id, names)
+      const aliases = checkNames(tx, nodeId, id, names)
       tx.create('tasks', {
         id,
         spec: {
@@ -93,7 +93,7 @@ export class Attachments {
     await this.#store.update((tx) => {
       const task = findAttachment(tx, nodeId, id)
       if (task === undefined) throw clusterError('NotFound', `attachment ${id} not found`)
-      const aliases = checkedNames(tx, nodeId, id, names)
+      const aliases = checkNames(tx, nodeId, id, names)
       tx.update('tasks', id, {
         spec: { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerId } },
         networks: task.networks.map((network) => ({ ...network, aliases })),
@@ -136,7 +136,7 @@ const estimateBytes = (names: readonly string[]) => names.reduce((sum, name) => 
  * Drops names with whitespace or control characters, which would otherwise appear in DNS responses on other nodes.
  * @throws {SwarmError} FailedPrecondition if the node's attachments would exceed `maxBytesPerNode`.
  */
-function checkedNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {
+function checkNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {
   const usable = names.filter((name) => /^[^\p{C}\p{Z}]+$/u.test(name))
   let bytes = estimateBytes(usable)
   for (const task of view.tasks.by('node', nodeId)) {

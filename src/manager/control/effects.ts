@@ -86,14 +86,14 @@ function findTransitions(tx: Tx): ReadonlyMap<string, Transition> {
   const owners = tx.changes.flatMap(({ table, after }) => (table === 'tasks' ? (after?.serviceId ?? []) : []))
   for (const id of [...pruned, ...owners]) if (!former.has(id)) former.set(id, tx.services.get(id))
 
-  function finalState(id: string): Service | undefined {
+  function getFinalState(id: string): Service | undefined {
     const service = pruned.includes(id) ? undefined : tx.services.get(id)
     if (service === undefined || attempt === undefined) return service
     // A deployment that works ends the wait for its dependencies.
     const { waitsFor: _, ...released } = service
     return released
   }
-  return new Map([...former].map(([id, before]) => [id, { before, after: finalState(id) }]))
+  return new Map([...former].map(([id, before]) => [id, { before, after: getFinalState(id) }]))
 }
 
 /** Returns the run of a deployment that the transaction has begun, if any. */

@@ -69,7 +69,7 @@ function startRotation(env: Env, tx: Tx): void {
       worker: createJoinToken(env, rootCa.certPem),
       manager: createJoinToken(env, rootCa.certPem),
     },
-    ...(keyPem !== undefined && { rootCa: rotatingRoot(env, rootCa, keyPem) }),
+    ...(keyPem !== undefined && { rootCa: startRootRotation(env, rootCa, keyPem) }),
     keyRotation: {
       startedAtMs: tx.nowMs,
       step: 'root',
@@ -79,7 +79,7 @@ function startRotation(env: Env, tx: Tx): void {
 }
 
 /** Starts the rotation to a new root CA. Discards an unfinished rotation, because an attacker may have its key too. */
-function rotatingRoot(env: Env, rootCa: RootCa, keyPem: string): RootCa {
+function startRootRotation(env: Env, rootCa: RootCa, keyPem: string): RootCa {
   const next = createRootCa(env)
   const crossSignedPem = crossSign(createSigner(rootCa.certPem, keyPem), parseCertificate(next.certPem))
   return { ...rootCa, rotation: { ...next, crossSignedPem } }

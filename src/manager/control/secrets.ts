@@ -80,7 +80,7 @@ export function updateFile(
   }
   checkOnlyLabelsChange(file, spec)
   checkVersion(file, version)
-  tx.update(`${kind}s`, file.id, { spec: relabelled(file.spec, spec) })
+  tx.update(`${kind}s`, file.id, { spec: replaceLabels(file.spec, spec) })
 }
 
 /** Whether an update brings new content from the stack that owns the object. One without data changes only labels. */
@@ -107,7 +107,7 @@ function checkOnlyLabelsChange({ spec: current }: Secret | Config, next: SecretS
   }
 }
 
-function relabelled<S extends SecretSpec | ConfigSpec>(current: S, next: ConfigSpec): S {
+function replaceLabels<S extends SecretSpec | ConfigSpec>(current: S, next: ConfigSpec): S {
   return { ...current, Labels: canonical(ConfigSpecSchema, next).Labels }
 }
 

@@ -43,7 +43,7 @@ export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'up
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
   const deployments = listDeployments(view, stack)
-  const changed = unrecordedState(view, stack)
+  const changed = findUnrecordedState(view, stack)
   return changed === undefined ? [...deployments] : [...deployments, changed]
 }
 
@@ -108,7 +108,7 @@ function hasUsersChange(view: View, last: Deployment): boolean {
     .map(({ spec }) => spec.Name)
   const compared = ({ services }: Content) =>
     services.filter(({ Name }) => !returned.includes(Name)).map((spec) => ({ ...spec, Mode: undefined }))
-  return !isDeepStrictEqual(compared(last), compared(unrecordedState(view, last.stack) ?? last))
+  return !isDeepStrictEqual(compared(last), compared(findUnrecordedState(view, last.stack) ?? last))
 }
 
 /**
@@ -118,8 +118,8 @@ function hasUsersChange(view: View, last: Deployment): boolean {
 export function closeDeployment(tx: Tx, stack: string): number | undefined {
   const last = listDeployments(tx, stack).at(-1)
   const open = openDeployment(tx, stack)
-  const changed = unrecordedState(tx, stack)
-  if (changed !== undefined) keep(tx, changed)
+  const changed = findUnrecordedState(tx, stack)
+  if (changed !== undefined) storeEntry(tx, changed)
   if (open !== undefined) return servesSoFar(tx, open) ? open.number : open.attempt.lastGood
   if (changed === undefined) return last?.number
 
@@ -170,8 +170,8 @@ export function beginDeployment(
 ): void {
   const allResumed = [...new Set([...resumed, ...stillResumed(tx, stack, lastGood)])]
   const pruned = listDeferredRemovals(tx, dropped)
-  const changed = changedState(tx, stack, tx.nowMs, pruned)
-  if (changed !== undefined) keep(tx, { ...changed, ...(author && { author }) })
+  const changed = findChangedState(tx, stack, tx.nowMs, pruned)
+  if (changed !== undefined) storeEntry(tx, { ...changed, ...(author && { author }) })
   const kept = listDeployments(tx, stack)
   const entry = kept.at(-1)
   if (entry === undefined) return
@@ -257,7 +257,7 @@ function mergeSources(
   return merged
 }
 
-function keep(tx: Tx, state: StackState): void {
+function storeEntry(tx: Tx, state: StackState): void {
   tx.create('deployments', { id: `${state.stack}.${state.number}`, ...state })
 }
 
@@ -291,17 +291,17 @@ function listStackServices(view: Pick<View, 'services'>, stack: string) {
 }
 
 /** Returns the stack's current state if its services were changed individually since the last deployment. */
-function unrecordedState(view: View, stack: string): StackState | undefined {
-  const state = changedState(
+function findUnrecordedState(view: View, stack: string): StackState | undefined {
+  const state = findChangedState(
     view,
     stack,
-    latestChangeMs(view, stack),
+    getLatestChangeMs(view, stack),
     openDeployment(view, stack)?.attempt.pruned,
   )
   return state?.number === 1 && state.services.length === 0 ? undefined : state
 }
 
-function changedState(
+function findChangedState(
   view: View,
   stack: string,
   setAtMs: number,
@@ -324,7 +324,7 @@ function hasSameServices(a: Content, b: Content): boolean {
   return isDeepStrictEqual(compared(a), compared(b))
 }
 
-function latestChangeMs(view: View, stack: string): number {
+function getLatestChangeMs(view: View, stack: string): number {
   return Math.max(
     0,
     ...listStackServices(view, stack).map((service) => currentRevision(view, service).setAtMs),

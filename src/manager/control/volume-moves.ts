@@ -57,7 +57,7 @@ export function moveVolume(
     return { id: running.id }
   }
   mustNotBeMoving(tx, name)
-  const source = chosen ?? nodeOfOnlyCopy(tx, name)
+  const source = chosen ?? findNodeOfOnlyCopy(tx, name)
   if (source.id === target.id) throw wrongState(`volume ${name} is already on ${getHostname(target)}`)
   const volumes = checkMove(tx, name, source, target)
   return createMove(tx, {
@@ -95,7 +95,7 @@ export function checkMove(view: View, name: string, source: Node, target: Node):
   checkTarget(view, target)
   if (name.startsWith('/') && findCopy(view, parseVolumeName(name), source.id) === undefined)
     throw wrongState(`no service has had its data in ${name} on ${getHostname(source)}: see 'skep volume ls'`)
-  const volumes = withColocatedVolumes(view, name, source, target)
+  const volumes = listColocatedVolumes(view, name, source, target)
   for (const volume of volumes) {
     mustNotBeMoving(view, volume)
     checkServices(view, volume, source, target)
@@ -159,7 +159,7 @@ function findNewestCopies(view: View, volume: VolumeName): readonly LocalVolume[
   return current.every(({ isFound }) => isFound) ? current : current.filter(({ isFound }) => !isFound)
 }
 
-function nodeOfOnlyCopy(view: View, name: string): Node {
+function findNodeOfOnlyCopy(view: View, name: string): Node {
   const { nodeId, hostname } = onlyCopy(name, findNewestCopies(view, parseVolumeName(name)))
   const node = view.nodes.get(nodeId)
   if (node !== undefined) return node
@@ -187,10 +187,10 @@ export function checkTarget(view: View, target: Node): void {
 }
 
 /** Returns the volume and all volumes that must move with it, because a replica needs all its volumes on one node. */
-function withColocatedVolumes(view: View, name: string, source: Node, target: Node): readonly string[] {
+function listColocatedVolumes(view: View, name: string, source: Node, target: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
-    for (const nested of nestedPaths(view, known, source)) names.add(nested)
+    for (const nested of listNestedPaths(view, known, source)) names.add(nested)
     for (const replica of findCopy(view, parseVolumeName(known), source.id)?.users ?? []) {
       if (!mayMount(view, replica, parseVolumeName(known))) continue
       for (const copy of view.localVolumes.by('replica', replica)) {
@@ -208,7 +208,7 @@ function withColocatedVolumes(view: View, name: string, source: Node, target: No
 }
 
 /** Returns the paths that share files with `path` on a node: those below it, and those above it that a service may write. */
-function nestedPaths(view: View, path: string, node: Node): readonly string[] {
+function listNestedPaths(view: View, path: string, node: Node): readonly string[] {
   const isNested = ({ source, mountedBy }: LocalVolume) =>
     isBelow(source, path) ||
     (isBelow(path, source) && (mountedBy.length === 0 || mountedBy.some(({ isReadOnly }) => !isReadOnly)))

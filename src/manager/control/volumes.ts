@@ -24,7 +24,7 @@ export async function createVolume(
     throw badSpec('Volume AccessMode must specify either Mount or Block access type')
   }
   const spec: Volume['spec'] = {
-    ...withDefaults(sent),
+    ...applyDefaults(sent),
     Name,
     Labels: { ...Labels },
     Driver: { Name: Driver, Options: { ...DriverOpts } },
@@ -32,14 +32,14 @@ export async function createVolume(
   checkValues(spec)
   const id = newId(env)
   await store.update((tx) => {
-    const secrets = spec.Secrets && { Secrets: withSecretIds(tx, spec.Secrets) }
+    const secrets = spec.Secrets && { Secrets: resolveSecretIds(tx, spec.Secrets) }
     tx.create('volumes', { id, spec: { ...spec, ...secrets } })
   })
   return { id }
 }
 
 /** Fills in the default scope, sharing mode and availability. */
-function withDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
+function applyDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
   const spec = canonical(ClusterVolumeSpecSchema, sent)
   const { AccessMode: mode } = spec
   return {
@@ -80,7 +80,7 @@ function checkWord(name: string, value: string | undefined, words: readonly stri
 }
 
 /** Resolves each `Secret`, which may be a name or an ID, to the secret's ID. @throws {SwarmError} NotFound. */
-function withSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']>): typeof secrets {
+function resolveSecretIds(tx: Tx, secrets: NonNullable<ClusterVolumeSpec['Secrets']>): typeof secrets {
   const resolveSecretId = (ref = '') =>
     (tx.secrets.get(ref) ?? tx.secrets.by('name', ref.toLowerCase())[0])?.id
   const missing = secrets.map(({ Secret = '' }) => Secret).filter((ref) => resolveSecretId(ref) === undefined)

@@ -50,7 +50,7 @@ export function stackChange(
  * @throws {SwarmError} FailedPrecondition, with each such mount and the remedies.
  */
 export function checkDataIsKept(view: View, change: DataChange): void {
-  for (const service of dataThatMatters(change)) mustNotRunTwice(service, change)
+  for (const service of listProtectedData(change)) mustNotRunTwice(service, change)
   const dropped = droppedData(change)
   if (dropped.length === 0) return
   const leave = option(
@@ -92,27 +92,30 @@ interface DroppedData {
 /** Lists the mounts whose data a change drops, except those that the user has given up. */
 export function droppedData(change: DataChange): readonly DroppedData[] {
   const dropped: DroppedData[] = []
-  for (const service of dataThatMatters(change)) {
+  for (const service of listProtectedData(change)) {
     for (const data of service.data) {
       const name = mountName(service.spec, data.target)
       if (change.leaveData.includes(name)) continue
       const separation = describeSeparation(service, data, change)
       if (separation === undefined) continue
-      dropped.push({ name, text: `${service.spec.Name} has data in ${describe(data)}, but ${separation}` })
+      dropped.push({
+        name,
+        text: `${service.spec.Name} has data in ${describeData(data)}, but ${separation}`,
+      })
     }
   }
   return dropped
 }
 
-function dataThatMatters(change: DataChange): readonly ServiceData[] {
+function listProtectedData(change: DataChange): readonly ServiceData[] {
   return change.before.map((service) => ({
     ...service,
-    data: service.data.filter((data) => matters(service, data, change)),
+    data: service.data.filter((data) => isProtected(service, data, change)),
   }))
 }
 
 /** Whether a mount is data before or after a change. The change may also declare it scratch. */
-function matters({ spec }: ServiceData, data: StoredData, { after }: DataChange): boolean {
+function isProtected({ spec }: ServiceData, data: StoredData, { after }: DataChange): boolean {
   const next = after.find(({ Name }) => Name === spec.Name)
   if (next !== undefined && isDeclaredScratch(next, data.target)) return false
   if (data.nodes.length > 0 || isData(spec, data)) return true
@@ -167,7 +170,7 @@ function mustNotRunTwice({ spec, isRemoved, data }: ServiceData, change: DataCha
       hasSameData(spec, stored, other, mountAt(other, stored.target)),
     )
     if (duplicate === undefined) continue
-    const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describe(stored)} beside the new service ${duplicate.Name}`
+    const fact = `${spec.Name} is no longer in the stack, but would keep writing to ${describeData(stored)} beside the new service ${duplicate.Name}`
     if (isOffLimits(change, spec))
       throw wrongState(
         `${fact}. Only an administrator can replace it: keep its name, or ask one to deploy this`,
@@ -196,7 +199,7 @@ function hasSameData(
   )
 }
 
-function describe({ type, source, nodes }: StoredData): string {
+function describeData({ type, source, nodes }: StoredData): string {
   const hostnames = [...new Set(nodes.map(({ hostname }) => hostname))].sort().join(', ')
   return `${type === 'bind' ? 'path' : 'volume'} ${source}${hostnames && ` on ${hostnames}`}`
 }

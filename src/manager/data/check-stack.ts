@@ -63,7 +63,7 @@ export async function checkStackData(
     volumeKey(mount),
   ).values()) {
     const volume = group[0]?.mount
-    if (volume !== undefined) volumes.push({ volume, group, nodes: nodesToAsk(view, volume) })
+    if (volume !== undefined) volumes.push({ volume, group, nodes: listNodesToAsk(view, volume) })
   }
   const responses = await askNodes(inspect, volumes)
 
@@ -98,7 +98,7 @@ function listUses(view: View, services: readonly ServiceSpec[], dataNodes: reado
   return uses
 }
 
-function nodesToAsk(view: View, volume: VolumeName): readonly Node[] {
+function listNodesToAsk(view: View, volume: VolumeName): readonly Node[] {
   if (isUnknown(view, volume)) return view.nodes.list().filter(({ witness }) => witness !== true)
   const copies = listCopies(view, volume).filter(isChosen)
   return copies.flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])

@@ -69,7 +69,7 @@ export function useCopy(
   mustNotBeMoving(tx, name)
   const volume = parseVolumeName(name)
   const known = findCopy(tx, volume, nodeId)
-  const sources = from === undefined ? defaultSources(tx, volume, known) : namedCopies(tx, volume, from)
+  const sources = from === undefined ? chooseSources(tx, volume, known) : findCopiesOnNode(tx, volume, from)
   const target = ensureCopy(tx, volume, nodeId)
   const wasEmpty = known?.isFound !== true && known?.marker?.hasFiles === false
   const sourcesHaveFiles = sources.some((copy) => copy.marker?.hasFiles !== false)
@@ -95,7 +95,7 @@ export function useCopy(
 }
 
 /** Returns the copies whose replicas should switch to `target`, which is undefined if the store has no record of it. */
-function defaultSources(
+function chooseSources(
   view: View,
   volume: VolumeName,
   target: LocalVolume | undefined,
@@ -134,7 +134,7 @@ function keepApart(view: View, a: string, b: string): boolean {
 export function forgetCopies(tx: Tx, name: string, node: string | undefined): readonly NodeRef[] {
   mustNotBeMoving(tx, name)
   const volume = parseVolumeName(name)
-  const copies = node === undefined ? defaultForgotten(tx, volume) : namedCopies(tx, volume, node)
+  const copies = node === undefined ? chooseCopiesToForget(tx, volume) : findCopiesOnNode(tx, volume, node)
   for (const copy of copies) {
     // If an update has dropped some of the copy's mounts, forget only those, as long as a replica uses the rest.
     const dropped = droppedMounts(tx, copy)
@@ -265,7 +265,7 @@ function isWritten({ type, users, mountedBy, marker, lock }: LocalVolume): boole
 }
 
 /** Chooses the copies to forget if the user names no node: the unavailable ones, else the dropped ones, else all. */
-function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[] {
+function chooseCopiesToForget(view: View, volume: VolumeName): readonly LocalVolume[] {
   const copies = listCopies(view, volume).filter(isCurrent)
   if (copies.length === 0)
     throw notFound('volume', volume.source, `the swarm has no record of ${volumeKey(volume)}`)
@@ -276,7 +276,7 @@ function defaultForgotten(view: View, volume: VolumeName): readonly LocalVolume[
 }
 
 /** Finds the copy on the node with this hostname, or with this ID or a prefix of it. The node may have been removed. */
-function namedCopies(view: View, volume: VolumeName, node: string): readonly LocalVolume[] {
+function findCopiesOnNode(view: View, volume: VolumeName, node: string): readonly LocalVolume[] {
   const copies = listCopies(view, volume)
   const exact = copies.filter((copy) =>
     [copy.nodeId, copy.hostname, hostnameOfCopy(view, copy)].includes(node),

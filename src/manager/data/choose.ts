@@ -299,14 +299,14 @@ function chooseCopy(
   const unconfirmed = copies.find(({ isUnconfirmed }) => isUnconfirmed)
   if (unconfirmed !== undefined) return wait(whyUnconfirmed(view, unconfirmed))
   const [apart] = listMissingVolumes(locations, first.nodeId)
-  if (apart !== undefined) return wait(whyApart(first, apart, context))
+  if (apart !== undefined) return wait(explainSplitData(first, apart, context))
 
   // A search has found the files on more nodes than the service needs, so the user must choose.
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
   if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
     return wait({ kind: 'ambiguous', volume: volumeName(first), hostnames: [...hostnames.values()] })
-  return firstUsable(task, complete, context) ?? wait(whyUnusable(first, context))
+  return chooseFirstUsable(task, complete, context) ?? wait(explainUnusable(first, context))
 }
 
 export function whyUnconfirmed(view: View, copy: LocalVolume): DataWait {
@@ -315,10 +315,10 @@ export function whyUnconfirmed(view: View, copy: LocalVolume): DataWait {
 }
 
 /** Explains the wait of a task whose two volumes are on different nodes. */
-function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataWait {
+function explainSplitData(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataWait {
   const { view } = context
   const gone = [a, b].find(({ nodeId }) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down')
-  if (gone !== undefined) return whyUnusable(gone, context)
+  if (gone !== undefined) return explainUnusable(gone, context)
   // Advise moving the volume rather than the host path, which the host's processes may use. If both have the same type,
   // keep the one whose record changed last, because the user has just chosen it.
   const keepsB = a.type === b.type ? b.version > a.version : b.type === 'bind'
@@ -333,7 +333,7 @@ function whyApart(a: LocalVolume, b: LocalVolume, context: ChoiceContext): DataW
   }
 }
 
-function whyUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceContext): DataWait {
+function explainUnusable(record: LocalVolume, { view, explainUnfit }: ChoiceContext): DataWait {
   const copy = copyName(view, record)
   const node = view.nodes.get(copy.nodeId)
   if (node === undefined || node.status.state === 'down') {
@@ -367,12 +367,12 @@ function chooseNodeForNewData(
   const sharedKeys = locations.filter(({ isShared }) => isShared).map(({ key }) => key)
   const copies = keys.flatMap((key) => view.localVolumes.by('volume', key)).filter(isCurrent)
   const choice =
-    firstUsable(task, copies, context) ??
+    chooseFirstUsable(task, copies, context) ??
     chooseOrphaned(task, locations, context) ??
     awaitRecords(view, task, [...sharedKeys, ...keys].flatMap(placed))
   if (choice !== undefined) return choice
 
-  const avoided = new Set(locations.flatMap((location) => nodesToAvoid(task, location, context)))
+  const avoided = new Set(locations.flatMap((location) => listNodesToAvoid(task, location, context)))
   // A node that has rejected the replica probably lacks one of its paths.
   for (const { status, nodeId } of placed(replicaName(task))) {
     if (status.state === TaskState.Rejected && nodeId) avoided.add(nodeId)
@@ -388,20 +388,20 @@ function chooseOrphaned(
 ): Choice | undefined {
   const { view } = context
   const copies = locations.flatMap(({ key, volume }) => {
-    const busy = nodesOfSiblings(task, key, context)
+    const busy = findSiblingNodes(task, key, context)
     return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
   })
-  const choice = firstUsable(task, copies, context)
+  const choice = chooseFirstUsable(task, copies, context)
   if (choice !== undefined) return choice
   // If the task has named volumes, they alone decide whether it waits.
   const type = locations.some(({ volume }) => volume.type === 'volume') ? 'volume' : 'bind'
   const needed = copies.find((copy) => copy.type === type)
   if (needed === undefined) return undefined
-  return wait(whyUnusable(needed, context))
+  return wait(explainUnusable(needed, context))
 }
 
 /** Returns the nodes on which other tasks of the same service use a volume. */
-function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): ReadonlySet<string> {
+function findSiblingNodes(task: Task, key: string, { placed }: ChoiceContext): ReadonlySet<string> {
   const siblings = placed(key).filter((other) => mayRun(other) && other.serviceId === task.serviceId)
   return new Set(siblings.flatMap(({ nodeId }) => nodeId ?? []))
 }
@@ -410,11 +410,15 @@ function nodesOfSiblings(task: Task, key: string, { placed }: ChoiceContext): Re
  * Returns the nodes on which a new replica should not create its data. If there are copies that no replica has
  * taken, these are all other nodes. Otherwise they are the nodes with an old copy, or with that of an idle replica.
  */
-function nodesToAvoid(task: Task, { key, volume }: DataLocation, context: ChoiceContext): readonly string[] {
+function listNodesToAvoid(
+  task: Task,
+  { key, volume }: DataLocation,
+  context: ChoiceContext,
+): readonly string[] {
   const { view } = context
   const copies = listCopies(view, volume)
   const isSibling = (replica: string) => parseServiceName(replica) === task.serviceAnnotations.name
-  const busy = nodesOfSiblings(task, key, context)
+  const busy = findSiblingNodes(task, key, context)
   const untaken = copies.filter(
     (copy) => isCurrent(copy) && copy.users.length === 0 && !busy.has(copy.nodeId) && takesTasks(view, copy),
   )
@@ -449,7 +453,11 @@ function awaitRecords(view: View, task: Task, tasks: readonly Task[]): Choice | 
 }
 
 /** Picks the first node that has a copy of the volume and can run the task, now or soon. */
-function firstUsable(task: Task, copies: readonly LocalVolume[], context: ChoiceContext): Choice | undefined {
+function chooseFirstUsable(
+  task: Task,
+  copies: readonly LocalVolume[],
+  context: ChoiceContext,
+): Choice | undefined {
   for (const copy of copies) {
     const choice = tryCopy(task, copy, context)
     if (choice !== undefined) return choice

@@ -34,7 +34,7 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
       // If the data is already located, only the nodes that were down during that search remain to be asked.
       const isLate = !needsLocating(view, volume)
       const nodes = isLate
-        ? returnedNodes(view, volume)
+        ? listReturnedNodes(view, volume)
         : view.nodes.list().filter((node) => mayHave(view, volume, node))
       const waitsForAll = copies.failures(id) < maxTries
       const responses = (await askNodes(inspect, [{ volume, nodes }])).get(volumeKey(volume)) ?? []
@@ -65,7 +65,7 @@ export function dataLocateLoop(inspect: InspectData): LoopFactory {
 }
 
 function hasQuestion(view: View, copy: LocalVolume): boolean {
-  return needsLocating(view, copy) || returnedNodes(view, copy).length > 0
+  return needsLocating(view, copy) || listReturnedNodes(view, copy).length > 0
 }
 
 /** A host that joins again is a new node with its old name. */
@@ -73,7 +73,7 @@ const isHost = (node: Node, { nodeId, hostname }: NodeRef) =>
   node.id === nodeId || getHostname(node) === hostname
 
 /** Lists the nodes that the search could not ask, and that are ready now. */
-function returnedNodes(view: View, { unsearched }: LocalVolume): readonly Node[] {
+function listReturnedNodes(view: View, { unsearched }: LocalVolume): readonly Node[] {
   if (unsearched === undefined) return []
   const ready = view.nodes.list().filter((node) => node.status.state === 'ready' && node.witness !== true)
   return ready.filter((node) => unsearched.nodes.some((ref) => isHost(node, ref)))

@@ -59,7 +59,7 @@ export function mustNotBeMoving(view: View, name: string): void {
 }
 
 /** Lists the newest task of each replica that should run on these copies, whether it does or not. */
-function tasksFollowing(view: View, copies: readonly LocalVolume[]): readonly Task[] {
+function listTasksOfCopies(view: View, copies: readonly LocalVolume[]): readonly Task[] {
   const tasks = copies.flatMap((copy) =>
     view.tasks.by('localVolume', volumeKey(copy)).filter((task) => copy.users.includes(replicaName(task))),
   )
@@ -90,7 +90,7 @@ export function tasksStoppedBy(
     (task) => isActiveTask(task) && isRunning(task) && !isDownOrRemoved(view, task.nodeId ?? ''),
   )
   if (!isDownOrRemoved(view, from.nodeId)) return running
-  return [...running, ...tasksFollowing(view, sourceCopies(view, move))]
+  return [...running, ...listTasksOfCopies(view, sourceCopies(view, move))]
 }
 
 /**

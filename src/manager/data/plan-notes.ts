@@ -37,15 +37,15 @@ export function volumeNotes(
   dataNodes: readonly DataNode[],
 ): readonly string[] {
   const deployed = services.flatMap(({ Name = '' }) => serviceOfReplica(view, Name)?.spec ?? [])
-  const known = allNotes(view, deployed, dataNodes)
+  const known = listNotes(view, deployed, dataNodes)
   const isOneHost = view.nodes.list().length === 1
-  return allNotes(view, services, dataNodes)
+  return listNotes(view, services, dataNodes)
     .filter(({ kind }) => kind === 'overlap' || !isOneHost)
     .filter((note) => !known.some((other) => isDeepStrictEqual(note, other)))
-    .map(noteText)
+    .map(formatNote)
 }
 
-function noteText(note: Note): string {
+function formatNote(note: Note): string {
   const { name } = note
   if (note.kind === 'overlap')
     return `${name}: it updates start-first, so its old and new task write to ${note.target} at the same time`
@@ -59,7 +59,7 @@ function noteText(note: Note): string {
   return `${prefix} it to ${hostnames[0] ?? 'one node'}`
 }
 
-function allNotes(
+function listNotes(
   view: View,
   services: readonly ServiceSpec[],
   dataNodes: readonly DataNode[],
@@ -71,19 +71,20 @@ function allNotes(
   for (const spec of services) {
     const mounts = listDataMounts(spec).filter((mount) => !isNonLocal(view, volumeKey(mount)))
     if (mounts.length === 0) continue
-    notes.push(tieNote(view, spec, mounts))
+    notes.push(buildTieNote(view, spec, mounts))
     const written = mounts.filter(({ isReadOnly }) => !isReadOnly)
     if (spec.UpdateConfig?.Order === 'start-first') {
       for (const { target } of written) notes.push({ kind: 'overlap', name: spec.Name, target })
     }
     for (const { type, source } of written) {
-      if (type === 'bind' && wantsOneCopy(spec)) notes.push(...looseMountNotes(spec, source, withoutDataNode))
+      if (type === 'bind' && wantsOneCopy(spec))
+        notes.push(...listLooseMountNotes(spec, source, withoutDataNode))
     }
   }
   return notes
 }
 
-function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {
+function buildTieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): Note {
   const shared = wantsOneCopy(spec) ? mounts.filter((mount) => !isTemplate(mount)) : []
   const copies = shared.flatMap((mount) => listCopies(view, mount).filter(isChosen))
   const hostnames = [...new Set(copies.map((copy) => hostnameOfCopy(view, copy)))].sort()
@@ -100,7 +101,7 @@ function tieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount[]): 
  * Warns about services that share a host directory but may run on different nodes. A shared directory keeps services
  * on the same node only if they mount exactly the same path read-write.
  */
-function looseMountNotes(
+function listLooseMountNotes(
   writer: ServiceSpec,
   path: string,
   services: readonly ServiceSpec[],

@@ -62,13 +62,13 @@ export function recordTask(tx: Tx, task: Task): void {
   }
   if (!isUnrecorded(tx, task)) return
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
-  for (const mount of mountsToRecord(tx, task)) recordMount(tx, task, mount, nodeId)
+  for (const mount of listMountsToRecord(tx, task)) recordMount(tx, task, mount, nodeId)
   recordMarkers(tx, task)
   recordInit(tx, task)
   if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { data: { isRecorded: true } })
 }
 
-function mountsToRecord(view: View, task: Task): readonly LocalMount[] {
+function listMountsToRecord(view: View, task: Task): readonly LocalMount[] {
   // A one-off task uses its service's data, but is not recorded as a user of it.
   if (isSuperseded(view, task) || oneOffLabel in task.serviceAnnotations.labels) return []
   const mounts = listTaskDataMounts(view, task)

@@ -62,7 +62,7 @@ export function servicesWithData(
     })),
     ...removed
       .filter(isWanted)
-      .map((service) => ({ spec: service.spec, isRemoved: true, data: remainingData(view, service) })),
+      .map((service) => ({ spec: service.spec, isRemoved: true, data: listRemainingData(view, service) })),
   ].filter(({ data }) => data.length > 0)
 }
 
@@ -71,7 +71,7 @@ export function listStoredData(view: View, service: Service): readonly StoredDat
   const { id, spec } = service
   if (isOneOff(spec)) return []
   const local = listSpecMounts(spec).map(({ index }) => spec.TaskTemplate?.ContainerSpec?.Mounts?.[index])
-  return storedData(view, service, (mount) => {
+  return collectStoredData(view, service, (mount) => {
     if (!local.includes(mount)) return true
     return view.tasks.by('service', id).some((task) => usesWithoutRecord(view, task, mount))
   })
@@ -174,7 +174,7 @@ export function rememberService(tx: Tx, service: Service): void {
   const newestFirst = tx.removedServices.list().toSorted((a, b) => b.version - a.version)
   for (const [index, other] of newestFirst.entries()) {
     const isTooOld = index + 1 >= maxRemovedServices
-    const isNeeded = !isTooOld && (remainingData(tx, other).length > 0 || disownsVolume(other))
+    const isNeeded = !isTooOld && (listRemainingData(tx, other).length > 0 || disownsVolume(other))
     if (!isNeeded) tx.remove('removedServices', other.id)
   }
   const unrecordedTargets = data.filter(({ nodes }) => nodes.length === 0).map(({ target }) => target)
@@ -194,12 +194,12 @@ function disownsVolume({ spec }: Pick<Service, 'spec'>): boolean {
     )
 }
 
-function remainingData(view: View, { spec, unrecordedTargets }: RemovedService): readonly StoredData[] {
-  return storedData(view, { spec }, (mount) => unrecordedTargets.includes(getMountTarget(mount)))
+function listRemainingData(view: View, { spec, unrecordedTargets }: RemovedService): readonly StoredData[] {
+  return collectStoredData(view, { spec }, (mount) => unrecordedTargets.includes(getMountTarget(mount)))
 }
 
 /** @param hasData decides for the mounts that `localVolumes` has no record of. */
-function storedData(
+function collectStoredData(
   view: View,
   service: Pick<Service, 'spec'> & { readonly id?: string },
   hasData: (mount: Mount) => boolean,

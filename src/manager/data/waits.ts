@@ -90,13 +90,13 @@ export function describeWait(
             goal: `keep these files, which were in use at ${formatSecond(seenOn.atMs)} or later`,
             command: useCommand(view, copy, nodeArgument(view, seenOn)),
           },
-          ...withoutCopy(view, copy),
+          ...suggestRestoreOrForget(view, copy),
         ]
       if (newerOn === undefined)
         return [
           `${volumeKey(copy)} was on ${copy.hostname} before the swarm was restored, and no node has shown it since`,
           { goal: 'bring its node or its files back' },
-          ...withoutCopy(view, copy),
+          ...suggestRestoreOrForget(view, copy),
         ]
       return [
         `${location}, but the restored swarm has found newer files on ${newerOn.hostname}`,
@@ -108,14 +108,14 @@ export function describeWait(
       const { stays, moves, oldSinceMs } = wait
       const cause = `${locationText(view, stays)}, but ${locationText(view, moves)}`
       const target = nodeArgument(view, stays)
-      if (oldSinceMs === undefined) return [cause, relocate(view, moves, target)]
+      if (oldSinceMs === undefined) return [cause, suggestMove(view, moves, target)]
       return [
         cause,
         {
           goal: `take the old copy there, from ${formatSecond(oldSinceMs)}`,
           command: useCommand(view, moves, target),
         },
-        relocate(view, moves, target, { replace: true }),
+        suggestMove(view, moves, target, { replace: true }),
       ]
     }
     case 'down':
@@ -133,12 +133,12 @@ export function describeWait(
         return [
           `${location}, which is down`,
           { goal: 'bring the node back' },
-          ...withoutCopy(view, wait.copy),
+          ...suggestRestoreOrForget(view, wait.copy),
         ]
       return [
         `${location}, which was removed from the swarm`,
         { goal: 'join that host again' },
-        ...withoutCopy(view, wait.copy),
+        ...suggestRestoreOrForget(view, wait.copy),
       ]
     case 'disconnected':
       return [`${location}, which has not reconnected yet`]
@@ -148,15 +148,15 @@ export function describeWait(
       return [
         `${location}, which is ${wait.kind}`,
         { goal: 'use the node again', command },
-        relocate(view, wait.copy),
+        suggestMove(view, wait.copy),
       ]
     }
     case 'unfit':
       return [
         `${location}, which cannot run the task (${wait.reasons.join('; ')})`,
         { goal: 'change the service or the node' },
-        ...(isTemplate(wait.copy) ? [] : [relocate(view, wait.copy)]),
-        copyByHand(view, wait.copy),
+        ...(isTemplate(wait.copy) ? [] : [suggestMove(view, wait.copy)]),
+        suggestManualCopy(view, wait.copy),
       ]
     case 'occupied':
       return [`${location}, where ${wait.taskName} must stop first`]
@@ -169,15 +169,15 @@ export function describeWait(
  * Returns the remedy that moves a copy. A volume with a templated name must be copied by hand.
  * @param target undefined lets the user choose.
  */
-function relocate(view: View, copy: Copy, target?: string, { replace = false } = {}): DataRemedy {
-  if (isTemplate(copy)) return copyByHand(view, copy, target)
+function suggestMove(view: View, copy: Copy, target?: string, { replace = false } = {}): DataRemedy {
+  if (isTemplate(copy)) return suggestManualCopy(view, copy, target)
   const node = target ?? 'NODE'
   const needsNode = target === undefined
   const options = { '--from': hasOtherCopies(view, copy) && nodeArgument(view, copy), '--replace': replace }
   return { goal: 'move the data', command: argv('skep volume move', copy.source, node, options), needsNode }
 }
 
-function copyByHand(view: View, copy: Copy, target?: string): DataRemedy {
+function suggestManualCopy(view: View, copy: Copy, target?: string): DataRemedy {
   const node = target ?? 'NODE'
   return {
     goal: `switch to ${node}, after you have copied the files there`,
@@ -195,7 +195,7 @@ export function fromBackup(view: View, copy: Copy): readonly DataRemedy[] {
   return goal === undefined ? [] : [{ goal, command: argv('skep volume restore', copy.source) }]
 }
 
-function withoutCopy(view: View, copy: Copy): readonly DataRemedy[] {
+function suggestRestoreOrForget(view: View, copy: Copy): readonly DataRemedy[] {
   const { source } = copy
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
   return [

@@ -16,7 +16,7 @@ const listBinds = (spec: ServiceSpec | undefined, path: string) =>
   )
 
 /** Returns the spec that the service has before this write, or had when it was removed. */
-function deployedSpec(scope: StackScope): ServiceSpec | undefined {
+function findDeployedSpec(scope: StackScope): ServiceSpec | undefined {
   const { committed: view = scope.view } = scope
   const name = serviceName(scope).toLowerCase()
   const service = view.services.by('name', name)[0] ?? view.removedServices.get(name)
@@ -32,7 +32,7 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
   if (!ReadOnly) return refuse(`${reason} for writing`, useVolume)
   if (granted(scope, 'mount').includes(`${name}:${path}:ro`)) return undefined
   const remedy = howToGrant(scope, 'mount', `${name}:${path}:ro`)
-  const isKept = listBinds(deployedSpec(scope), Source).length > 0
+  const isKept = listBinds(findDeployedSpec(scope), Source).length > 0
   return refuse(reason, isKept && remedy.grant !== undefined ? remedy : useVolume)
 }
 
@@ -43,7 +43,9 @@ export const grantedPath: Rule<Mount> = ({ Source = '', ReadOnly = false }, scop
 export const keptProjectPaths: Rule<string> = (text, scope) => {
   const paths = parseProjectPaths(text)
   if (paths === undefined) return refuse('it is malformed', askAdministrator)
-  const before = scope.isStored ? paths : parseProjectPaths(deployedSpec(scope)?.Labels?.[projectPathsLabel])
+  const before = scope.isStored
+    ? paths
+    : parseProjectPaths(findDeployedSpec(scope)?.Labels?.[projectPathsLabel])
   const added = Object.entries(paths).find(
     ([name, path]) => ownValue(before, name) !== path || listBinds(scope.service, path).length === 0,
   )

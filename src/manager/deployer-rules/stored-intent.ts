@@ -51,7 +51,7 @@ function findGain(
   if (added !== undefined) return added
 
   // Many labels share one reason, so check each label whose value has changed.
-  for (const labels of changedLabels(before, after)) {
+  for (const labels of listChangedLabels(before, after)) {
     const violation = workloadLabels(labels, { ...scope, isStored: true, service: after })
     if (violation !== undefined) return violation.reason
   }
@@ -59,7 +59,7 @@ function findGain(
 }
 
 /** Returns the labels that only `after` has with that value: those of the service, and those of its containers. */
-function changedLabels(before: ServiceSpec | undefined, after: ServiceSpec) {
+function listChangedLabels(before: ServiceSpec | undefined, after: ServiceSpec) {
   const listLabels = (spec?: ServiceSpec) => [spec?.Labels, spec?.TaskTemplate?.ContainerSpec?.Labels]
   return listLabels(after).map((labels = {}, at) =>
     Object.fromEntries(

@@ -20,7 +20,7 @@ export interface SwarmEvent {
  */
 export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
   const { table, id, before, after } = change
-  const made = (type: SwarmEvent['type'], attributes: Attributes): SwarmEvent => ({
+  const buildEvent = (type: SwarmEvent['type'], attributes: Attributes): SwarmEvent => ({
     type,
     action: getAction(change),
     id,
@@ -29,35 +29,40 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
   })
   switch (table) {
     case 'nodes':
-      return made('node', sorted({ name: nodeName(after ?? before), ...nodeChanges(before, after) }))
+      return buildEvent(
+        'node',
+        sortAttributes({ name: nodeName(after ?? before), ...describeNodeChanges(before, after) }),
+      )
     case 'services':
-      return made(
+      return buildEvent(
         'service',
-        sorted({ name: getObjectName(after ?? before), ...serviceChanges(before, after) }),
+        sortAttributes({ name: getObjectName(after ?? before), ...describeServiceChanges(before, after) }),
       )
     case 'networks':
       // The allocator has only saved its position, which users do not see.
       if (after !== undefined && after.lastAddress !== before?.lastAddress) return undefined
-      return made('network', { name: getObjectName(after ?? before) })
+      return buildEvent('network', { name: getObjectName(after ?? before) })
     case 'secrets':
     case 'configs': {
       // To clients, a retired object has been removed.
       const wasListed = before !== undefined && !before.isRetired
       const isListed = after !== undefined && !after.isRetired
-      const event = made(table === 'secrets' ? 'secret' : 'config', { name: getObjectName(after ?? before) })
+      const event = buildEvent(table === 'secrets' ? 'secret' : 'config', {
+        name: getObjectName(after ?? before),
+      })
       if (wasListed === isListed) return isListed ? event : undefined
       return { ...event, action: isListed ? 'create' : 'remove' }
     }
     case 'tasks': {
-      const attributes = taskAttributes(before, after)
-      return attributes && made('task', attributes)
+      const attributes = buildTaskAttributes(before, after)
+      return attributes && buildEvent('task', attributes)
     }
     default:
       return undefined
   }
 }
 
-const sorted = (attributes: Attributes) =>
+const sortAttributes = (attributes: Attributes) =>
   Object.fromEntries(Object.entries(attributes).sort(([a], [b]) => (a < b ? -1 : 1)))
 
 function getAction({ table, before, after }: Change): SwarmEvent['action'] {
@@ -84,7 +89,7 @@ function nodeName(node: Node | undefined): string {
 type Attributes = Record<string, string>
 
 /** Returns undefined for an update that changes no state. Task events are too frequent to sort their attributes. */
-function taskAttributes(before: Task | undefined, after: Task | undefined): Attributes | undefined {
+function buildTaskAttributes(before: Task | undefined, after: Task | undefined): Attributes | undefined {
   const task = after ?? before
   if (task === undefined) return undefined
   const attributes: Attributes = {}
@@ -93,8 +98,8 @@ function taskAttributes(before: Task | undefined, after: Task | undefined): Attr
       return undefined
     Object.assign(
       attributes,
-      changed('state', taskStateName(before.status.state), taskStateName(after.status.state)),
-      changed('desiredstate', taskStateName(before.desiredState), taskStateName(after.desiredState)),
+      describeChange('state', taskStateName(before.status.state), taskStateName(after.status.state)),
+      describeChange('desiredstate', taskStateName(before.desiredState), taskStateName(after.desiredState)),
     )
   }
   const { err, container } = task.status
@@ -108,7 +113,7 @@ function taskAttributes(before: Task | undefined, after: Task | undefined): Attr
   return attributes
 }
 
-function changed(name: string, before: string | undefined, after: string | undefined): Attributes {
+function describeChange(name: string, before: string | undefined, after: string | undefined): Attributes {
   if (before === after) return {}
   return {
     ...(before !== undefined && { [`${name}.old`]: before }),
@@ -116,24 +121,24 @@ function changed(name: string, before: string | undefined, after: string | undef
   }
 }
 
-function nodeChanges(before: Node | undefined, after: Node | undefined): Attributes {
+function describeNodeChanges(before: Node | undefined, after: Node | undefined): Attributes {
   if (before === undefined || after === undefined) return {}
   return {
-    ...changed('availability', before.spec.Availability, after.spec.Availability),
-    ...changed('role', before.role, after.role),
-    ...changed('state', before.status.state, after.status.state),
+    ...describeChange('availability', before.spec.Availability, after.spec.Availability),
+    ...describeChange('role', before.role, after.role),
+    ...describeChange('state', before.status.state, after.status.state),
   }
 }
 
-function serviceChanges(before: Service | undefined, after: Service | undefined): Attributes {
+function describeServiceChanges(before: Service | undefined, after: Service | undefined): Attributes {
   if (before === undefined || after === undefined) return {}
   const image = ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Image
   const replicas = ({ spec }: Service) => spec.Mode?.Replicated?.Replicas?.toString()
   const newState = after.updateStatus?.state
   return {
-    ...changed('image', image(before), image(after)),
-    ...changed('replicas', replicas(before), replicas(after)),
-    ...(newState !== undefined && changed('updatestate', before.updateStatus?.state, newState)),
+    ...describeChange('image', image(before), image(after)),
+    ...describeChange('replicas', replicas(before), replicas(after)),
+    ...(newState !== undefined && describeChange('updatestate', before.updateStatus?.state, newState)),
   }
 }
 

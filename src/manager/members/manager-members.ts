@@ -132,7 +132,7 @@ export class ManagerMembers implements RaftMembers {
     if (node === undefined) throw clusterError('NotFound', `node ${nodeId} not found`)
     if (node.role !== 'manager') throw clusterError('FailedPrecondition', `node ${nodeId} is not a manager`)
     if (node.witness !== true) requireManagerVersion(this.#store.view, 'this node', args.clusterVersion)
-    const addr = knownHost(args.addr, caller.remoteAddress)
+    const addr = replaceWildcardHost(args.addr, caller.remoteAddress)
     const context = encodeMemberContext({ nodeId, addr })
     const { members, removedIds } = this.#raft.status()
     if (removedIds.includes(args.memberId))
@@ -234,7 +234,7 @@ export class ManagerMembers implements RaftMembers {
  * Replaces a wildcard host with the caller's address.
  * Behaviour: moby/swarmkit manager/state/raft/raft.go, Join.
  */
-function knownHost(addr: string, remoteAddress: string): string {
+function replaceWildcardHost(addr: string, remoteAddress: string): string {
   const match = /^(?:0\.0\.0\.0|\[::\]):(\d+)$/.exec(addr)
   if (match === null) return addr
   const host = remoteAddress.replace(/^::ffff:/, '')

@@ -53,7 +53,7 @@ export async function prepareSuccessors(
   for (;;) {
     for (const task of tasks()) {
       const obstacles = [
-        ...knownObstacles(view, task, nodeId),
+        ...findKnownObstacles(view, task, nodeId),
         ...(await obstaclesOn(env, { view, clock }, task, nodeId, signal)),
       ]
       if (obstacles.length > 0) throw wrongState(`${replicaName(task)} ${refusal}: ${obstacles.join('; ')}`)
@@ -75,7 +75,7 @@ export async function prepareSuccessors(
   }
 }
 
-function knownObstacles(view: View, task: Task, nodeId: string): readonly string[] {
+function findKnownObstacles(view: View, task: Task, nodeId: string): readonly string[] {
   const availability = view.nodes.get(nodeId)?.spec.Availability ?? 'active'
   const service = view.services.get(task.serviceId)
   // The service may have kept no earlier release.

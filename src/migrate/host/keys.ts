@@ -55,18 +55,18 @@ export class HostKeys {
    */
   async credentials(): Promise<NodeCredentials | 'locked' | undefined> {
     const { skep } = this.#directories
-    const found = [
+    const keySets = [
       await this.docker(),
       skep.containsCertificate
         ? await this.#open(async (key) => (await skep.loadKeys(key)) ?? 'locked')
         : undefined,
     ]
-    const all = found.flatMap((keys) => (typeof keys === 'object' ? keys.credentials : []))
-    const valid = all.find(
+    const credentials = keySets.flatMap((keys) => (typeof keys === 'object' ? keys.credentials : []))
+    const valid = credentials.find(
       ({ certificatePem }) => parseCertificate(certificatePem).notAfterMs > this.#env.nowMs(),
     )
-    if (valid === undefined) return found.includes('locked') ? 'locked' : undefined
-    return { ...valid, rootPem: [...new Set(all.map(({ rootPem }) => rootPem))].join('\n') }
+    if (valid === undefined) return keySets.includes('locked') ? 'locked' : undefined
+    return { ...valid, rootPem: [...new Set(credentials.map(({ rootPem }) => rootPem))].join('\n') }
   }
 
   async #open<T>(load: (key?: Buffer) => T | 'locked' | Promise<T | 'locked'>): Promise<T | 'locked'> {

@@ -25,10 +25,10 @@ export async function removeLeftovers(runner: CommandRunner, table: ConnectionTa
   const namespaces = [...new Set(captures(mounts, swarmNamespace))]
   await Promise.all([undefined, ...namespaces].map((namespace) => removeVxlanDevices(runner, namespace)))
   const commands = [
-    ...ruleRemovals('iptables', rules),
-    ...ruleRemovals('ip6tables', rules6),
-    ...ipsecRemovals(states, policies),
-    ...namespaceRemovals(namespaces),
+    ...planRuleRemovals('iptables', rules),
+    ...planRuleRemovals('ip6tables', rules6),
+    ...planIpsecRemovals(states, policies),
+    ...planNamespaceRemovals(namespaces),
   ]
   for (const command of commands) await runner.run(...command)
   // List conntrack entries only now: Docker's NAT rules kept creating new ones until they were removed above.
@@ -69,7 +69,7 @@ const dockerRule = new RegExp(
   ].join('|')})$`,
 )
 
-function ruleRemovals(command: string, saved: Lines): readonly Command[] {
+function planRuleRemovals(command: string, saved: Lines): readonly Command[] {
   const tables = saved.join('\n').match(/^\*.*?^COMMIT$/gms) ?? []
   const script = tables.flatMap((table) => {
     const [name = '', ...lines] = table.split('\n')
@@ -85,7 +85,7 @@ function ruleRemovals(command: string, saved: Lines): readonly Command[] {
 const dockerState = new RegExp(`^(src \\S+ dst \\S+)\\\\\\s+(proto esp spi \\w+) reqid ${dockerMark} `)
 const dockerPolicy = new RegExp(`^(src \\S+ dst \\S+ proto udp dport \\d+) .*\\sdir out .*\\smark ${mark} `)
 
-function ipsecRemovals(states: Lines, policies: Lines): readonly Command[] {
+function planIpsecRemovals(states: Lines, policies: Lines): readonly Command[] {
   const script = [
     ...captures(policies, dockerPolicy).map(
       (selector) => `xfrm policy delete ${selector} dir out mark ${dockerMark} mask 0xffffffff`,
@@ -116,7 +116,7 @@ async function removeVxlanDevices(runner: CommandRunner, namespace: string | und
     await runner.run(command, [...args, 'delete', name])
 }
 
-function namespaceRemovals(paths: Lines): readonly Command[] {
+function planNamespaceRemovals(paths: Lines): readonly Command[] {
   if (paths.length === 0) return []
   return [
     ['umount', ['--lazy', ...paths]],

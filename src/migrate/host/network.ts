@@ -46,7 +46,7 @@ export async function faultsBeforeSwitch(
     const prober = new Prober(env, new HostCommandRunner(), 'migrate')
     const outward = prober.outwardProbes((await readNetwork(dockerd, 'docker_gwbridge')).namespace)
     const overlays = await dockerd.get(`/networks?${filtersQuery({ driver: ['overlay'] })}`, listShape)
-    const between = await Promise.all(overlays.map(({ Id }) => overlayProbes(dockerd, Id)))
+    const between = await Promise.all(overlays.map(({ Id }) => planOverlayProbes(dockerd, Id)))
     const perNode = new Map(between.flat().map((probe) => [probe.nodeId, probe]))
     const results = await prober.run([...outward, ...perNode.values(), ...tunnelProbes(tunnelPeers)])
     const faults = results.map(toVerdict).filter(({ result }) => result === 'fail' || result === 'warn')
@@ -78,7 +78,7 @@ async function readNetwork(dockerd: DockerApi, ref: string) {
 }
 
 /** Returns a probe for each other node that has tasks in a network. */
-async function overlayProbes(dockerd: DockerApi, networkId: string): Promise<readonly PathProbe[]> {
+async function planOverlayProbes(dockerd: DockerApi, networkId: string): Promise<readonly PathProbe[]> {
   const { Name, Containers = {}, Services = {}, namespace } = await readNetwork(dockerd, networkId)
   if (namespace === undefined) return []
   const localAddresses = Object.values(Containers).map(({ IPv4Address }) => IPv4Address.split('/')[0])

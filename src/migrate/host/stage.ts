@@ -59,7 +59,7 @@ export async function stageNode(
       onFatal: (error) => env.crash(error),
     })
     try {
-      await untilLeading(raftStore)
+      await awaitLeadership(raftStore)
       await writeToStore(raftStore.store, content)
     } finally {
       await raftStore.close()
@@ -96,7 +96,7 @@ export function nodeState(
   }
 }
 
-function untilLeading({ raft }: RaftStore): Promise<void> {
+function awaitLeadership({ raft }: RaftStore): Promise<void> {
   return new Promise((resolve) => {
     raft.onLeadershipChange(({ isLeader }) => {
       if (isLeader) resolve()

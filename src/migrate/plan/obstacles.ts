@@ -20,14 +20,14 @@ import {
 import { isEncrypted, toNetworkSpec } from './networks.js'
 import type { DockerSwarm } from './objects.js'
 
-type Found = readonly MigrationObstacle[]
+type Obstacles = readonly MigrationObstacle[]
 
 /** Returns the obstacle if the condition holds. */
-export const obstacleIf = (condition: boolean, problem: string, remedy: string): Found =>
+export const obstacleIf = (condition: boolean, problem: string, remedy: string): Obstacles =>
   condition ? [{ problem, remedy }] : []
 
 /** Finds everything that prevents Skep from taking over this swarm. */
-export function findObstacles(swarm: DockerSwarm, nowMs: number): Found {
+export function findObstacles(swarm: DockerSwarm, nowMs: number): Obstacles {
   const { objects, hidden, inventories } = swarm
   const { RootRotationInProgress, TLSInfo, Spec } = objects.swarm
   const needsWireGuard = objects.networks.some(isEncrypted)
@@ -37,13 +37,13 @@ export function findObstacles(swarm: DockerSwarm, nowMs: number): Found {
       'The root CA is being rotated',
       'Wait until "docker swarm ca" ends',
     ),
-    ...refusal('the root CA', 'Replace it with "docker swarm ca --rotate"', () =>
+    ...catchRefusal('the root CA', 'Replace it with "docker swarm ca --rotate"', () =>
       checkImportedRoot(nowMs, TLSInfo.TrustRoot, hidden.rootKeyPem || undefined),
     ),
-    ...refusal("the swarm's labels", 'Remove the label', () => checkLabels('swarm', Spec.Labels)),
-    ...objects.nodes.flatMap((node) => ofNode(node, inventories.get(node.ID), needsWireGuard)),
-    ...objects.services.flatMap((service) => ofService(service, objects.tasks)),
-    ...objects.networks.flatMap((network) => ofNetwork(network, swarm)),
+    ...catchRefusal("the swarm's labels", 'Remove the label', () => checkLabels('swarm', Spec.Labels)),
+    ...objects.nodes.flatMap((node) => findNodeObstacles(node, inventories.get(node.ID), needsWireGuard)),
+    ...objects.services.flatMap((service) => findServiceObstacles(service, objects.tasks)),
+    ...objects.networks.flatMap((network) => findNetworkObstacles(network, swarm)),
     ...objects.secrets.flatMap(({ ID, Spec: { Name, Driver } }) =>
       Driver?.Name === undefined
         ? obstacleIf(!hidden.secrets.get(ID), `This manager has no value for secret ${Name}`, 'Try again')
@@ -56,7 +56,7 @@ export function findObstacles(swarm: DockerSwarm, nowMs: number): Found {
 }
 
 /** Runs one of Skep's validation functions. If it throws, returns the error as an obstacle to the migration. */
-function refusal(what: string, remedy: string, check: () => unknown): Found {
+function catchRefusal(what: string, remedy: string, check: () => unknown): Obstacles {
   try {
     check()
     return []
@@ -65,7 +65,11 @@ function refusal(what: string, remedy: string, check: () => unknown): Found {
   }
 }
 
-function ofNode(node: ApiNode, inventory: Inventory | undefined, needsWireGuard: boolean): Found {
+function findNodeObstacles(
+  node: ApiNode,
+  inventory: Inventory | undefined,
+  needsWireGuard: boolean,
+): Obstacles {
   const name = getHostname(node)
   const { Spec, Status, ManagerStatus, Description } = node
   const remove = `remove it with "docker node rm --force ${node.ID}"`
@@ -110,14 +114,14 @@ function ofNode(node: ApiNode, inventory: Inventory | undefined, needsWireGuard:
   ]
 }
 
-function ofService(
+function findServiceObstacles(
   { ID, Spec, PreviousSpec, UpdateStatus, JobStatus }: ApiService,
   tasks: readonly ApiTask[],
 ) {
   const { Name: name, TaskTemplate, Labels = {} } = Spec
   const siteLabels = Object.keys(Labels).filter((label) => /^skep\.(http|update\.errors)/.test(label))
   return [
-    ...refusal(`service ${name}`, 'Update or remove the service', () => {
+    ...catchRefusal(`service ${name}`, 'Update or remove the service', () => {
       const spec = normaliseServiceSpec(Spec)
       validateServiceSpec(spec)
       checkBackupLabels(spec)
@@ -147,11 +151,11 @@ function ofService(
   ]
 }
 
-function ofNetwork(network: ApiNetwork, { objects }: DockerSwarm): Found {
+function findNetworkObstacles(network: ApiNetwork, { objects }: DockerSwarm): Obstacles {
   const remedy = 'Move its services to another network, and remove it'
   const hasIpv4 = network.IPAM?.Config?.some(({ Subnet = '' }) => Subnet.includes('.')) === true
   return [
-    ...refusal(`network ${network.Name}`, remedy, () =>
+    ...catchRefusal(`network ${network.Name}`, remedy, () =>
       validateNetworkSpec(toNetworkSpec(network, objects), false),
     ),
     ...obstacleIf(

@@ -118,7 +118,7 @@ export function importTasks(
     const task = convertTask(dockerTask, service, objects)
     const { state } = task.status
     // The task has ended.
-    if (state > TaskState.Running) return isLastInSlot ? withoutAttempts(task) : task
+    if (state > TaskState.Running) return isLastInSlot ? exhaustRestartAttempts(task) : task
     // Docker is stopping the task, and the migration completes that.
     if (task.desiredState > TaskState.Complete) return withState(task, TaskState.Shutdown, 'shutdown')
     if (state < TaskState.Assigned) return task
@@ -196,7 +196,7 @@ const withState = (task: NewObject<Task>, state: TaskState, message: string): Ne
  * If Docker has given up restarting a task, records all of its restart attempts as used, so that Skep does not restart
  * it either. The real count cannot be imported, because Docker keeps it only in the leader's memory.
  */
-function withoutAttempts(task: NewObject<Task>): NewObject<Task> {
+function exhaustRestartAttempts(task: NewObject<Task>): NewObject<Task> {
   const attempts = task.spec.RestartPolicy?.MaxAttempts ?? 0
   if (attempts === 0 || task.desiredState < TaskState.Shutdown) return task
   const timesMs = Array.from({ length: attempts }, () => task.status.timestampMs - 1)

@@ -121,7 +121,7 @@ export function reportUndo(
 
   const lostChanges: string[] = []
   if (now !== undefined) {
-    lostChanges.push(...changesSince(plan.digests, now), ...lostVolumes(now, placements, inventories))
+    lostChanges.push(...changesSince(plan.digests, now), ...describeLostVolumes(now, placements, inventories))
   } else if ([...inventories.values()].some(({ phase }) => phase === 'skep')) {
     lostChanges.push(unknownChanges)
   }
@@ -138,10 +138,10 @@ export function reportUndo(
     summary: [`${counted(hosts.length, 'node')}, with the services and settings from before the switch`],
     differences: [
       ...constrained.map((placement) => describeConstraint(plan, placement)),
-      ...inactiveHosts(hosts, now),
+      ...describeInactiveHosts(hosts, now),
     ],
     lostChanges,
-    lostContainers: [...ofHosts.lostContainers, ...strandedContainers(plan, responses)],
+    lostContainers: [...ofHosts.lostContainers, ...describeStrandedContainers(plan, responses)],
     obstacles: [...findUndoObstacles(plan, now, hosts), ...ofHosts.obstacles],
   }
 }
@@ -246,7 +246,10 @@ function reportHosts(goal: Goal, { hosts, inventories, failures }: HostResponses
  * Warns about nodes that run tasks under Skep but were paused or drained before the migration. After an undo, Docker
  * will not start tasks on them.
  */
-function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefined): readonly string[] {
+function describeInactiveHosts(
+  hosts: readonly PlannedHost[],
+  now: SwarmObjects | undefined,
+): readonly string[] {
   const busyIds = new Set(now?.tasks.filter(isRunning).map(({ NodeID }) => NodeID))
   return hosts
     .filter(({ nodeId, wasActive }) => !wasActive && busyIds.has(nodeId))
@@ -257,7 +260,7 @@ function inactiveHosts(hosts: readonly PlannedHost[], now: SwarmObjects | undefi
 }
 
 /** Names the standalone containers that Docker will not connect to their swarm networks after an undo. */
-function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: HostResponses) {
+function describeStrandedContainers({ digests }: MigrationPlan, { hosts, inventories }: HostResponses) {
   const isNew = (network: string) => !digests.some(({ title }) => title === `network ${network}`)
   const stranded: string[] = []
   for (const { nodeId, hostname, wasActive } of hosts) {
@@ -278,7 +281,11 @@ function strandedContainers({ digests }: MigrationPlan, { hosts, inventories }: 
  * Warns about services that lose their anonymous volumes if the migration is undone. Docker could reuse such a volume
  * only by naming it in the service spec, and then all replicas would share it.
  */
-function lostVolumes(now: SwarmObjects, placements: MigrationPlan['placements'], inventories: Inventories) {
+function describeLostVolumes(
+  now: SwarmObjects,
+  placements: MigrationPlan['placements'],
+  inventories: Inventories,
+) {
   const listRunningTasks = indexRunningTasks(now)
   const findVolumes = createVolumeLookup(inventories)
   return now.services

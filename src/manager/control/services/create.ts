@@ -35,9 +35,10 @@ export async function createService(
   validateServiceSpec(checked)
   const id = newId(env)
   await store.update((tx) => {
-    const spec = named === resolved ? checked : { ...checked, Name: freeName(context, tx, checked.Name) }
+    const spec =
+      named === resolved ? checked : { ...checked, Name: chooseFreeName(context, tx, checked.Name) }
     recordImages(tx, images)
-    addService(tx, { id, spec, registryAuth: registryAuth || inheritedLogin(tx, spec) })
+    addService(tx, { id, spec, registryAuth: registryAuth || findInheritedLogin(tx, spec) })
     admitService(context.parts, tx, id)
   })
   return { id }
@@ -49,7 +50,7 @@ export function findOriginService(view: View, { Labels }: ServiceSpec): Service 
 }
 
 /** A one-off task pulls from its service's repository with that service's login, which no client can read. */
-function inheritedLogin(view: View, spec: ServiceSpec): string {
+function findInheritedLogin(view: View, spec: ServiceSpec): string {
   const origin = findOriginService(view, spec)
   return repositoryOfImage(origin?.spec) === repositoryOfImage(spec) ? (origin?.registryAuth ?? '') : ''
 }
@@ -81,7 +82,7 @@ export function addService(
 }
 
 /** Returns `requested` if no service has that name, otherwise another unused name. */
-function freeName({ env }: ControlContext, tx: Tx, requested: string): string {
+function chooseFreeName({ env }: ControlContext, tx: Tx, requested: string): string {
   const isFree = (name: string) => tx.services.by('name', name.toLowerCase()).length === 0
   let name = requested
   for (let attempt = 0; attempt < nameAttempts && !isFree(name); attempt++) name = randomName(env)

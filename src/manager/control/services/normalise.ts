@@ -95,8 +95,8 @@ function checkCredentialSpec(spec: ContainerSpec): void {
     )
   }
   if (second === undefined) return
-  const all = third === undefined ? `${first} and ${second}` : `${first}, ${second}, and ${third}`
-  throw badRequest(`invalid CredentialSpec: cannot specify both ${all} credential specs`)
+  const kinds = third === undefined ? `${first} and ${second}` : `${first}, ${second}, and ${third}`
+  throw badRequest(`invalid CredentialSpec: cannot specify both ${kinds} credential specs`)
 }
 
 function normaliseMount(mount: Mount): Mount {

@@ -42,7 +42,7 @@ function beginUpdate(tx: Tx, service: Service, next: Written): Patch<Service> {
   const patch: Patch<Service> = { ...switchTo(tx, service, next, good), updateStatus: undefined }
   // If this update fails, it must not bring back the release that a user is rolling back.
   if (!sameRelease(next.spec, service.spec) && isReturning(tx, service))
-    return { ...patch, ...asPrevious(service) }
+    return { ...patch, ...keepAsPrevious(service) }
   // The current release is not known to work yet, so a rollback still goes to the one before it.
   if (previousSpec !== undefined && isOnTrial(tx, service, next.spec)) {
     const scaled = applyScaling(previousSpec, service, next)
@@ -156,7 +156,7 @@ export function rollBackTo(tx: Tx, service: Service, next: Written, message: str
   let patch = switchTo(tx, service, next, lastGoodRelease(tx, service, tx.clusterMs))
   // A second rollback undoes this one, unless another release is the last good one.
   const hasOtherGoodRelease = patch.good !== undefined && patch.good.specVersion !== patch.specVersion
-  if (!hasOtherGoodRelease) patch = { ...patch, ...asPrevious(service) }
+  if (!hasOtherGoodRelease) patch = { ...patch, ...keepAsPrevious(service) }
   return {
     ...patch,
     updateStatus: { state: 'rollback_started', startedAtMs: tx.nowMs, message },
@@ -186,7 +186,7 @@ export function keepComplete(tx: Tx, service: Service): boolean {
 /** Returns the changes that make `next` the service's release. @param good the last release that has worked. */
 function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']): Patch<Service> {
   if (good !== undefined && sameRelease(next.spec, good.spec)) {
-    const patch = { ...next, slotReleases: undefined, ...asPrevious(good) }
+    const patch = { ...next, slotReleases: undefined, ...keepAsPrevious(good) }
     // The service already runs the good release, so it needs no other to return to.
     if (good.specVersion === service.specVersion) return { ...patch, good: undefined }
     // The service returns to the good release, which has met its dependencies before.
@@ -198,10 +198,10 @@ function switchTo(tx: Tx, service: Service, next: Written, good: Service['good']
   // A failed release must not become the target of a rollback, even if none has worked yet.
   const isFailedRelease = isPaused(service) && !isRollback(service)
   if (good === undefined && isFailedRelease && service.previousSpec !== undefined) return patch
-  return { ...patch, ...asPrevious(good ?? slotReleases?.[0] ?? service) }
+  return { ...patch, ...keepAsPrevious(good ?? slotReleases?.[0] ?? service) }
 }
 
-function asPrevious({ spec, specVersion, registryAuth }: Release): Patch<Service> {
+function keepAsPrevious({ spec, specVersion, registryAuth }: Release): Patch<Service> {
   return { previousSpec: spec, previousSpecVersion: specVersion, previousRegistryAuth: registryAuth }
 }
 

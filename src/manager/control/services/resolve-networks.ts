@@ -13,9 +13,9 @@ import { findNetwork } from '../lookup.js'
  * Behaviour: moby daemon/cluster/services.go, populateNetworkID.
  */
 export async function resolveNetworks(context: ControlContext, spec: ServiceSpec): Promise<ServiceSpec> {
-  const own = spec.TaskTemplate?.Networks ?? []
-  if (own.length > 0) {
-    return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: await resolve(context, own) } }
+  const taskNetworks = spec.TaskTemplate?.Networks ?? []
+  if (taskNetworks.length > 0) {
+    return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: await resolve(context, taskNetworks) } }
   }
   return spec.Networks === undefined ? spec : { ...spec, Networks: await resolve(context, spec.Networks) }
 }
@@ -29,13 +29,13 @@ export async function findLocalNetworks(
   { store, findLocalNetwork }: Pick<ControlContext, 'store' | 'findLocalNetwork'>,
   spec: ServiceSpec,
 ): Promise<Readonly<Record<string, string>>> {
-  const found = new Map<string, string>()
+  const localNetworks = new Map<string, string>()
   for (const { Target: target = '' } of [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]) {
     if (isOfCluster(store.view, target)) continue
     const local = await findLocalNetwork(target)
-    if (local !== undefined) found.set(target, local)
+    if (local !== undefined) localNetworks.set(target, local)
   }
-  return Object.fromEntries(found)
+  return Object.fromEntries(localNetworks)
 }
 
 function isOfCluster(view: View, target: string): boolean {

@@ -83,13 +83,13 @@ export function changeService(
   if (spec.Name !== service.spec.Name) {
     throw clusterError('Unimplemented', 'renaming services is not supported')
   }
-  const patch = args.rollback === 'previous' ? rollback(tx, service) : replacement(tx, service, spec, args)
+  const patch = args.rollback === 'previous' ? planRollback(tx, service) : planUpdate(tx, service, spec, args)
   checkIngressPresent(tx, patch.spec ?? spec)
   mustAllowOptions(tx, patch.spec ?? spec, service.spec)
   checkDeclaredData(patch.spec ?? spec, service.spec)
   checkVersion(service, args.version)
   recordImages(tx, args.images)
-  replace(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
+  applySpec(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
 }
 
 /** Implements `Control.rollbackService`. See `src/manager/policy/revisions.ts` for revision numbers. */
@@ -131,7 +131,7 @@ export function rollbackService(
     checkDataIsKept(tx, { before, after: [spec], created: [], prune: false, leaveData: args.leaveData ?? [] })
     const message = `manually requested rollback to revision ${args.revision}`
     const next = { spec, specVersion, registryAuth: service.registryAuth }
-    replace(tx, service, rollBackProtected(tx, service, next, message), 'rollback')
+    applySpec(tx, service, rollBackProtected(tx, service, next, message), 'rollback')
     const isComplete = keepComplete(tx, findService(tx, service.id))
     if (service.isStopped && !isComplete) stopService(tx, findService(tx, service.id))
     admitService(context.parts, tx, service.id, service.spec)
@@ -144,9 +144,9 @@ export function rollbackService(
  * Applies a new spec to a service, and saves the old spec as a revision. It ends a stop, because Docker's CLI would
  * otherwise wait forever for the tasks.
  */
-function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
+function applySpec(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
-  const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? nextIteration(tx, service)
+  const job = scheduleJob(patch.spec ?? service.spec, tx.nowMs, service) ?? startNextIteration(tx, service)
   const isNewRelease = !sameRelease(patch.spec ?? service.spec, service.spec)
   const { previousSpecVersion } = { ...service, ...patch }
   tx.update('services', service.id, {
@@ -188,7 +188,7 @@ function chooseRegistryAuth(service: Service, args: Args): string | undefined {
   return service.previousRegistryAuth
 }
 
-function replacement(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args: Args): Patch<Service> {
+function planUpdate(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args: Args): Patch<Service> {
   return {
     ...updateTo(tx, service, {
       spec,
@@ -201,7 +201,7 @@ function replacement(tx: Tx, service: Service, spec: WithName<ServiceSpec>, args
 }
 
 /** Swaps the current spec and the previous spec. */
-function rollback(tx: Tx, service: Service): Patch<Service> {
+function planRollback(tx: Tx, service: Service): Patch<Service> {
   const spec = service.previousSpec
   if (spec === undefined) {
     throw clusterError('FailedPrecondition', `service ${service.id} does not have a previous spec`)
@@ -246,7 +246,7 @@ const rollBackProtected: typeof rollBackTo = (tx, service, next, message) => {
 }
 
 /** Starts a job's next iteration. Updating a job runs it again, unless it is a cron job. */
-function nextIteration(tx: Tx, { spec, jobStatus, cron }: Service): Patch<Service> {
+function startNextIteration(tx: Tx, { spec, jobStatus, cron }: Service): Patch<Service> {
   if (!isJob(spec)) return {}
   const next = { iteration: (jobStatus?.iteration ?? 0) + 1, lastExecutionMs: tx.nowMs }
   return { jobStatus: next, ...(cron !== undefined && { cron: undefined }) }

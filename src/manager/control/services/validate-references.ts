@@ -16,10 +16,10 @@ export function validateFileReferences(container: ContainerSpec): void {
   validateReferences('secret', secretReferences(container))
   validateReferences('config', configReferences(container))
   const configId = container.Privileges?.CredentialSpec?.Config ?? ''
-  const found = (container.Configs ?? []).some(
+  const isReferenced = (container.Configs ?? []).some(
     (config) => config.ConfigID === configId && config.Runtime !== undefined,
   )
-  if (configId !== '' && !found) {
+  if (configId !== '' && !isReferenced) {
     throw badSpec(
       `CredentialSpec references config '${configId}', but that config isn't in config references with RuntimeTarget`,
     )

@@ -209,8 +209,8 @@ interface DeclaredVolume {
  * @throws {SwarmError} FailedPrecondition for changed options; AlreadyExists if two stacks derive the same name.
  */
 function checkVolumes(tx: Tx, stack: string, services: readonly ServiceSpec[]): void {
-  const existing = tx.services.list().flatMap(({ spec }) => declaredVolumes(spec))
-  for (const { name, settings } of services.flatMap(declaredVolumes)) {
+  const existing = tx.services.list().flatMap(({ spec }) => listDeclaredVolumes(spec))
+  for (const { name, settings } of services.flatMap(listDeclaredVolumes)) {
     const namesakes = existing.filter((volume) => volume.name === name)
     const deployed = namesakes.filter((volume) => volume.stack === stack)
     if (deployed.length === 0) {
@@ -228,7 +228,7 @@ function checkVolumes(tx: Tx, stack: string, services: readonly ServiceSpec[]): 
   }
 }
 
-function declaredVolumes({ TaskTemplate: task }: ServiceSpec): readonly DeclaredVolume[] {
+function listDeclaredVolumes({ TaskTemplate: task }: ServiceSpec): readonly DeclaredVolume[] {
   const volumes: DeclaredVolume[] = []
   for (const { Source: name = '', VolumeOptions: options } of task?.ContainerSpec?.Mounts ?? []) {
     const stack = options?.Labels?.[stackLabel]

@@ -111,7 +111,7 @@ function listClaims(
 export function pruneToFreeResources(tx: Tx, deployment: Attempted): void {
   const activeTasks = ({ id }: { readonly id: string }) => tx.tasks.by('service', id).filter(isActiveTask)
   const old = deployment.attempt.pruned
-    .filter(({ id }) => obstacleToPruning(tx, deployment, id) === undefined)
+    .filter(({ id }) => findObstacleToPruning(tx, deployment, id) === undefined)
     .flatMap(activeTasks)
   for (const service of deployedServices(tx, deployment)) {
     if (service.waitsFor !== undefined) continue
@@ -128,13 +128,13 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
   const { stack, attempt } = deployment
   for (const { id } of tx.services.by('stack', stack)) {
     const isPruned = attempt.pruned.some((pruned) => pruned.id === id)
-    if (isPruned && obstacleToPruning(tx, deployment, id) === undefined) deleteService(tx, id)
+    if (isPruned && findObstacleToPruning(tx, deployment, id) === undefined) deleteService(tx, id)
   }
   return attempt.pruned.map((object) => {
     const network = tx.networks.get(object.id)
     const obstacle =
       network === undefined
-        ? obstacleToPruning(tx, deployment, object.id)
+        ? findObstacleToPruning(tx, deployment, object.id)
         : obstacleToRemoval(tx, network, getStackVisibility(getStackName(network)))
     if (obstacle !== undefined) return { ...object, obstacle }
     if (network !== undefined) tx.remove('networks', network.id)
@@ -143,7 +143,7 @@ export function prune(tx: Tx, deployment: Attempted): readonly Pruned[] {
 }
 
 /** An administrator may have changed a service since a deployer asked to prune it. */
-function obstacleToPruning(view: View, { stack, attempt }: Attempted, id: string): string | undefined {
+function findObstacleToPruning(view: View, { stack, attempt }: Attempted, id: string): string | undefined {
   const service = view.services.get(id)
   if (service === undefined || getStackName(service) !== stack || !attempt.byDeployer) return undefined
   return obstacleToDeployer(view, service.spec)

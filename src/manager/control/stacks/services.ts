@@ -57,9 +57,9 @@ export function applyServices(
 ): readonly StackChange[] {
   const { name: stack, registryAuths = {}, rollbackTo } = args
   const { dependencies, composeServices, untouched = [] } = args.stack
-  const planned = specs.map((sent) => naming(sent.Name ?? '', () => planService(tx, stack, sent)))
+  const planned = specs.map((sent) => attributeErrors(sent.Name ?? '', () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
-  const renewed = renewedServices(tx, planned, dependencies)
+  const renewed = findRenewedServices(tx, planned, dependencies)
   // An administrator's service gets neither the deployer's login nor a retry. Access control refuses any other change.
   const offLimits = new Set<string>()
   for (const { name, existing } of planned) {
@@ -71,9 +71,11 @@ export function applyServices(
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && !replacesAllTasks(tx, service)
-    const desired = isForced ? { ...service, spec: forced(service.spec) } : service
+    const desired = isForced ? { ...service, spec: forceUpdate(service.spec) } : service
     const registryAuth = offLimits.has(name) ? undefined : ownValue(registryAuths, getRegistry(service.spec))
-    const change = naming(name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
+    const change = attributeErrors(name, () =>
+      applyService(context, tx, desired, { dependsOn, registryAuth }),
+    )
     const compose = composeServices?.find(({ serviceName }) => serviceName === name)
     if (!isDeepStrictEqual(compose, service.existing?.compose))
       tx.update('services', findService(tx, name).id, { compose })
@@ -84,9 +86,9 @@ export function applyServices(
     const { name } = change
     const service = findService(tx, name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
-      naming(name, () => checkPortConflicts(tx, service.spec, service.id))
+      attributeErrors(name, () => checkPortConflicts(tx, service.spec, service.id))
     const before = change.action === 'keep' ? service.spec : change.before
-    naming(name, () => admitService(context.parts, tx, service.id, before))
+    attributeErrors(name, () => admitService(context.parts, tx, service.id, before))
 
     let retried: Partial<StackChange> = {}
     const isLeftAlone = offLimits.has(name) || (rollbackTo !== undefined && keepComplete(tx, service))
@@ -114,7 +116,7 @@ function keepStopped(tx: Tx, service: Service): Partial<StackChange> {
 }
 
 /** Runs `action` and adds the service's name to its errors, because Docker's error texts omit it. */
-function naming<T>(name: string, action: () => T): T {
+function attributeErrors<T>(name: string, action: () => T): T {
   try {
     return action()
   } catch (error) {
@@ -131,7 +133,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   const spec =
     existing === undefined
       ? normaliseServiceSpec(sent)
-      : keepOrder(normaliseServiceSpec(asBefore(sent, existing)), existing.spec)
+      : keepOrder(normaliseServiceSpec(keepDeployedValues(sent, existing)), existing.spec)
   validateServiceSpec(spec)
   if (existing !== undefined && getServiceMode(spec) !== getServiceMode(existing.spec)) {
     throw badRequest(
@@ -142,7 +144,7 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   const planned = { name: spec.Name, existing, spec }
   // An open connection to a withdrawn address survives the new firewall rules, and ends only with its task.
   const needsNewTasks = losesAddress(planned) || migratesAgain(tx, planned)
-  return needsNewTasks && !replacesAllTasks(tx, planned) ? { ...planned, spec: forced(spec) } : planned
+  return needsNewTasks && !replacesAllTasks(tx, planned) ? { ...planned, spec: forceUpdate(spec) } : planned
 }
 
 /**
@@ -188,7 +190,7 @@ function replacesAllTasks(tx: Tx, { existing, spec }: PlannedService): boolean {
 }
 
 /** Returns the names of the services whose tasks the deployment replaces, directly or through `restart: true`. */
-function renewedServices(
+function findRenewedServices(
   tx: Tx,
   planned: readonly PlannedService[],
   dependencies: StackSpec['dependencies'],
@@ -201,7 +203,7 @@ function renewedServices(
   return renewed
 }
 
-function forced(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
+function forceUpdate(spec: WithName<ServiceSpec>): WithName<ServiceSpec> {
   const { TaskTemplate: task = {} } = spec
   return { ...spec, TaskTemplate: { ...task, ForceUpdate: (task.ForceUpdate ?? 0) + 1 } }
 }
@@ -291,7 +293,7 @@ function applyService(
 }
 
 /** Keeps values that a Compose file cannot set: `ForceUpdate`, which only grows, and the digest and platforms resolved for a tag. */
-function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
+function keepDeployedValues(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''

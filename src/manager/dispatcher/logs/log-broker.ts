@@ -93,10 +93,10 @@ export class LogBroker {
   }
 
   #take(subscription: LogSubscription, nodeId: string, { messages, positions = new Map() }: LogFrame): void {
-    const own = new Map<LogSource, boolean>()
+    const verdicts = new Map<LogSource, boolean>()
     const isOwn = (source: LogSource) => {
-      const known = own.get(source) ?? this.#maySendLogs(nodeId, source, subscription)
-      own.set(source, known)
+      const known = verdicts.get(source) ?? this.#maySendLogs(nodeId, source, subscription)
+      verdicts.set(source, known)
       return known
     }
     subscription.take(nodeId, {

@@ -251,7 +251,7 @@ export class LogSubscription {
     // extra credit when they are read.
     stream.takenBytes = -stream.queuedBytes
     const { selector, options } = this.request
-    const own = new Set(this.#view.tasks.by('node', stream.nodeId).map(({ id }) => id))
+    const nodeTaskIds = new Set(this.#view.tasks.by('node', stream.nodeId).map(({ id }) => id))
     session.send({
       type: 'log-subscribe',
       subscriptionId: stream.name,
@@ -259,7 +259,9 @@ export class LogSubscription {
       taskIds: [...selector.taskIds],
       options: { ...options },
       windowBytes: this.#windowBytes,
-      starts: encodeLogStarts(new Map([...this.#cursors.starts()].filter(([taskId]) => own.has(taskId)))),
+      starts: encodeLogStarts(
+        new Map([...this.#cursors.starts()].filter(([taskId]) => nodeTaskIds.has(taskId))),
+      ),
     })
   }
 

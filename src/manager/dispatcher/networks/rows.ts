@@ -116,7 +116,7 @@ export function endpointRow(
   const isPending = isWanted && !serving
   // For a standalone container, the DNS names are already in the attachment's aliases.
   const isStandalone = task.spec.NetworkAttachmentSpec !== undefined
-  const names = isStandalone ? attachment.aliases : endpointNames(task, node)
+  const names = isStandalone ? attachment.aliases : listEndpointNames(task, node)
 
   const row: Mutable<DataPathEndpoint> = {
     id,
@@ -131,7 +131,7 @@ export function endpointRow(
   if (isPending) row.phase = isRunning(task) || status.failure === 'unhealthy' ? 'started' : 'starting'
   if (!isDesired(task) && isOutOfService(node)) row.isGivenUp = true
   if (parent !== undefined)
-    Object.assign(row, releaseDifferences(task, attachment, parent.service, parent.row))
+    Object.assign(row, findReleaseDifferences(task, attachment, parent.service, parent.row))
   if (isProxy(labels)) row.isProxy = true
   if (attachment.networkId !== proxyNetwork.id) return row
 
@@ -151,12 +151,12 @@ export function endpointRow(
  * Returns the aliases and ports in which a task's release differs from its service's row, as during an update. Nodes
  * then send the task only the traffic that its own release expects.
  */
-function releaseDifferences(task: Task, attachment: TaskNetwork, service: Service, row: DataPathService) {
+function findReleaseDifferences(task: Task, attachment: TaskNetwork, service: Service, row: DataPathService) {
   const missingAliases = listAliases(service, attachment.networkId).filter(
     (alias) => alias !== service.spec.Name && !attachment.aliases.includes(alias),
   )
   if (row.ports.length === 0) return missingAliases.length > 0 ? { missingAliases } : {}
-  const ports = publishedPorts(task, service)
+  const ports = listMeshPorts(task, service)
   return fieldGroup({
     ports: isDeepStrictEqual(ports, row.ports) ? undefined : ports,
     publishOptions: ownPublishOptions(task, service),
@@ -164,7 +164,7 @@ function releaseDifferences(task: Task, attachment: TaskNetwork, service: Servic
 }
 
 /** Returns the ports of a task's release in the routing mesh. */
-function publishedPorts(task: Task, service: Service): readonly PortConfig[] | undefined {
+function listMeshPorts(task: Task, service: Service): readonly PortConfig[] | undefined {
   if (task.endpoint === undefined) return undefined
   // After a rollback, the swarm may have chosen other numbers for the same ports. Then the service's numbers count.
   const { endpoint } = service
@@ -189,7 +189,7 @@ function takesOverSoon(task: Task): boolean {
  * Returns the DNS names of a task: its name, short container ID and hostname.
  * Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames.
  */
-function endpointNames(task: Task, node: Node | undefined): readonly string[] {
+function listEndpointNames(task: Task, node: Node | undefined): readonly string[] {
   const containerId = task.status.container?.containerId.match(shortId) ?? []
   const names = new Set([taskName(task), ...containerId, getTaskHostname(task, node)])
   names.delete('')
@@ -251,7 +251,7 @@ export function serviceRow(
     names: [...names],
     virtualIps: virtualIps.map(({ addr }) => withoutPrefix(addr)),
     ports,
-    options: { ...options, publishAddr: [...options.publishAddr, ...keptAddresses(service, kept)] },
+    options: { ...options, publishAddr: [...options.publishAddr, ...listKeptAddresses(service, kept)] },
   }
 
   if (ingress) {
@@ -270,7 +270,7 @@ export function serviceRow(
  * Returns the `skep.publish-addr` entries of the ports that only an earlier release publishes. The new spec may have
  * dropped them, which must not open these ports on all addresses.
  */
-function keptAddresses(service: Service, kept: readonly PortConfig[]): readonly string[] {
+function listKeptAddresses(service: Service, kept: readonly PortConfig[]): readonly string[] {
   return kept.flatMap((port) => {
     const { publishAddr } = parseNetworkLabels(releaseWithPort(service, port)?.spec.Labels)
     const getAddresses = publishAddrsOfPorts(publishAddr)

@@ -111,8 +111,8 @@ export class MoveStep {
       .list()
       .filter((other) => !hasEnded(other) && isEarlier(other))
       .filter((other) => isOwnNode(other.from) || isOwnNode(other.to))
-      .map((other) => ({ owner: ownerOfMove(view, other), ageMs: 0 }))
-    if (!mayStartTransfer(transferLimits, earlier, ownerOfMove(view, this.#move)))
+      .map((other) => ({ owner: findMoveOwner(view, other), ageMs: 0 }))
+    if (!mayStartTransfer(transferLimits, earlier, findMoveOwner(view, this.#move)))
       throw new SwarmError('Unavailable', 'it waits for earlier moves or restores of its stack')
   }
 
@@ -394,7 +394,7 @@ export class MoveStep {
   }
 }
 
-function ownerOfMove(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
+function findMoveOwner(view: View, { volumes: [name = ''], from, restore }: VolumeMove): string {
   if (restore?.snapshot.repository !== undefined) return restore.snapshot.repository
   const [replica = ''] = findCopy(view, parseVolumeName(name), from.nodeId)?.users ?? []
   const service = serviceOfReplica(view, replica)
