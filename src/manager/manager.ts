@@ -46,7 +46,7 @@ import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './members/manager-members.js'
 import { acknowledgementLoop } from './problems/acknowledgement-loop.js'
 import { orchestratorLoops } from './orchestrator-loops.js'
-import { nodesWithOtherRoles, presentRole } from './members/present-role.js'
+import { findNodesWithNewRoles, presentRole } from './members/present-role.js'
 import { resign, roleLoop } from './members/role-manager.js'
 import { rootRotationLoop, clusterTlsInfo, unconvergedNodes } from './ca/root-rotation.js'
 import type { TunnelRequest } from '../wire/calls/manager-calls.js'
@@ -232,7 +232,7 @@ export class Manager implements ManagerContext {
   /** Calls `listener` when nodes are removed or change their role. */
   onRolesChanged(listener: (nodeIds: ReadonlySet<string>) => void): void {
     this.store.watch((commit) => {
-      const nodeIds = nodesWithOtherRoles(commit)
+      const nodeIds = findNodesWithNewRoles(commit)
       if (nodeIds.size > 0) listener(nodeIds)
     })
   }

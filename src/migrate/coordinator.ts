@@ -11,8 +11,8 @@ import { stageNode } from './host/stage.js'
 import { getDockerNode } from './host/steps.js'
 import { readJsonFile, writeJsonFile } from './json-file.js'
 import { Order, OrderSchema, type SavedOrder } from './order.js'
-import { lacksReplicas, pathsToExamine } from './plan/placements.js'
-import { idleData } from './plan/idle-data.js'
+import { lacksReplicas, listPathsToExamine } from './plan/placements.js'
+import { findIdleData } from './plan/idle-data.js'
 import { isEncrypted } from './plan/networks.js'
 import { importObjects } from './plan/objects.js'
 import {
@@ -23,7 +23,7 @@ import {
   reportFinish,
   reportSwitch,
   reportUndo,
-  withCurrentAddresses,
+  updateAddresses,
   type HostResponses,
 } from './plan/survey.js'
 import type { HostCalls } from './port.js'
@@ -201,7 +201,7 @@ export class Coordinator {
 
     const skipped = await this.#skippedIds(plan, request)
     const objects = await this.#readSkep()
-    const current = withCurrentAddresses(plan, objects)
+    const current = updateAddresses(plan, objects)
     const responses = await this.#ask(
       current.hosts.filter(({ nodeId }) => !skipped.includes(nodeId)),
       request.goal,
@@ -239,7 +239,7 @@ export class Coordinator {
       throw wrongState('a new switch cannot skip a host: remove it with "docker node rm --force"')
     const node = await getDockerNode(this.#host)
     const objects = await readSwarmObjects(dockerd)
-    const paths = pathsToExamine(objects)
+    const paths = listPathsToExamine(objects)
     const [hidden, responses, plugins] = await Promise.all([
       readHiddenData(env.files, directories.docker, node.keys.dataKeys),
       this.#ask(listHosts(objects), 'switch', paths, objects.networks.some(isEncrypted)),
@@ -258,7 +258,7 @@ export class Coordinator {
         const plan = { ...planSwitch(swarm), ...head }
         await stageNode(env, directories.staged, node, plan, {
           objects: importObjects(swarm, env.nowMs()),
-          idle: idleData(objects, inventories),
+          idle: findIdleData(objects, inventories),
         })
         return { ...emptyOrder, plan, taskIds: objects.tasks.filter(isRunning).map(({ ID }) => ID) }
       },

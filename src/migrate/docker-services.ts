@@ -7,7 +7,7 @@ import type { ServiceSpec, TaskSpec } from '../model/spec/index.js'
 import { tolerating } from '../client/client.js'
 import { DaemonError } from '../client/daemon-client.js'
 import type { DockerApi } from './docker-api.js'
-import { limited, type Order } from './order.js'
+import { limitPolling, type Order } from './order.js'
 import {
   isRenumbered,
   isSpread,
@@ -272,7 +272,7 @@ export class DockerServices {
       isMet = await condition()
       return isMet
     }
-    await this.#order.until(limited(this.#env, timeoutMs, check))
+    await this.#order.until(limitPolling(this.#env, timeoutMs, check))
     return isMet
   }
 

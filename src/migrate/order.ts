@@ -232,7 +232,7 @@ const getStepKey = (name: string, host?: PlannedHost) =>
   host === undefined ? name : `${name} ${host.nodeId}`
 
 /** Adds a timeout to a polled condition: after `timeoutMs` of polling, the wrapper returns true regardless. */
-export function limited(
+export function limitPolling(
   env: Env,
   timeoutMs: number,
   condition: () => Promise<boolean>,

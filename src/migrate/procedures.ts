@@ -3,9 +3,9 @@ import type { Env } from '../env/env.js'
 import { counted } from '../model/text/units.js'
 import type { DockerApi } from './docker-api.js'
 import { DockerServices } from './docker-services.js'
-import { limited, type Order } from './order.js'
-import { changesSince } from './plan/changes.js'
-import { isSpread, misplaced, unconverged } from './plan/placements.js'
+import { limitPolling, type Order } from './order.js'
+import { describeChangesSince } from './plan/changes.js'
+import { isSpread, describeMisplaced, describeUnconverged } from './plan/placements.js'
 import { hasMajority, isManager } from './plan/survey.js'
 import type { PlannedHost } from './protocol.js'
 import {
@@ -93,18 +93,19 @@ export async function runUndo(order: Order, { env, dockerd }: OwnDaemons): Promi
     ...placements.map((placement) => docker.scaleUp(placement)),
   ])
   order.show('starting tasks')
-  const waiting = async () => unconverged(placements, await readServices(dockerd), await readTasks(dockerd))
+  const waiting = async () =>
+    describeUnconverged(placements, await readServices(dockerd), await readTasks(dockerd))
   const awaitTasks = (name: string) =>
     order.once(
       name,
-      limited(env, runTimeoutMs, async () => (await waiting()).length === 0),
+      limitPolling(env, runTimeoutMs, async () => (await waiting()).length === 0),
     )
   await awaitTasks('await-tasks')
   for (const placement of placements.filter(isSpread)) await docker.restorePrevious([placement])
   if (placements.some(isSpread)) await awaitTasks('await-replicas')
   await order.once('check-tasks', async () => {
     // If no host had stopped its tasks (`isEarly`), the migration has moved none.
-    const moved = order.saved.isEarly ? [] : misplaced(order.plan, await readTasks(dockerd))
+    const moved = order.saved.isEarly ? [] : describeMisplaced(order.plan, await readTasks(dockerd))
     await order.warn([...(await waiting()), ...moved])
     return true
   })
@@ -147,7 +148,7 @@ async function listChangesSincePlan({ plan, saved }: Order, dockerd: DockerApi):
     return tasks.some(({ NodeID = '' }) => volumes.length > 0 || !nodeIds.includes(NodeID))
   })
   return [
-    ...changesSince(plan.digests, objects),
+    ...describeChangesSince(plan.digests, objects),
     ...moved.map(({ name }) => `service ${name} got a new task`),
   ]
 }

@@ -1,7 +1,7 @@
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { checkMove, newMove } from '../manager/control/volume-moves.js'
-import { anonymousTargets } from '../manager/data/anonymous.js'
+import { listAnonymousTargets } from '../manager/data/anonymous.js'
 import { declaringSpec, isTiedToNode, listCopiesInUse, mayMount } from '../manager/data/mounts.js'
 import { nodeArgument } from '../manager/policy/node-argument.js'
 import { explainTask, listNodeObstacles } from '../manager/scheduler/index.js'
@@ -229,7 +229,7 @@ export class DrainPlanner {
       )
       .map(volumeKey)
       .concat(
-        anonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]).map(
+        listAnonymousTargets({ ...spec, TaskTemplate: task.spec }, [task]).map(
           (target) => `the anonymous volume at ${target}`,
         ),
       )

@@ -7,7 +7,7 @@ import { systemFiles } from '../../src/env/system-files.js'
 import { apiAt } from '../../src/migrate/docker-api.js'
 import { readDockerKeys } from '../../src/migrate/docker-state/node-files.js'
 import { readHiddenData } from '../../src/migrate/docker-state/raft-data.js'
-import { taskData } from '../../src/migrate/host/containers.js'
+import { readTaskData } from '../../src/migrate/host/containers.js'
 import { findObstacles } from '../../src/migrate/plan/obstacles.js'
 import { getHostname } from '../../src/migrate/swarm-objects.js'
 import { DockerCli } from '../lib/clients/docker-cli.js'
@@ -29,7 +29,7 @@ for (const version of dockerVersions) {
     t.after(() => Promise.resolve(docker.dispose()).then(() => dockerd.stop()))
     await docker.ok('swarm init --advertise-addr 10.200.0.2')
     const objects = await createOddSwarm(dockerd, docker, version)
-    const data = await taskData(apiAt(() => dockerd.socketPath))
+    const data = await readTaskData(apiAt(() => dockerd.socketPath))
     if (version === '28.5' && process.env['SKEP_TEST_RECORD'] === '1')
       writeFileSync(
         new URL('../odd-swarm.json', import.meta.url),

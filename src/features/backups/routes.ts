@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { parseUnlockKey } from '../../ca/index.js'
 import { skipFailing } from '../../env/error-boundary.js'
 import { memoize } from '../../env/memoize.js'
-import { anonymousTargets } from '../../manager/data/anonymous.js'
+import { listAnonymousTargets } from '../../manager/data/anonymous.js'
 import {
   hostnameOfCopy,
   isMissing,
@@ -285,7 +285,10 @@ function backupStates({ view, clock }: ManagerReader, unixMs: number): readonly 
     const leftOut = [
       ...copies.flatMap((copy) => (isLeftOut(service, name, copy) ? copy.source : [])).toSorted(),
       ...(service && plan
-        ? anonymousTargets(specOfReplica(view, name) ?? service.spec, view.tasks.by('service', service.id))
+        ? listAnonymousTargets(
+            specOfReplica(view, name) ?? service.spec,
+            view.tasks.by('service', service.id),
+          )
         : []),
     ]
     return {

@@ -14,7 +14,7 @@ import { getStackName } from '../../model/stacks/stack.js'
 import { runsAsDesired } from '../../model/tasks/task-predicates.js'
 import { TaskState } from '../../model/tasks/task-state.js'
 import { type Tx, createTimedView } from '../../store/store.js'
-import { anonymousTargets, isSameContainer } from '../data/anonymous.js'
+import { listAnonymousTargets, isSameContainer } from '../data/anonymous.js'
 import { isKnownData } from '../data/kept-volumes.js'
 import { forecastRollout, forecastStop, type Forecast } from '../orchestrator/deployment.js'
 import { getSlotId } from '../orchestrator/slot.js'
@@ -184,7 +184,7 @@ function predictDataEffect(tx: Tx, before: Service, after: Service | undefined, 
 
   // A stopped service has no task to end, but its next ones may still lose the anonymous volumes.
   if (endsTasks || (before.isStopped && !mustComplete(tx, before))) {
-    for (const target of anonymousTargets(before.spec, tx.tasks.by('service', before.id))) {
+    for (const target of listAnonymousTargets(before.spec, tx.tasks.by('service', before.id))) {
       if (!keepsAnonymousVolume(before, after, target)) lostData.push(target)
       else if (endsTasks) keptData.push(target)
     }

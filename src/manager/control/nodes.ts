@@ -122,7 +122,7 @@ function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {
 }
 
 /** Returns the certificate blacklist without its expired entries. */
-export function unexpired(nowMs: number, cluster: Cluster): Cluster['blacklistedCertificates'] {
+export function pruneBlacklist(nowMs: number, cluster: Cluster): Cluster['blacklistedCertificates'] {
   const entries = Object.entries(cluster.blacklistedCertificates)
   return Object.fromEntries(entries.filter(([, untilMs]) => untilMs > nowMs))
 }
@@ -130,7 +130,7 @@ export function unexpired(nowMs: number, cluster: Cluster): Cluster['blacklisted
 function blacklist(tx: Tx, cluster: Cluster, node: Node): void {
   const untilMs = certificateEndMs(tx.nowMs, cluster, node) + expiredCertificateGraceMs
   tx.update('clusters', cluster.id, {
-    blacklistedCertificates: { ...unexpired(tx.nowMs, cluster), [node.id]: untilMs },
+    blacklistedCertificates: { ...pruneBlacklist(tx.nowMs, cluster), [node.id]: untilMs },
   })
 }
 

@@ -13,7 +13,7 @@ import { withHiddenUrl } from '../../model/cluster/notify-url.js'
 import { listNodesWithoutWireGuard } from '../policy/encryption.js'
 import { checkVersion, type ControlContext } from './context.js'
 import type { WriteArgs } from './interface.js'
-import { unexpired } from './nodes.js'
+import { pruneBlacklist } from './nodes.js'
 import { nextRootCa } from './root-ca.js'
 import { ensureAccessCa } from './users.js'
 
@@ -50,7 +50,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
       ...args.addressing,
       ...(rootCa !== before && { rootCa }),
       joinTokens: rotatedTokens(context, cluster, args),
-      blacklistedCertificates: unexpired(tx.nowMs, cluster),
+      blacklistedCertificates: pruneBlacklist(tx.nowMs, cluster),
       ...unlockKeyPatch(context, cluster, spec, args.rotateManagerUnlockKey),
     })
     if (spec.Labels?.['skep.access.listen'] !== undefined) ensureAccessCa(context.env, tx)

@@ -25,7 +25,7 @@ function listAnonymousData(spec: ServiceSpec, task: Task): readonly AnonymousVol
  * Lists the container paths of the anonymous volumes that may have data, so that a user can be warned of their loss. As
  * in `skep deploy`, an image's `VOLUME` counts only in a service with one replica.
  */
-export function anonymousTargets(spec: ServiceSpec, tasks: readonly Task[]): readonly string[] {
+export function listAnonymousTargets(spec: ServiceSpec, tasks: readonly Task[]): readonly string[] {
   const targets = new Set<string>()
   for (const mount of spec.TaskTemplate?.ContainerSpec?.Mounts ?? []) {
     if (mount.Type !== 'volume' || mount.Source) continue

@@ -17,7 +17,7 @@ import { isRollback } from '../../model/services/update-state.js'
 import type { Tx, View } from '../../store/store.js'
 import { openDeployment } from '../policy/deployments.js'
 import { findCopy, tasksUsing } from './copies.js'
-import { mountsCopy, nonLocalMounts } from './mounts.js'
+import { mountsCopy, listNonLocalMounts } from './mounts.js'
 import { mayHaveStarted } from '../policy/current-task.js'
 
 type Spec = Service['spec']
@@ -124,7 +124,7 @@ function isRemote(task: Task, { Type }: Mount, index: number): boolean {
   }
   const hasIndex = (mount: LocalMount) => mount.index === index
   const isLocalBySpec = listTaskMounts(task).some(hasIndex)
-  return !isLocalBySpec || nonLocalMounts(task).some(hasIndex)
+  return !isLocalBySpec || listNonLocalMounts(task).some(hasIndex)
 }
 
 function usesAsData(spec: Spec, { Source }: Mount): boolean {

@@ -16,7 +16,7 @@ import {
 } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import type { View } from '../../store/schema.js'
-import { droppedMounts, servicesWithData } from './services.js'
+import { listDroppedMounts, servicesWithData } from './services.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** A change of a stack, or of one service. */
@@ -51,13 +51,13 @@ export function stackChange(
  */
 export function checkDataIsKept(view: View, change: DataChange): void {
   for (const service of listProtectedData(change)) mustNotRunTwice(service, change)
-  const dropped = droppedData(change)
+  const dropped = listDroppedData(change)
   if (dropped.length === 0) return
   const leave = option(
     'leaveData',
     dropped.map(({ name }) => name),
   )
-  const returning = change.after.flatMap((spec) => returningMounts(view, spec))
+  const returning = change.after.flatMap((spec) => listReturningMounts(view, spec))
   const remedies = dropped.every(({ name }) => returning.includes(name))
     ? 'That is the data which an earlier update has left behind. To return to it, without the files that were written since'
     : 'To keep using the data, mount it as before. To go on without it'
@@ -67,10 +67,10 @@ export function checkDataIsKept(view: View, change: DataChange): void {
 }
 
 /** Returns the `mountName` of each mount through which a spec gets back data that an update has dropped. */
-export function returningMounts(view: View, spec: ServiceSpec): readonly string[] {
+export function listReturningMounts(view: View, spec: ServiceSpec): readonly string[] {
   const names: string[] = []
   for (const copy of view.localVolumes.by('service', spec.Name)) {
-    for (const { serviceName, target, slot, subpath } of droppedMounts(view, copy)) {
+    for (const { serviceName, target, slot, subpath } of listDroppedMounts(view, copy)) {
       if (serviceName !== spec.Name) continue
       const mount = mountAt(spec, target)
       if (mount === undefined) continue
@@ -90,7 +90,7 @@ interface DroppedData {
 }
 
 /** Lists the mounts whose data a change drops, except those that the user has given up. */
-export function droppedData(change: DataChange): readonly DroppedData[] {
+export function listDroppedData(change: DataChange): readonly DroppedData[] {
   const dropped: DroppedData[] = []
   for (const service of listProtectedData(change)) {
     for (const data of service.data) {

@@ -1,7 +1,7 @@
 import { groupBy } from '../../env/group-by.js'
 import { listDataMounts, scratchLabel } from '../../model/volumes/mount-kinds.js'
 import type { DataNode } from '../../model/volumes/service-data.js'
-import { copiesNeededBy, isNewTo, findDuplicateServices, wantsOneCopy } from './locations.js'
+import { countNeededCopies, isNewTo, findDuplicateServices, wantsOneCopy } from './locations.js'
 import { askNodes, summarizeSearch, type SearchResponse } from './search.js'
 import { waitText } from './waits.js'
 import { parseStoredConstraints, nodeMatches } from '../../model/placement/constraint.js'
@@ -153,7 +153,7 @@ function judgeUnknown(
   const refusals = describeOtherWriters(uses, eligible)
   // Many nodes may have a host path for unrelated reasons, so that is ambiguous only if a service asks for one copy.
   const strictUses = volume.type === 'volume' ? uses : oneCopyUses
-  const hasTooManyCopies = strictUses.every(({ spec }) => hostnames.length > copiesNeededBy(spec))
+  const hasTooManyCopies = strictUses.every(({ spec }) => hostnames.length > countNeededCopies(spec))
   const [firstUse] = strictUses
   if (firstUse !== undefined && hasTooManyCopies && !isPlaced) {
     const refusal = waitText(view, { kind: 'ambiguous', volume, hostnames })

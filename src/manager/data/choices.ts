@@ -39,10 +39,10 @@ import {
   tasksUsing,
 } from './copies.js'
 import { setKeptState } from './kept-volumes.js'
-import { copiesToRead, wantsOneCopy } from './locations.js'
+import { listCopiesToRead, wantsOneCopy } from './locations.js'
 import { hasStarted, isNonLocal } from './mounts.js'
 import { mustNotBeMoving } from './moves.js'
-import { droppedMounts, leaveMounts } from './services.js'
+import { listDroppedMounts, leaveMounts } from './services.js'
 import { errorWithRemedies, option } from '../../model/problems/remedies.js'
 
 /** A deployment records the data's node for at most this many replicas. The scheduler chooses for the others. */
@@ -137,7 +137,7 @@ export function forgetCopies(tx: Tx, name: string, node: string | undefined): re
   const copies = node === undefined ? chooseCopiesToForget(tx, volume) : findCopiesOnNode(tx, volume, node)
   for (const copy of copies) {
     // If an update has dropped some of the copy's mounts, forget only those, as long as a replica uses the rest.
-    const dropped = droppedMounts(tx, copy)
+    const dropped = listDroppedMounts(tx, copy)
     if (dropped.length > 0) {
       const remaining = leaveMounts(tx, copy, dropped)
       if (remaining.users.length > 0) continue
@@ -253,7 +253,7 @@ function isAlreadyPlaced(view: View, { replica, mount, nodeId }: PlannedCopy): b
       return true
     }
   }
-  return readsPath(mount) && copiesToRead(view, replica, mount).some((copy) => copy.nodeId === nodeId)
+  return readsPath(mount) && listCopiesToRead(view, replica, mount).some((copy) => copy.nodeId === nodeId)
 }
 
 /** Whether a copy may contain a service's writes. False if it was only planned by a deployment, or only read. */
@@ -271,7 +271,7 @@ function chooseCopiesToForget(view: View, volume: VolumeName): readonly LocalVol
     throw notFound('volume', volume.source, `the swarm has no record of ${volumeKey(volume)}`)
   const unavailable = copies.filter((copy) => copy.isUnconfirmed === true || !takesTasks(view, copy))
   if (unavailable.length > 0) return unavailable
-  const dropped = copies.filter((copy) => droppedMounts(view, copy).length > 0)
+  const dropped = copies.filter((copy) => listDroppedMounts(view, copy).length > 0)
   return dropped.length > 0 ? dropped : copies
 }
 

@@ -31,7 +31,7 @@ import {
 import { TaskState } from '../../model/tasks/task-state.js'
 import { findInheritedVolumes, listOtherWriters } from './anonymous.js'
 import {
-  copiesInReach,
+  listReachableCopies,
   listCopies,
   findCopy,
   findLock,
@@ -44,17 +44,17 @@ import type { View } from '../../store/schema.js'
 import { listTaskDataMounts, declaringSpec, hasStarted, isUnrecorded, wasOnShare } from './mounts.js'
 import { findTaskSharingResources } from '../policy/successors.js'
 import {
-  copiesNeededBy,
+  countNeededCopies,
   findDataLocations,
   isNewTo,
   listMissingVolumes,
-  orphanedCopies,
-  requiredCopies,
+  listOrphanedCopies,
+  listRequiredCopies,
   findDuplicateServices,
   getVolumeGroup,
   type DataLocation,
 } from './locations.js'
-import { leasesLeftBy } from './leases.js'
+import { listLeftLeases } from './leases.js'
 import { mayRespond } from './search.js'
 
 // `chooseByData` picks a task's node, and `listExpectedData` says what that node must find. See DESIGN.md.
@@ -121,7 +121,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
     (other) => other.serviceId === task.serviceId && isActiveTask(other) && !hasStarted(other),
   )
   const unplaced = locations.filter(
-    (location) => location.isShared && requiredCopies(location).every(({ isFound }) => isFound),
+    (location) => location.isShared && listRequiredCopies(location).every(({ isFound }) => isFound),
   )
   const sharers = [replicaName(task), ...unplaced.map(({ key }) => key)].flatMap(placed)
   const others = sharers.filter(({ id }) => id !== slotMate?.id)
@@ -146,7 +146,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
 function awaitLocks(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
   for (const mount of listTaskMounts(task)) {
     const ownCopy = locations.find(({ volume }) => volume.index === mount.index)?.own
-    const locked = findFirstLock(ownCopy === undefined ? copiesInReach(view, mount) : [ownCopy])
+    const locked = findFirstLock(ownCopy === undefined ? listReachableCopies(view, mount) : [ownCopy])
     if (locked !== undefined) return wait({ kind: 'locked', ...locked })
   }
   return undefined
@@ -155,7 +155,7 @@ function awaitLocks(view: View, task: Task, locations: readonly DataLocation[]):
 /** Waits while the replica's former task may still write to another copy, under a lease of `skep.failover`. */
 function awaitLeases(view: View, task: Task, locations: readonly DataLocation[]): Choice | undefined {
   for (const mount of listTaskMounts(task)) {
-    for (const copy of leasesLeftBy(view, replicaName(task), mount)) {
+    for (const copy of listLeftLeases(view, replicaName(task), mount)) {
       const isOwnCopy = locations.some(({ own }) => own?.id === copy.id)
       if (!isOwnCopy) return wait({ kind: 'leased', copy: copyName(view, copy) })
     }
@@ -260,7 +260,7 @@ function awaitDuplicates(
 
 /** Whether a service has used the data, and has a task that should use it, even if none runs now, as after a reboot. */
 function ownsData(view: View, serviceId: string, location: DataLocation): boolean {
-  const usedCopies = requiredCopies(location).filter((copy) => !isNewTo(serviceId, [copy]))
+  const usedCopies = listRequiredCopies(location).filter((copy) => !isNewTo(serviceId, [copy]))
   const hasCopy = (task: Task) => usedCopies.some(({ users }) => users.includes(replicaName(task)))
   return view.tasks.by('service', serviceId).some((task) => isDesired(task) && hasCopy(task))
 }
@@ -273,7 +273,7 @@ function runsInReach(
   { view, placed }: ChoiceContext,
 ): boolean {
   const writers = placed(location.key).filter((other) => other.serviceId === serviceId && mayRun(other))
-  const copies = requiredCopies(location)
+  const copies = listRequiredCopies(location)
   if (copies.length > 0) return writers.some(({ nodeId }) => copies.some((copy) => copy.nodeId === nodeId))
   // Without a copy, the task may go to any node that meets its constraints.
   const constraints = parseStoredConstraints(task.spec.Placement)
@@ -290,26 +290,26 @@ function chooseCopy(
   context: ChoiceContext,
 ): Choice | undefined {
   const { view } = context
-  const copies = locations.flatMap(requiredCopies)
+  const copies = locations.flatMap(listRequiredCopies)
   // Only a node that has all of the task's volumes can run it.
   const complete = copies.filter(({ nodeId }) => listMissingVolumes(locations, nodeId).length === 0)
   const first = complete[0] ?? copies[0]
   if (first === undefined) return undefined
 
   const unconfirmed = copies.find(({ isUnconfirmed }) => isUnconfirmed)
-  if (unconfirmed !== undefined) return wait(whyUnconfirmed(view, unconfirmed))
+  if (unconfirmed !== undefined) return wait(explainUnconfirmed(view, unconfirmed))
   const [apart] = listMissingVolumes(locations, first.nodeId)
   if (apart !== undefined) return wait(explainSplitData(first, apart, context))
 
   // A search has found the files on more nodes than the service needs, so the user must choose.
   const hostnames = new Map(complete.map((copy) => [copy.nodeId, hostnameOfCopy(view, copy)]))
   const spec = view.services.get(task.serviceId)?.spec ?? {}
-  if (complete.every(({ isFound }) => isFound) && hostnames.size > copiesNeededBy(spec))
+  if (complete.every(({ isFound }) => isFound) && hostnames.size > countNeededCopies(spec))
     return wait({ kind: 'ambiguous', volume: volumeName(first), hostnames: [...hostnames.values()] })
   return chooseFirstUsable(task, complete, context) ?? wait(explainUnusable(first, context))
 }
 
-export function whyUnconfirmed(view: View, copy: LocalVolume): DataWait {
+export function explainUnconfirmed(view: View, copy: LocalVolume): DataWait {
   const { newerOn, seenOn } = copy
   return { kind: 'unconfirmed', copy: copyName(view, copy), ...fieldGroup({ newerOn, seenOn }) }
 }
@@ -389,7 +389,7 @@ function chooseOrphaned(
   const { view } = context
   const copies = locations.flatMap(({ key, volume }) => {
     const busy = findSiblingNodes(task, key, context)
-    return orphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
+    return listOrphanedCopies(view, task, volume).filter(({ nodeId }) => !busy.has(nodeId))
   })
   const choice = chooseFirstUsable(task, copies, context)
   if (choice !== undefined) return choice

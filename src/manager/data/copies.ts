@@ -160,7 +160,7 @@ function hasRejoinedAs(old: Node, node: Node): boolean {
 }
 
 /** Removes mounts from a copy's record, and the replicas of the services that have none left. */
-export function withoutMounts(
+export function removeMounts(
   { users, mountedBy }: LocalVolume,
   mounts: readonly RecordedMount[],
 ): Pick<LocalVolume, 'users' | 'mountedBy'> {
@@ -171,7 +171,7 @@ export function withoutMounts(
 }
 
 /** Returns the copy of a volume that a replica such as `db.1` uses. Each node can have one under the same name. */
-export function copyUsedBy(view: View, replica: string, key: string): LocalVolume | undefined {
+export function findReplicaCopy(view: View, replica: string, key: string): LocalVolume | undefined {
   return view.localVolumes.by('replica', replica).find((copy) => volumeKey(copy) === key)
 }
 
@@ -250,7 +250,7 @@ export function findFirstLock(copies: readonly LocalVolume[]): LockedVolume | un
  * Like `listCopies`, but skips the unused copy that an aborted move has left on a lost target. That copy stays locked,
  * which must not block tasks on other nodes.
  */
-export function copiesInReach(view: View, volume: VolumeName): readonly LocalVolume[] {
+export function listReachableCopies(view: View, volume: VolumeName): readonly LocalVolume[] {
   return listCopies(view, volume).filter(
     (copy) => copy.lock?.kind !== 'undo' || isChosen(copy) || !isMissing(view, copy),
   )

@@ -18,13 +18,13 @@ export function isDownOrRemoved(view: View, nodeId: string): boolean {
 }
 
 /** Lists the copies to which a replica's former task may still write: their node is lost, or a user has given them up. */
-export function leasesLeftBy(view: View, replica: string, volume: VolumeName): readonly LocalVolume[] {
+export function listLeftLeases(view: View, replica: string, volume: VolumeName): readonly LocalVolume[] {
   return listCopies(view, volume)
     .filter((copy) => isLeased(copy) && copy.lease?.holders.includes(replica))
     .filter(({ users, nodeId }) => !users.includes(replica) || isDownOrRemoved(view, nodeId))
 }
 
-export function sourceCopies(view: View, { volumes, from }: Source): readonly LocalVolume[] {
+export function listSourceCopies(view: View, { volumes, from }: Source): readonly LocalVolume[] {
   return volumes.flatMap((name) => findCopy(view, parseVolumeName(name), from.nodeId) ?? [])
 }
 
@@ -36,7 +36,7 @@ export function mayStillWrite(view: View, move: Source): boolean {
   const { nodeId } = move.from
   if (!isDownOrRemoved(view, nodeId)) return false
   if (view.nodes.get(nodeId)?.status.wasAnnounced === true) return false
-  const usedCopies = sourceCopies(view, move).filter(({ users }) => users.length > 0)
+  const usedCopies = listSourceCopies(view, move).filter(({ users }) => users.length > 0)
   return usedCopies.some(({ lease, isUnconfirmed }) => !lease && !isUnconfirmed)
 }
 
@@ -48,7 +48,7 @@ export function describeOutage(tx: Tx, move: Source): Outage | undefined {
   if (downSinceMs !== undefined) {
     outage = { downSinceMs }
     // A restored swarm knows only when it found the node missing, not when the node went down.
-    const isRestoredSwarm = sourceCopies(tx, move).some(({ isUnconfirmed }) => isUnconfirmed)
+    const isRestoredSwarm = listSourceCopies(tx, move).some(({ isUnconfirmed }) => isUnconfirmed)
     if (!isRestoredSwarm) outage = { ...outage, lostAtMs: tx.nowMs - (tx.clusterMs - downSinceMs) }
   }
   return mayStillWrite(tx, move) ? { ...outage, mayStillWrite: true } : outage

@@ -25,7 +25,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import {
   listCopies,
-  copyUsedBy,
+  findReplicaCopy,
   hostnameOfCopy,
   isUnknown,
   serviceOfReplica,
@@ -60,10 +60,10 @@ export function findDataLocations(view: View, task: Task): readonly DataLocation
 function findDataLocation(view: View, task: Task, mount: LocalMount, hasOneCopy: boolean): DataLocation {
   const key = volumeKey(mount)
   const replica = replicaName(task)
-  const own = copyUsedBy(view, replica, key) ?? findFormerPath(view, task, mount)
+  const own = findReplicaCopy(view, replica, key) ?? findFormerPath(view, task, mount)
   // A read-only bind mount follows the services that write there.
   if (readsPath(mount)) {
-    const shared = copiesToRead(view, task, mount)
+    const shared = listCopiesToRead(view, task, mount)
     return { volume: mount, key, own, isShared: true, shared, isUnknown: false }
   }
 
@@ -106,7 +106,7 @@ function listSharedCopies(
 }
 
 /** Returns how many nodes may have a copy of a service's volume, with a replica for each. */
-export function copiesNeededBy(spec: ServiceSpec): number {
+export function countNeededCopies(spec: ServiceSpec): number {
   return wantsOneCopy(spec) ? 1 : (spec.Mode?.Replicated?.Replicas ?? 1)
 }
 
@@ -147,7 +147,7 @@ function summarizeCommand(spec: ServiceSpec, includesEnv: boolean) {
  * Returns the copies with files that only removed services have used. A new replica takes one, because it may belong to
  * the same service under a new name.
  */
-export function orphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
+export function listOrphanedCopies(view: View, task: Task, volume: VolumeName): readonly LocalVolume[] {
   const isRemoved = (replica: string) => serviceOfReplica(view, replica) === undefined
   return sortSameSlotFirst(task, listCopies(view, volume)).filter(
     (copy) => hasReplicas(copy) && copy.users.every(isRemoved) && copy.marker?.hasFiles !== false,
@@ -176,7 +176,7 @@ function findFormerPath(view: View, task: Task, mount: LocalMount): LocalVolume 
  * Returns the copies that a read-only bind mount shows. A directory such as `/srv` may contain the data of any service,
  * so the data of other stacks counts only if the service's own stack has none there.
  */
-export function copiesToRead(
+export function listCopiesToRead(
   view: View,
   { serviceAnnotations }: ReplicaIdentity,
   mount: LocalMount,
@@ -193,7 +193,7 @@ export function copiesToRead(
 }
 
 /** Returns the copies of a volume on which a task may start. Empty if the volume is new. */
-export function requiredCopies({ own, shared }: DataLocation): readonly LocalVolume[] {
+export function listRequiredCopies({ own, shared }: DataLocation): readonly LocalVolume[] {
   return own === undefined ? shared : [own]
 }
 
@@ -204,7 +204,7 @@ export function listMissingVolumes(
 ): readonly LocalVolume[] {
   const missing: LocalVolume[] = []
   for (const location of locations) {
-    const copies = requiredCopies(location)
+    const copies = listRequiredCopies(location)
     const [first] = copies
     if (first !== undefined && !copies.some((copy) => copy.nodeId === nodeId)) missing.push(first)
   }
@@ -285,6 +285,7 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   )
   if (siblings.length === 0) return true
   // A replica without data may take over the copy of replicas that were scaled away.
-  const hasData = copyUsedBy(view, replica, volumeKey(copy)) !== undefined || wasRemoved(view, copy, replica)
+  const hasData =
+    findReplicaCopy(view, replica, volumeKey(copy)) !== undefined || wasRemoved(view, copy, replica)
   return !hasData && siblings.every((sibling) => inheritsData(view, task, sibling))
 }

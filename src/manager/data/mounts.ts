@@ -86,7 +86,9 @@ function isDroppedScratch(view: View, task: Task, mount: LocalMount): boolean {
 export function mayMount(view: View, replica: string, copy: VolumeName): boolean {
   const service = serviceOfReplica(view, replica)
   if (service === undefined) return true
-  return mountsCopy(service, replica, copy) || mountsCopy(asRunBy(view, service, replica), replica, copy)
+  return (
+    mountsCopy(service, replica, copy) || mountsCopy(getReplicaVersion(view, service, replica), replica, copy)
+  )
 }
 
 /** Whether the service's spec gives a replica a mount that shows the copy. */
@@ -96,7 +98,7 @@ export function mountsCopy(service: Service, replica: string, copy: VolumeName):
 }
 
 /** Returns the service with the spec that this replica runs. During an update, that may be an earlier release's. */
-export function asRunBy(view: View, service: Service, replica: string): Service {
+export function getReplicaVersion(view: View, service: Service, replica: string): Service {
   if (earlierReleases(service).length === 0) return service
   const tasks = view.tasks.by('service', service.id).filter((task) => replicaName(task) === replica)
   const current = findCurrentTask(tasks)
@@ -125,7 +127,7 @@ export function isUnrecorded(view: View, task: Task): boolean {
  * Returns the task's mounts that, according to its node, store nothing there: sockets, runtime files and network
  * file systems.
  */
-export function nonLocalMounts(task: Task): readonly LocalMount[] {
+export function listNonLocalMounts(task: Task): readonly LocalMount[] {
   const localMounts = task.status.data?.localMounts
   if (localMounts === undefined) return []
   return listTaskMounts(task).filter(({ index }) => !localMounts.includes(index))
@@ -139,7 +141,7 @@ export function isNonLocal(view: View, key: string): boolean {
   if (view.localVolumes.by('volume', key).some(isChosen)) return false
   return view.tasks
     .by('localVolume', key)
-    .some((task) => nonLocalMounts(task).some((mount) => volumeKey(mount) === key))
+    .some((task) => listNonLocalMounts(task).some((mount) => volumeKey(mount) === key))
 }
 
 /** Whether a task of the same service has found this mount's path on a network file system, and none on a local disk. */
@@ -149,7 +151,7 @@ export function wasOnShare(view: View, { serviceId }: Task, mount: LocalMount): 
   for (const other of view.tasks.by('localVolume', key)) {
     if (other.serviceId !== serviceId) continue
     const shareMounts = other.status.data?.shareMounts ?? []
-    const mounts = nonLocalMounts(other).filter(({ index }) => shareMounts.includes(index))
+    const mounts = listNonLocalMounts(other).filter(({ index }) => shareMounts.includes(index))
     if (mounts.some((shared) => volumeKey(shared) === key)) return true
   }
   return false

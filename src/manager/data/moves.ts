@@ -16,7 +16,7 @@ import {
 import { hasEnded } from '../../model/volumes/volume-move.js'
 import type { Tx, View, TimedView } from '../../store/store.js'
 import {
-  copiesInReach,
+  listReachableCopies,
   findCopy,
   ensureCopy,
   handOver,
@@ -24,7 +24,7 @@ import {
   tasksUsing,
   findFirstLock,
 } from './copies.js'
-import { isDownOrRemoved, sourceCopies } from './leases.js'
+import { isDownOrRemoved, listSourceCopies } from './leases.js'
 import { interruptTask } from '../policy/stop-task.js'
 import { errorWithRemedies, otherStep } from '../../model/problems/remedies.js'
 
@@ -51,7 +51,7 @@ export function mustNotBeMoving(view: View, name: string): void {
       'AlreadyExists',
     )`volume ${name} is being ${move.restore ? 'restored on' : 'moved to'} ${move.to.hostname}: wait, or ${otherStep('cancel the move', argv('skep volume move', name, { '--cancel': true }))}`
   }
-  const locked = findFirstLock(copiesInReach(view, parseVolumeName(name)))
+  const locked = findFirstLock(listReachableCopies(view, parseVolumeName(name)))
   if (locked !== undefined)
     throw wrongState(
       `${describeLock(volumeKey(locked.volume), locked.lock)}: wait for that, or remove the node if it is gone for good`,
@@ -76,7 +76,7 @@ function listTasksOfCopies(view: View, copies: readonly LocalVolume[]): readonly
  * Lists the tasks whose successors start on the target of a move or restore: the running ones that it must stop, and
  * those that wait for a lost node.
  */
-export function tasksStoppedBy(
+export function listStoppedTasks(
   view: View,
   move: Pick<VolumeMove, 'volumes' | 'from' | 'to'>,
 ): readonly Task[] {
@@ -90,7 +90,7 @@ export function tasksStoppedBy(
     (task) => isActiveTask(task) && isRunning(task) && !isDownOrRemoved(view, task.nodeId ?? ''),
   )
   if (!isDownOrRemoved(view, from.nodeId)) return running
-  return [...running, ...listTasksOfCopies(view, sourceCopies(view, move))]
+  return [...running, ...listTasksOfCopies(view, listSourceCopies(view, move))]
 }
 
 /**

@@ -11,7 +11,7 @@ import { commonVolumeKeys, listDataMounts } from '../../model/volumes/mount-kind
 import type { DataNode } from '../../model/volumes/service-data.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { listCopies, hostnameOfCopy, serviceOfReplica } from './copies.js'
-import { copiesNeededBy, wantsOneCopy } from './locations.js'
+import { countNeededCopies, wantsOneCopy } from './locations.js'
 import { isNonLocal } from './mounts.js'
 import type { View } from '../../store/store.js'
 
@@ -93,7 +93,7 @@ function buildTieNote(view: View, spec: ServiceSpec, mounts: readonly LocalMount
     name: spec.Name,
     targets: mounts.map(({ target }) => target),
     hostnames,
-    isPerReplica: shared.length === 0 && copiesNeededBy({ Mode: spec.Mode ?? {} }) > 1,
+    isPerReplica: shared.length === 0 && countNeededCopies({ Mode: spec.Mode ?? {} }) > 1,
   }
 }
 

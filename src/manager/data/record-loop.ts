@@ -8,7 +8,7 @@ import type { LoopFactory } from '../loop/loop.js'
 import type { Tx } from '../../store/store.js'
 import type { Work } from '../loop/work.js'
 import { interruptTask } from '../policy/stop-task.js'
-import { isUnused, recordTask, redeclare, releaseScratch, surplusRecords } from './record-task.js'
+import { isUnused, recordTask, redeclare, releaseScratch, listSurplusRecords } from './record-task.js'
 import { settleLeftMounts } from './services.js'
 
 /** Batches are small, because recording a task rewrites the potentially long `users` list of each of its volumes. */
@@ -62,7 +62,7 @@ export const localDataLoop: LoopFactory = ({ store, newQueue, readEach }) => {
       ifUnused((tx, id) => void tx.update('localVolumes', id, {})),
     )
     await work.end()
-    const surplus = new Set(surplusRecords(store.view).map(({ id }) => id))
+    const surplus = new Set(listSurplusRecords(store.view).map(({ id }) => id))
     await work.updateEach(
       released,
       ifUnused((tx, id) => tx.remove('localVolumes', id)),

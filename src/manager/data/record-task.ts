@@ -21,17 +21,17 @@ import { listExpectedData } from './choose.js'
 import {
   listCopies,
   findCopy,
-  copyUsedBy,
+  findReplicaCopy,
   ensureCopy,
   inUse,
   recordMarkers,
   markCopyOld,
   serviceOfReplica,
   exposes,
-  withoutMounts,
+  removeMounts,
 } from './copies.js'
 import { recordInit } from './failed-init.js'
-import { copiesToRead } from './locations.js'
+import { listCopiesToRead } from './locations.js'
 import { isDownOrRemoved, isLeased } from './leases.js'
 import {
   listTaskDataMounts,
@@ -40,7 +40,7 @@ import {
   inheritsData,
   isNonLocal,
   isUnrecorded,
-  nonLocalMounts,
+  listNonLocalMounts,
 } from './mounts.js'
 import { isDropped } from './services.js'
 
@@ -55,7 +55,7 @@ export function recordTask(tx: Tx, task: Task): void {
   if (nodeId === undefined) return
   // The store tracks only volumes whose data is on the node's own disk, so stop tracking any that the node reports as
   // not local. Such a record either predates the node's report, or its path has since moved to NFS.
-  const nonLocal = isSuperseded(tx, task) ? [] : nonLocalMounts(task)
+  const nonLocal = isSuperseded(tx, task) ? [] : listNonLocalMounts(task)
   for (const mount of nonLocal) {
     const copy = findCopy(tx, mount, nodeId)
     if (copy !== undefined && copy.lock === undefined) tx.remove('localVolumes', copy.id)
@@ -91,7 +91,7 @@ function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): voi
   let known: LocalVolume | undefined
   if (readsPath(mount)) {
     // A read-only bind mount joins the record of a writer, and never creates one.
-    known = copiesToRead(tx, task, mount).find((copy) => copy.nodeId === nodeId)
+    known = listCopiesToRead(tx, task, mount).find((copy) => copy.nodeId === nodeId)
     if (known === undefined) return
   } else {
     known = findCopy(tx, mount, nodeId)
@@ -99,7 +99,7 @@ function recordMount(tx: Tx, task: Task, mount: LocalMount, nodeId: string): voi
   const copy = known ?? ensureCopy(tx, mount, nodeId)
 
   // A replica uses one copy of a volume. But the tasks of a global service have the same name on every node.
-  const former = isGlobal(declaringSpec(tx, task)) ? undefined : copyUsedBy(tx, replica, volumeKey(copy))
+  const former = isGlobal(declaringSpec(tx, task)) ? undefined : findReplicaCopy(tx, replica, volumeKey(copy))
   if (former !== undefined && former.nodeId !== nodeId) removeUser(tx, former, replica)
   removeFormerUser(tx, copy, replica)
 
@@ -187,7 +187,7 @@ export function releaseScratch(tx: Tx, service: Service): void {
         serviceName === spec.Name && isDeclaredScratch(spec, target) && !isStillData(slot),
     )
     if (scratch.length === 0) continue
-    const rest = withoutMounts(copy, scratch)
+    const rest = removeMounts(copy, scratch)
     if (rest.users.length > 0 || copy.lock !== undefined) {
       tx.update('localVolumes', copy.id, rest)
     } else if (isLeased(copy) && isDownOrRemoved(tx, copy.nodeId)) {
@@ -210,7 +210,7 @@ function trimRemovedReplicas(view: View, replicas: readonly string[]): readonly 
 }
 
 /** Returns the volume records to delete: the oldest unused ones, if there are more than `maxUnusedRecords`. */
-export function surplusRecords(view: View): readonly LocalVolume[] {
+export function listSurplusRecords(view: View): readonly LocalVolume[] {
   if (view.localVolumes.size <= maxUnusedRecords) return []
   return view.localVolumes
     .list()

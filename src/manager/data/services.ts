@@ -26,7 +26,7 @@ import {
 import type { Mount, ServiceSpec, WithName } from '../../model/spec/index.js'
 import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import type { Tx, View } from '../../store/store.js'
-import { hostnameOfCopy, serviceOfReplica, withoutMounts } from './copies.js'
+import { hostnameOfCopy, serviceOfReplica, removeMounts } from './copies.js'
 import { listTaskDataMounts, hasStarted, mayMount, mountsCopy } from './mounts.js'
 
 /** The store remembers this many removed services. It forgets the oldest first. */
@@ -114,13 +114,13 @@ export function isDropped(view: View, copy: LocalVolume, recorded: RecordedMount
   return !mounts.some(hasTheData)
 }
 
-export function droppedMounts(view: View, copy: LocalVolume): readonly RecordedMount[] {
+export function listDroppedMounts(view: View, copy: LocalVolume): readonly RecordedMount[] {
   return copy.mountedBy.filter((mount) => isDropped(view, copy, mount))
 }
 
 /** Accepts that services go on without the data of these dropped mounts. A rollback finds it again. */
 export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly RecordedMount[]): LocalVolume {
-  const { users, mountedBy } = withoutMounts(copy, mounts)
+  const { users, mountedBy } = removeMounts(copy, mounts)
   // A replica may still mount the volume at another path, or another directory of it.
   const staying = copy.users.filter((replica) => {
     const service = serviceOfReplica(tx, replica)
@@ -133,7 +133,7 @@ export function leaveMounts(tx: Tx, copy: LocalVolume, mounts: readonly Recorded
 export function leaveDroppedData(tx: Tx, names: readonly string[]): void {
   if (names.length === 0) return
   for (const copy of tx.localVolumes.list()) {
-    const named = droppedMounts(tx, copy).filter((mount) =>
+    const named = listDroppedMounts(tx, copy).filter((mount) =>
       names.includes(mountName({ Name: mount.serviceName }, mount.target)),
     )
     if (named.length === 0) continue

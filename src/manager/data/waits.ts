@@ -127,7 +127,7 @@ export function describeWait(
             goal: 'use the data there, if that is the same host',
             command: useCommand(view, wait.copy, wait.sameHostnameNodeId),
           },
-          ...fromBackup(view, wait.copy),
+          ...suggestRestore(view, wait.copy),
         ]
       if (wait.kind === 'down')
         return [
@@ -190,7 +190,7 @@ export function useCommand(view: View, copy: Copy, node: string): Argv {
   return argv('skep volume use', copy.source, node, { '--from': hasOtherCopies(view, copy) && copy.nodeId })
 }
 
-export function fromBackup(view: View, copy: Copy): readonly DataRemedy[] {
+export function suggestRestore(view: View, copy: Copy): readonly DataRemedy[] {
   const goal = restoreGoal(view, copy)
   return goal === undefined ? [] : [{ goal, command: argv('skep volume restore', copy.source) }]
 }
@@ -199,7 +199,7 @@ function suggestRestoreOrForget(view: View, copy: Copy): readonly DataRemedy[] {
   const { source } = copy
   const node = hasOtherCopies(view, copy) && nodeArgument(view, copy)
   return [
-    ...fromBackup(view, copy),
+    ...suggestRestore(view, copy),
     { goal: 'start without the data', command: argv('skep volume forget', source, { '--node': node }) },
   ]
 }

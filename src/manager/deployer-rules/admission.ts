@@ -8,9 +8,9 @@ import { stackLabel, getStackName } from '../../model/stacks/stack.js'
 import { formatTime } from '../../model/text/time.js'
 import type { View } from '../../store/store.js'
 import {
-  below,
+  prefixField,
   describeGrantRemedy,
-  listed,
+  flattenViolations,
   ownName,
   type Rule,
   type StackScope,
@@ -83,10 +83,10 @@ export function findViolations<K extends SpecKind>(
 ): readonly SpecViolation[] {
   const { Name: name = '' } = spec
   // A new name must start with the stack's, or it could shadow another object's name or short ID.
-  const badName = isNew ? below('.Name', ownName(name, scope)) : undefined
+  const badName = isNew ? prefixField('.Name', ownName(name, scope)) : undefined
   const violation = badName ?? rules[kind](spec, scope)
   // Shorten the name, because each violation repeats it, and nothing has validated it yet.
-  return listed(violation).map((entry) => ({
+  return flattenViolations(violation).map((entry) => ({
     ...entry,
     kind,
     name: name.slice(0, longestName),

@@ -4,7 +4,7 @@ import { grantedPath } from './host-path-rules.js'
 import { objectLabels } from './label-rules.js'
 import {
   all,
-  below,
+  prefixField,
   byGrant,
   each,
   entries,
@@ -60,7 +60,7 @@ const tmpfsOption: Rule<readonly string[]> = (option) =>
 const bindOptions: Rule<Mount> = ({ Type, BindOptions = {} }, scope) => {
   const type = Type?.toLowerCase() || 'bind'
   if (type === 'bind' || Object.keys(BindOptions).length === 0) return undefined
-  return below('.BindOptions', never('belongs to a mount of the host')(BindOptions, scope))
+  return prefixField('.BindOptions', never('belongs to a mount of the host')(BindOptions, scope))
 }
 
 export const mountRule = all<Mount>(

@@ -62,7 +62,7 @@ export function refuse(reason: string, remedy: string | RuleRemedy): Violation {
 }
 
 /** Returns a violation and its further ones as one list. */
-export function listed(violation: Violation | undefined): readonly Violation[] {
+export function flattenViolations(violation: Violation | undefined): readonly Violation[] {
   if (violation === undefined) return []
   const { further = [], ...first } = violation
   return [first, ...further]
@@ -167,7 +167,7 @@ export function fields<T extends object>(
     function judgeField([name, value]: [string, unknown]): Violation | undefined {
       if (isUnset(value)) return undefined
       const rule = known.get(name) ?? noVerdict
-      return below(`.${name}`, judge(rule, value, scope))
+      return prefixField(`.${name}`, judge(rule, value, scope))
     }
     return judgeAll(Object.entries(object), judgeField, enough)
   }
@@ -176,7 +176,7 @@ export function fields<T extends object>(
 export function each<T>(rule: Rule<T>, maxItems = most.items): Rule<readonly T[]> {
   return (items, scope) =>
     tooMany(items.length, maxItems, 'items') ??
-    judgeAll(items.entries(), ([at, item]) => below(`[${at}]`, judge(rule, item, scope)))
+    judgeAll(items.entries(), ([at, item]) => prefixField(`[${at}]`, judge(rule, item, scope)))
 }
 
 /** Judges each entry of a map. @param ruleOf returns the rule for a key. */
@@ -187,7 +187,7 @@ export function entries(
   return (map, scope) => {
     function judgeEntry([key, value]: [string, string]): Violation | undefined {
       const longName = tooMany(key.length, most.characters, 'characters in one name')
-      return longName ?? below(`[${key}]`, judge(ruleOf(key), value, scope))
+      return longName ?? prefixField(`[${key}]`, judge(ruleOf(key), value, scope))
     }
     const pairs = Object.entries(map)
     return tooMany(pairs.length, maxItems, 'entries') ?? judgeAll(pairs, judgeEntry)
@@ -262,9 +262,9 @@ export function ownOrGranted(kind: NamedKind): Rule<string> {
 }
 
 /** Prefixes the field of a violation, and those of its further ones, with a step of the path, such as `.Mounts`. */
-export function below(step: string, violation: Violation | undefined): Violation | undefined {
+export function prefixField(step: string, violation: Violation | undefined): Violation | undefined {
   if (violation === undefined) return undefined
-  return judgeAll(listed(violation), (entry) => ({ ...entry, field: step + entry.field }))
+  return judgeAll(flattenViolations(violation), (entry) => ({ ...entry, field: step + entry.field }))
 }
 
 /** Joins the violations of several items. @param enough no further item is judged after this many violations. */
@@ -275,7 +275,7 @@ export function judgeAll<T>(
 ): Violation | undefined {
   const violations: Violation[] = []
   for (const item of items) {
-    violations.push(...listed(judge(item)))
+    violations.push(...flattenViolations(judge(item)))
     if (violations.length >= enough) break
   }
   const [first, ...further] = violations

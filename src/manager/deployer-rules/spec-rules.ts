@@ -27,7 +27,7 @@ import { mountRule, plainPath } from './mount-rules.js'
 import {
   all,
   askAdministrator,
-  below,
+  prefixField,
   between,
   each,
   entries,
@@ -187,10 +187,10 @@ const network: Rule<string> = (ref, scope) => {
 
 const attachments = each(
   all<NetworkAttachmentConfig>(
-    ({ Target = '' }, scope) => below('.Target', network(Target, scope)),
+    ({ Target = '' }, scope) => prefixField('.Target', network(Target, scope)),
     fields<NetworkAttachmentConfig>({ Target: free, Aliases: each(free), DriverOpts: loosens }),
     ({ Target = '', Aliases = [] }, scope) =>
-      isOwn(scope, 'network', Target) ? undefined : below('.Aliases', each(ownName)(Aliases, scope)),
+      isOwn(scope, 'network', Target) ? undefined : prefixField('.Aliases', each(ownName)(Aliases, scope)),
   ),
   20,
 )
@@ -297,7 +297,7 @@ const hostName: Rule<ServiceSpec> = (spec, scope) => {
   if (name === '' || isNamedAfter(scope.stack, name) || granted(scope, 'host').includes(name))
     return undefined
   if (!joinsNetworkOfOthers(spec, scope) && !joinsUnlistedNetwork(spec, scope)) return undefined
-  return below(
+  return prefixField(
     '.TaskTemplate.ContainerSpec.Hostname',
     refuse(
       `the service shares a network with other stacks, where it could pose as ${name}`,
@@ -310,7 +310,7 @@ const hostName: Rule<ServiceSpec> = (spec, scope) => {
 const containerName: Rule<ServiceSpec> = (spec, scope) => {
   const name = spec.Labels?.[containerNameLabel]
   if (!name || !joinsNetworkOfOthers(spec, scope)) return undefined
-  return below(`.Labels[${containerNameLabel}]`, ownName(name, scope))
+  return prefixField(`.Labels[${containerNameLabel}]`, ownName(name, scope))
 }
 
 /** A built image belongs to the stacks that have uploaded it, or whose services have it. */
@@ -323,7 +323,7 @@ const builtImage: Rule<ServiceSpec> = (spec, scope) => {
     const revisions = [service, ...listRevisions(view, service.id)]
     if (revisions.some((revision) => getLocalDigest(revision.spec) === digest)) return undefined
   }
-  return below(
+  return prefixField(
     '.TaskTemplate.ContainerSpec.Image',
     refuse(`it is not a built image of stack ${stack}`, 'Give the service a build, and run skep deploy'),
   )
@@ -369,7 +369,7 @@ const serviceRules = [
 ]
 
 export const serviceRule: Rule<ServiceSpec> = (service, scope) =>
-  below('.Spec', smallSpec(service, scope)) ??
+  prefixField('.Spec', smallSpec(service, scope)) ??
   judgeAll(serviceRules, (rule) => rule(service, { ...scope, service }))
 
 const askForNetwork =
@@ -410,7 +410,7 @@ export const fileRule = all<SecretSpec>(
   }),
   ({ Templating, Data = '' }, scope) =>
     Templating?.Name
-      ? below('.Data', placeholdersOnly(Buffer.from(Data, 'base64').toString(), scope))
+      ? prefixField('.Data', placeholdersOnly(Buffer.from(Data, 'base64').toString(), scope))
       : undefined,
 )
 

@@ -41,7 +41,7 @@ function isNewer({ notBeforeMs, der }: Certificate, { certificate }: Node): bool
  * Returns the IDs of the nodes that a commit removed or whose role it changed. Omits new nodes, which have no
  * connections to recheck.
  */
-export function nodesWithOtherRoles({ changes }: Commit): ReadonlySet<string> {
+export function findNodesWithNewRoles({ changes }: Commit): ReadonlySet<string> {
   const nodeIds = new Set<string>()
   for (const { table, id, before, after } of changes) {
     if (table === 'nodes' && before !== undefined && before.role !== after?.role) nodeIds.add(id)

@@ -28,11 +28,11 @@ import { argv, commandLine, inline } from '../../model/text/shell.js'
 import { isRunning } from '../../model/tasks/task-predicates.js'
 import { isRollback } from '../../model/services/update-state.js'
 import { hasEnded } from '../../model/volumes/volume-move.js'
-import { findDataLocations, requiredCopies } from '../data/locations.js'
+import { findDataLocations, listRequiredCopies } from '../data/locations.js'
 import { isKnownData, isReplaced, listLeftVolumes } from '../data/kept-volumes.js'
 import { hasReturned, isDownOrRemoved } from '../data/leases.js'
 import { declaringSpec, mayMount } from '../data/mounts.js'
-import { droppedMounts } from '../data/services.js'
+import { listDroppedMounts } from '../data/services.js'
 import { nodeArgument } from '../policy/node-argument.js'
 import { statusTimeMs } from '../orchestrator/spec.js'
 import {
@@ -42,7 +42,7 @@ import {
   readyNodeWithHostname,
   serviceOfReplica,
 } from '../data/copies.js'
-import { describeWait, fromBackup, useCommand, describeRemedy, type DataRemedy } from '../data/waits.js'
+import { describeWait, suggestRestore, useCommand, describeRemedy, type DataRemedy } from '../data/waits.js'
 import type { View } from '../../store/schema.js'
 import {
   blameDownNode,
@@ -60,7 +60,7 @@ export function droppedDataProblems(view: View, services: readonly Service[]): r
     .unsorted()
     .filter(({ mountedBy }) => mountedBy.some(({ serviceName }) => names.has(serviceName.toLowerCase())))
   return copies.flatMap((copy) =>
-    droppedMounts(view, copy).flatMap(
+    listDroppedMounts(view, copy).flatMap(
       ({ serviceName: name, slot, target, subpath, isAbandoned }): Problem | readonly [] => {
         const service = serviceOfReplica(view, name)
         if (service === undefined || isAbandoned) return []
@@ -241,7 +241,7 @@ export function unreachableDataProblems(view: View, { spec }: Service): readonly
       ),
       kind: 'data-unreachable',
       text: `${name} has its data in ${volumeKey(copy)} on ${hostname}, which ${fate}`,
-      remedies: [...keep, ...fromBackup(view, copy).map(toRemedy), forget(view, copy)],
+      remedies: [...keep, ...suggestRestore(view, copy).map(toRemedy), forget(view, copy)],
       services: [name],
       ...blameDownNode(view, [copy.nodeId]),
     }
@@ -318,7 +318,7 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
     {
       text: `Put the right data back on ${node}. The task starts as soon as it finds a file, so stop the service while you copy.`,
     },
-    ...fromBackup(view, copy).map(toRemedy),
+    ...suggestRestore(view, copy).map(toRemedy),
     accept(view, copy),
     forget(view, copy),
   ]
@@ -345,7 +345,7 @@ export function suggestScratch(view: View, task: Task): readonly Remedy[] {
   const mounts = findDataLocations(view, task)
     .filter((location) =>
       dataFault === undefined
-        ? location.isUnknown || requiredCopies(location).length > 0
+        ? location.isUnknown || listRequiredCopies(location).length > 0
         : location.volume.index === dataFault.index,
     )
     .map(({ volume }) => volume)

@@ -11,7 +11,7 @@ import { hasCompleted, isRunning } from '../../model/tasks/task-predicates.js'
 import { isPaused, isRollback } from '../../model/services/update-state.js'
 import type { View } from '../../store/schema.js'
 import { findChangedFiles } from '../data/changed-files.js'
-import { droppedData, returningMounts, stackChange } from '../data/check-change.js'
+import { listDroppedData, listReturningMounts, stackChange } from '../data/check-change.js'
 import { hasNamedRelease } from '../orchestrator/dirty.js'
 import { hasReached } from '../orchestrator/status/stage.js'
 import { serviceState } from '../orchestrator/index.js'
@@ -238,9 +238,9 @@ function suggestRollback(
   const good = rollbackTarget(view, deployment)
   if (good === undefined || matchesDeployment(view, good)) return []
   // The command must name each volume that the old specs no longer mount.
-  const dropped = droppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
+  const dropped = listDroppedData({ ...stackChange(view, stack, good.services), prune: true, leaveData: [] })
   // A service that has returned by itself has dropped its new volumes already.
-  const left = deployment.services.flatMap((spec) => returningMounts(view, spec))
+  const left = deployment.services.flatMap((spec) => listReturningMounts(view, spec))
   const volumes = new Set([...dropped.map(({ name }) => name), ...left])
   const flags = [...volumes].map((name) => ({ '--leave-data': name }))
   // The plain command would repeat a failed rollback.

@@ -11,7 +11,7 @@ import { waitText } from '../data/waits.js'
 import { releaseAfter } from '../policy/current-task.js'
 import { listOtherSlotTasks } from '../policy/successors.js'
 import { ClusterFacts } from './cluster-facts.js'
-import { findDataLocations, locationText, listMissingVolumes, requiredCopies } from '../data/locations.js'
+import { findDataLocations, locationText, listMissingVolumes, listRequiredCopies } from '../data/locations.js'
 import type { TimedView, View } from '../../store/store.js'
 import { NodeSet } from './node-set.js'
 import { getRequirements } from './requirements.js'
@@ -83,7 +83,7 @@ export async function explainTask(
   return {
     summary: summarizeTask(task, view, env.nowMs(), visibility),
     strategy: requirements.strategy ?? 'swarm',
-    localData: locations.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
+    localData: locations.flatMap(listRequiredCopies).map((copy) => locationText(view, copy)),
     nodes: verdicts.sort(byName),
   }
 }

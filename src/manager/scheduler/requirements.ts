@@ -21,7 +21,7 @@ import { wantsEncryption } from '../../model/networks/encryption.js'
 import { cutOffNodeIds } from '../policy/broken-networks.js'
 import { listDataPathNodes } from '../policy/encryption.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import { findDataLocations, requiredCopies } from '../data/locations.js'
+import { findDataLocations, listRequiredCopies } from '../data/locations.js'
 import { listClusterMounts, type ClusterMount, type VolumeSet } from './volume-set.js'
 
 /** A driver that a node must have. `type` matches `PluginDescription.Type`. */
@@ -151,7 +151,7 @@ function listAllowedFullNodes(
   const nodes = view.nodes.unsorted()
   const full = underDiskPressure(nodes)
   if (full.length === 0) return []
-  const copies = hasLocalMounts(task) ? findDataLocations(view, task).flatMap(requiredCopies) : []
+  const copies = hasLocalMounts(task) ? findDataLocations(view, task).flatMap(listRequiredCopies) : []
   const hasAlternative = nodes.some(
     (node) => node.diskPressure === undefined && acceptsTasks(node) && nodeMatches(constraints, node),
   )
@@ -181,7 +181,7 @@ function listCutOffNodes(
     (node) => !cutOff.includes(node.id) && acceptsTasks(node) && nodeMatches(constraints, node),
   )
   if (!hasAlternative) return []
-  const copies = hasLocalMounts(task) ? findDataLocations(facts.view, task).flatMap(requiredCopies) : []
+  const copies = hasLocalMounts(task) ? findDataLocations(facts.view, task).flatMap(listRequiredCopies) : []
   return cutOff.filter((id) => !copies.some(({ nodeId }) => nodeId === id))
 }
 

@@ -60,7 +60,9 @@ const listAnonymousVolumes = ({ Mounts = [] }: ListedContainer) =>
   )
 
 /** Lists the containers of tasks, and the local volumes. */
-export async function taskData(engine: DockerApi): Promise<Pick<Inventory, 'taskContainers' | 'volumes'>> {
+export async function readTaskData(
+  engine: DockerApi,
+): Promise<Pick<Inventory, 'taskContainers' | 'volumes'>> {
   const { Volumes = [] } = await engine.get('/volumes', volumesShape)
   return {
     taskContainers: (await taskContainers(engine)).map((container) => ({

@@ -10,10 +10,10 @@ import { checkHost, tryEach } from '../../systemd/daemons.js'
 import { execute } from '../../systemd/systemd.js'
 import { obstacleIf } from '../plan/obstacles.js'
 import type { Goal, Inventory, InventoryCall } from '../protocol.js'
-import { taskData } from './containers.js'
+import { readTaskData } from './containers.js'
 import type { HostContext } from './context.js'
 import { readJournal } from './journal.js'
-import { faultsBeforeSwitch } from './network.js'
+import { probeBeforeSwitch } from './network.js'
 import { surveyStandalone } from './standalone.js'
 
 type Findings = Pick<Inventory, 'obstacles' | 'warnings'>
@@ -31,7 +31,7 @@ export async function takeInventory(
     checks[goal](host),
     listContainers(host, goal, phase),
     tryEach(() => execute('wg', ['--version'])),
-    goal === 'switch' && phase === 'docker' ? faultsBeforeSwitch(host, tunnelPeers) : [],
+    goal === 'switch' && phase === 'docker' ? probeBeforeSwitch(host, tunnelPeers) : [],
   ])
   return {
     release: packageVersion(),
@@ -42,14 +42,14 @@ export async function takeInventory(
     hasWireGuard: wireGuard.length === 0,
     phase,
     networkFaults,
-    paths: await pathsWithData(paths),
+    paths: await findPathsWithData(paths),
     ...findings,
     ...containers,
   }
 }
 
 /** Returns the paths that are on a local disk, and are a file or a directory with entries. */
-export async function pathsWithData(paths: readonly string[]): Promise<readonly string[]> {
+export async function findPathsWithData(paths: readonly string[]): Promise<readonly string[]> {
   const mountInfo = await readMountInfo()
   const hasData = async (path: string) => {
     const { isLocal, exists, hasFiles = true } = await inspectPath(path, mountInfo)
@@ -72,7 +72,7 @@ async function listContainers({ dockerd }: HostContext, goal: Goal, phase: Inven
   if (goal === 'finish') return none
   try {
     const [data, { lostContainers, attachedContainers }] = await Promise.all([
-      taskData(dockerd),
+      readTaskData(dockerd),
       surveyStandalone(dockerd),
     ])
     // An undo does not restart the engine of a host that has not switched, so that host loses no containers.

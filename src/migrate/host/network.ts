@@ -38,7 +38,7 @@ const faultText = ({ measured, fix }: Omit<Verdict, 'result'>) => `${measured}. 
  * Returns the faults that this host's network has in Docker's swarm, or would have in Skep's. Never rejects.
  * @param tunnelPeers the addresses of the nodes that will need encrypted tunnels.
  */
-export async function faultsBeforeSwitch(
+export async function probeBeforeSwitch(
   { env, dockerd }: HostContext,
   tunnelPeers: readonly string[],
 ): Promise<readonly string[]> {
@@ -60,7 +60,7 @@ export async function faultsBeforeSwitch(
 }
 
 /** Returns the failed probes of this host's skepd. */
-export async function faultsAfterSwitch({ skepd, settings }: HostContext): Promise<readonly string[]> {
+export async function probeAfterSwitch({ skepd, settings }: HostContext): Promise<readonly string[]> {
   const { nodes } = await skepd.get('/skep/v1/doctor', examinationShape)
   return nodes
     .flatMap(({ findings }) => findings)

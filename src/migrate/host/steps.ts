@@ -30,7 +30,7 @@ import type { HostContext } from './context.js'
 import { readGatewayBridge, restoreGatewayBridge } from './gateway-bridge.js'
 import { journalPath, readJournal, writeJournal, type HostJournal } from './journal.js'
 import { removeLeftovers } from './leftovers.js'
-import { faultsAfterSwitch } from './network.js'
+import { probeAfterSwitch } from './network.js'
 import { stageNode, type DockerNode } from './stage.js'
 import {
   checkStandalone,
@@ -99,7 +99,7 @@ export const hostSteps: Readonly<Record<HostStep, Step>> = {
     return (await Promise.all(started.map((container) => checkStandalone(host.dockerd, container)))).flat()
   },
 
-  'check-network': faultsAfterSwitch,
+  'check-network': probeAfterSwitch,
 
   async recall(host, plan) {
     if (!(await isActive('docker.service'))) await startDaemons('docker.service')

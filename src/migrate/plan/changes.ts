@@ -50,7 +50,10 @@ export function computeDigests(objects: SwarmObjects): readonly ObjectDigest[] {
 }
 
 /** Describes each difference, such as `service web was changed`. */
-export function changesSince(before: readonly ObjectDigest[], objects: SwarmObjects): readonly string[] {
+export function describeChangesSince(
+  before: readonly ObjectDigest[],
+  objects: SwarmObjects,
+): readonly string[] {
   const known = new Map(before.map((object) => [object.id, object]))
   const changes: string[] = []
   for (const { id, title, digest } of computeDigests(objects)) {

@@ -4,7 +4,7 @@ import { listSpecMounts, type LocalMount } from '../../model/volumes/local-volum
 import { listDataMounts, isData, isDeclaredScratch } from '../../model/volumes/mount-kinds.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNetwork, ApiService, ApiTask, SwarmObjects } from '../swarm-objects.js'
-import { createVolumeLookup, declaredSpec, indexRunningTasks } from './placements.js'
+import { createVolumeLookup, declareBindData, indexRunningTasks } from './placements.js'
 import { hasIpv6, isEncrypted } from './networks.js'
 
 /** The properties of a service that `rules` checks to predict whether it will behave differently under Skep. */
@@ -83,7 +83,7 @@ export function listDifferences(objects: SwarmObjects, inventories: Inventories)
     const { ID, Spec } = service
     const targets = joinedNetworks(Spec).map(({ Target }) => Target)
     const runsOnNode = (nodeId: string) => (task: ApiTask) => task.ServiceID === ID && task.NodeID === nodeId
-    const declared = declaredSpec(service, inventories)
+    const declared = declareBindData(service, inventories)
     return {
       Spec,
       data: listDataMounts(declared),

@@ -4,7 +4,7 @@ import { listDataMounts } from '../../model/volumes/mount-kinds.js'
 import { argv, inline } from '../../model/text/shell.js'
 import type { Inventories } from '../protocol.js'
 import { getHostname, type SwarmObjects } from '../swarm-objects.js'
-import { declaredSpec } from './placements.js'
+import { declareBindData } from './placements.js'
 
 /** A volume or path of an idle service: a replicated service in which no task has had a container. */
 export interface IdleData {
@@ -18,7 +18,7 @@ export interface IdleData {
  * Finds the data of idle services on the hosts. Skips templates, and named volumes that other services' tasks have
  * used.
  */
-export function idleData(objects: SwarmObjects, inventories: Inventories): readonly IdleData[] {
+export function findIdleData(objects: SwarmObjects, inventories: Inventories): readonly IdleData[] {
   const started = objects.tasks.filter(({ Status }) => Status.ContainerStatus?.ContainerID)
   const startedIds = new Set(started.map(({ ServiceID }) => ServiceID))
   const usedKeys = new Set(
@@ -32,7 +32,7 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
   const idle: IdleData[] = []
   for (const service of objects.services) {
     if (service.Spec.Mode?.Replicated === undefined || startedIds.has(service.ID)) continue
-    const spec = declaredSpec(service, inventories)
+    const spec = declareBindData(service, inventories)
     for (const volume of listDataMounts(spec)) {
       if (isTemplate(volume)) continue
       if (volume.type !== 'bind' && usedKeys.has(volumeKey(volume))) continue
@@ -46,9 +46,9 @@ export function idleData(objects: SwarmObjects, inventories: Inventories): reado
  * Returns a line for the report about each volume of an idle service. The line names the hosts that have the volume. If
  * there are several, it asks the user to choose one.
  */
-export function idleDataTexts(objects: SwarmObjects, inventories: Inventories): readonly string[] {
+export function describeIdleData(objects: SwarmObjects, inventories: Inventories): readonly string[] {
   const lines: string[] = []
-  for (const { service, volume, nodeIds } of idleData(objects, inventories)) {
+  for (const { service, volume, nodeIds } of findIdleData(objects, inventories)) {
     const hostnames = objects.nodes.filter(({ ID }) => nodeIds.includes(ID)).map(getHostname)
     if (hostnames.length === 0) continue
     const location = `${service} runs no task, and its ${volumeKey(volume)} is on ${hostnames.sort().join(', ')}`

@@ -8,9 +8,9 @@ import type { NewObject } from '../../store/action.js'
 import type { HiddenData } from '../docker-state/raft-data.js'
 import type { Inventories } from '../protocol.js'
 import type { ApiNode, SwarmObjects } from '../swarm-objects.js'
-import { declaredSpec } from './placements.js'
+import { declareBindData } from './placements.js'
 import { importNetworks } from './networks.js'
-import { importService, importTasks, convertMeta, revisionsFrom } from './services.js'
+import { importService, importTasks, convertMeta, importRevisions } from './services.js'
 
 /** Everything that is read from Docker's swarm before it migrates to Skep. */
 export interface DockerSwarm {
@@ -38,7 +38,7 @@ export type ImportedObjects = {
 /** Converts Docker's swarm to the objects of Skep's store. Call it only if `findObstacles` has found none. */
 export function importObjects({ objects, hidden, inventories }: DockerSwarm, nowMs: number): ImportedObjects {
   const services = objects.services.map((service) =>
-    importService({ ...service, Spec: declaredSpec(service, inventories) }, hidden),
+    importService({ ...service, Spec: declareBindData(service, inventories) }, hidden),
   )
   return {
     clusters: [importCluster(objects, hidden, nowMs)],
@@ -53,7 +53,7 @@ export function importObjects({ objects, hidden, inventories }: DockerSwarm, now
       spec: { Name: '', ...config.Spec },
     })),
     services,
-    revisions: services.flatMap(revisionsFrom),
+    revisions: services.flatMap(importRevisions),
     tasks: importTasks(objects, services, inventories),
   }
 }

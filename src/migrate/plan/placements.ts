@@ -225,7 +225,7 @@ export function specForRestart(spec: ServiceSpec, current = spec): ServiceSpec {
 }
 
 /** Returns a warning for each service that was running before the migration and has not converged yet. */
-export function unconverged(
+export function describeUnconverged(
   placements: readonly ServicePlacement[],
   services: readonly ApiService[],
   tasks: readonly ApiTask[],
@@ -250,7 +250,7 @@ export function unconverged(
  * Returns a warning for each replica that runs without its data. This can happen after a migration is undone, because
  * Docker then chooses the slot numbers and their nodes.
  */
-export function misplaced(
+export function describeMisplaced(
   { placements, hosts }: MigrationPlan,
   tasks: readonly ApiTask[],
 ): readonly string[] {
@@ -292,7 +292,7 @@ function listUndeclaredBinds(spec: ServiceSpec) {
 }
 
 /** Returns the host paths in which the hosts must look for files. */
-export function pathsToExamine({ services }: SwarmObjects): readonly string[] {
+export function listPathsToExamine({ services }: SwarmObjects): readonly string[] {
   const paths = new Set<string>()
   for (const { Spec } of services) {
     if (Spec.Mode?.Replicated === undefined) continue
@@ -307,7 +307,7 @@ export function pathsToExamine({ services }: SwarmObjects): readonly string[] {
  * Returns a service's spec with `skep.data` for the bind mounts in which a host has files, because they would be scratch
  * otherwise. No host can look at a path with a template, so that counts as data too.
  */
-export function declaredSpec({ Spec }: ApiService, inventories: Inventories): ServiceSpec {
+export function declareBindData({ Spec }: ApiService, inventories: Inventories): ServiceSpec {
   const hasFiles = (source: string) => [...inventories.values()].some(({ paths }) => paths.includes(source))
   const dataMounts = listUndeclaredBinds(Spec).filter((mount) => isTemplate(mount) || hasFiles(mount.source))
   const targets = dataMounts.map(({ target }) => target)

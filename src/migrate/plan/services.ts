@@ -83,7 +83,7 @@ function convertUpdateStatus({
 }
 
 /** Returns the previous spec as the service's first revision, so that `skep history` shows it. */
-export function revisionsFrom(service: NewObject<Service>): readonly NewObject<Revision>[] {
+export function importRevisions(service: NewObject<Service>): readonly NewObject<Revision>[] {
   const { id: serviceId, previousSpec: spec, createdAtMs: setAtMs, updatedAtMs } = service
   if (spec === undefined) return []
   const meta = { id: `${serviceId}.1`, createdAtMs: updatedAtMs, updatedAtMs }

@@ -12,7 +12,7 @@ import {
   type ServicePlacement,
 } from '../protocol.js'
 import { getHostname, isRunning, type SkepSwarm, type SwarmObjects } from '../swarm-objects.js'
-import { changesSince, computeDigests } from './changes.js'
+import { describeChangesSince, computeDigests } from './changes.js'
 import { listDifferences } from './differences.js'
 import {
   createVolumeLookup,
@@ -24,7 +24,7 @@ import {
   indexPlacedTasks,
   indexRunningTasks,
 } from './placements.js'
-import { idleDataTexts } from './idle-data.js'
+import { describeIdleData } from './idle-data.js'
 import { getNodeAddress, type DockerSwarm } from './objects.js'
 import { findObstacles } from './obstacles.js'
 
@@ -53,7 +53,7 @@ export const listHosts = ({ nodes }: SwarmObjects): readonly PlannedHost[] =>
     .sort((a, b) => a.hostname.localeCompare(b.hostname, 'en', { numeric: true }))
 
 /** Returns the plan with the addresses that its hosts have now in Skep's swarm. */
-export function withCurrentAddresses(plan: MigrationPlan, now: SwarmObjects | undefined): MigrationPlan {
+export function updateAddresses(plan: MigrationPlan, now: SwarmObjects | undefined): MigrationPlan {
   const addresses = new Map(now?.nodes.map((node) => [node.ID, getNodeAddress(node)]))
   return {
     ...plan,
@@ -89,7 +89,7 @@ export function reportSwitch(swarm: DockerSwarm, responses: HostResponses, nowMs
     differences: [
       'A copy of /var/lib/docker/swarm no longer saves the swarm, because that directory will be gone. Change such backup jobs to "skep backup file"',
       ...listDifferences(objects, inventories),
-      ...idleDataTexts(objects, inventories),
+      ...describeIdleData(objects, inventories),
       ...ofHosts.differences,
     ],
     obstacles: [...findObstacles(swarm, nowMs), ...ofHosts.obstacles],
@@ -121,7 +121,10 @@ export function reportUndo(
 
   const lostChanges: string[] = []
   if (now !== undefined) {
-    lostChanges.push(...changesSince(plan.digests, now), ...describeLostVolumes(now, placements, inventories))
+    lostChanges.push(
+      ...describeChangesSince(plan.digests, now),
+      ...describeLostVolumes(now, placements, inventories),
+    )
   } else if ([...inventories.values()].some(({ phase }) => phase === 'skep')) {
     lostChanges.push(unknownChanges)
   }

@@ -14,9 +14,9 @@ import { argv, inline } from '../../model/text/shell.js'
 import { isLive, isRunning } from '../../model/tasks/task-predicates.js'
 import { volumeNamePattern } from '../../model/volumes/volume-move.js'
 import { listCopies, isMissing } from '../../manager/data/copies.js'
-import { anonymousTargets } from '../../manager/data/anonymous.js'
+import { listAnonymousTargets } from '../../manager/data/anonymous.js'
 import { declaringSpec } from '../../manager/data/mounts.js'
-import { isLeased, restoreWarnings, sourceCopies } from '../../manager/data/leases.js'
+import { isLeased, restoreWarnings, listSourceCopies } from '../../manager/data/leases.js'
 import type { View } from '../../store/schema.js'
 import type { InspectData } from '../../wire/calls/inspect-data.js'
 import type { RequestAccess } from '../access/request-access.js'
@@ -153,13 +153,13 @@ export function moveResponse(view: View, ref: string): VolumeMoveResponse {
   const lacking = view.localVolumes
     .by('replica', restore?.replica ?? '')
     .flatMap((copy) => (isMissing(view, copy) && !volumes.includes(copy.source) ? copy.source : []))
-  const leaseEnds = sourceCopies(view, move)
+  const leaseEnds = listSourceCopies(view, move)
     .filter(isLeased)
     .flatMap(({ lease }) => lease?.endsAtMs ?? [])
   const left = tasks
     .filter(({ nodeId }) => nodeId === from.nodeId)
     .flatMap((task) =>
-      anonymousTargets(declaringSpec(view, task), [task]).map(
+      listAnonymousTargets(declaringSpec(view, task), [task]).map(
         (target) =>
           `${replicaName(task)} loses its files in ${target}, because anonymous volumes do not move`,
       ),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { writeToStore } from '../../../src/migrate/host/stage.js'
-import { idleData } from '../../../src/migrate/plan/idle-data.js'
+import { findIdleData } from '../../../src/migrate/plan/idle-data.js'
 import { importObjects, type DockerSwarm } from '../../../src/migrate/plan/objects.js'
 import type { Inventory } from '../../../src/migrate/protocol.js'
 import { isRunning } from '../../../src/migrate/swarm-objects.js'
@@ -45,7 +45,7 @@ export async function takeOver(swarm: DockerSwarm): Promise<View> {
   const store = instantStore(env)
   await writeToStore(store, {
     objects: importObjects(swarm, env.nowMs()),
-    idle: idleData(swarm.objects, swarm.inventories),
+    idle: findIdleData(swarm.objects, swarm.inventories),
   })
   const loops = new LoopRunner(env, store, [...orchestratorLoops, allocatorLoop, schedulerLoop])
   loops.start()

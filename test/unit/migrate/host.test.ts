@@ -11,7 +11,7 @@ import {
 } from '../../../src/ca/index.js'
 import type { HostContext } from '../../../src/migrate/host/context.js'
 import { SwarmDirectories } from '../../../src/migrate/host/directories.js'
-import { pathsWithData } from '../../../src/migrate/host/inventory.js'
+import { findPathsWithData } from '../../../src/migrate/host/inventory.js'
 import { HostKeys } from '../../../src/migrate/host/keys.js'
 import { stageNode } from '../../../src/migrate/host/stage.js'
 import type { Inventory } from '../../../src/migrate/protocol.js'
@@ -240,5 +240,5 @@ it('a host path has data if it is a file, or a directory with entries', async (t
     resolve('missing'),
     '/proc/self',
   ]
-  assert.deepEqual(await pathsWithData(paths), paths.slice(0, 2))
+  assert.deepEqual(await findPathsWithData(paths), paths.slice(0, 2))
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   lacksReplicas,
-  misplaced,
+  describeMisplaced,
   updatePlacements,
   constrainToPlacement,
   specForRestart,
@@ -193,7 +193,7 @@ test("replicas that share a volume's name may swap their nodes, but not leave on
   const swarm = new RecordedSwarm()
   swarm.addReplicas('db', 'w1')
   const warnings = (...nodeIds: string[]) =>
-    misplaced(
+    describeMisplaced(
       aPlan({ placements: [aPlacement(nodeIds, { serviceId: swarm.service('db').ID })] }),
       swarm.objects.tasks,
     )

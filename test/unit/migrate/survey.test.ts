@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { changesSince, computeDigests } from '../../../src/migrate/plan/changes.js'
+import { describeChangesSince, computeDigests } from '../../../src/migrate/plan/changes.js'
 import { listDifferences } from '../../../src/migrate/plan/differences.js'
 import { findObstacles } from '../../../src/migrate/plan/obstacles.js'
 import {
@@ -9,7 +9,7 @@ import {
   reportFinish,
   reportSwitch,
   reportUndo,
-  withCurrentAddresses,
+  updateAddresses,
 } from '../../../src/migrate/plan/survey.js'
 import type { MigrationReport } from '../../../src/migrate/protocol.js'
 import { progressLines, reportText } from '../../../src/cli/migrate/command.js'
@@ -126,11 +126,11 @@ describe('the only change is', () => {
     'config settings was changed': ({ objects }) => objects.configs.map(({ Spec }) => (Spec.Labels = {})),
   }
   for (const [text, change] of Object.entries(cases))
-    it(text, () => assert.deepEqual(changesSince(digests, changed(change).objects), [text]))
+    it(text, () => assert.deepEqual(describeChangesSince(digests, changed(change).objects), [text]))
 
   it('never the pause of a node', () => {
     const { objects } = changed((swarm) => (swarm.node('m1').Spec.Availability = 'pause'))
-    assert.deepEqual(changesSince(digests, objects), [])
+    assert.deepEqual(describeChangesSince(digests, objects), [])
   })
 
   it('never the label with which the migration declares data', () => {
@@ -138,7 +138,7 @@ describe('the only change is', () => {
       const { Spec } = swarm.service('db')
       Spec.Labels = { ...Spec.Labels, 'skep.data': '/files' }
     })
-    assert.deepEqual(changesSince(digests, objects), [])
+    assert.deepEqual(describeChangesSince(digests, objects), [])
   })
 })
 
@@ -243,7 +243,7 @@ Obstacles:
     const plan = aPlan(planSwitch(swarm))
     swarm.node('m1').ManagerStatus = { Addr: '10.9.0.1:2377' }
     swarm.node('w1').Status.Addr = '10.9.0.2'
-    const { hosts } = withCurrentAddresses(plan, swarm.objects)
+    const { hosts } = updateAddresses(plan, swarm.objects)
     assert.deepEqual(
       hosts.map(({ addr }) => addr),
       ['10.9.0.1', '10.9.0.2'],

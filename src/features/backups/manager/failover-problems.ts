@@ -1,5 +1,5 @@
 import { findCopy } from '../../../manager/data/copies.js'
-import { hasReturned, oldWriterText, sourceCopies } from '../../../manager/data/leases.js'
+import { hasReturned, oldWriterText, listSourceCopies } from '../../../manager/data/leases.js'
 import { findActiveMove } from '../../../manager/data/moves.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import {
@@ -49,7 +49,7 @@ export function failoverFindings({ view, nowMs }: ProblemFacts): Required<Findin
 function restoreNotes(view: View, move: VolumeMove): readonly Warning[] {
   const { restore: { replica = '' } = {}, outage, recovery, from, state } = move
   const [endsAtMs] =
-    state === 'stopping' ? sourceCopies(view, move).flatMap(({ lease }) => lease?.endsAtMs ?? []) : []
+    state === 'stopping' ? listSourceCopies(view, move).flatMap(({ lease }) => lease?.endsAtMs ?? []) : []
   const isStillDown = view.nodes.get(from.nodeId) !== undefined && !hasReturned(view, move)
   return [
     ...(replica && endsAtMs

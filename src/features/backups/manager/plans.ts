@@ -4,11 +4,11 @@ import {
   listBackups,
   listCopies,
   findCopy,
-  copyUsedBy,
+  findReplicaCopy,
   isRestorable,
   serviceOfReplica,
 } from '../../../manager/data/copies.js'
-import { asRunBy, declaringSpec } from '../../../manager/data/mounts.js'
+import { getReplicaVersion, declaringSpec } from '../../../manager/data/mounts.js'
 import {
   parseBackupRules,
   isLeftOut,
@@ -122,7 +122,7 @@ export function findMount(
   replica: string,
   volume: VolumeName,
 ): Mount | undefined {
-  const task = buildReplicaIdentity(asRunBy(view, service, replica), parseSlot(replica) ?? 0)
+  const task = buildReplicaIdentity(getReplicaVersion(view, service, replica), parseSlot(replica) ?? 0)
   const found = listTaskMounts(task).find(
     (mount) => volumeKey(mount) === volumeKey(volume) && !readsPath(mount),
   )
@@ -287,8 +287,8 @@ export function findBackup(view: View, name: string, replica: string): JobName {
     : listCopies(view, parseVolumeName(name)).flatMap((copy) => possibleJobs(view, copy))
   const all = [...new Set([...recorded, ...possible])]
   const jobs = all.filter(({ id }) => replica === '' || id === replica)
-  const owners = jobs.filter(({ id }) => copyUsedBy(view, id, key) !== undefined)
-  if (new Set(owners.map(({ id }) => copyUsedBy(view, id, key))).size > 1) {
+  const owners = jobs.filter(({ id }) => findReplicaCopy(view, id, key) !== undefined)
+  if (new Set(owners.map(({ id }) => findReplicaCopy(view, id, key))).size > 1) {
     const names = owners.map(({ id }) => id).toSorted()
     throw errorWithRemedies(
       'FailedPrecondition',

@@ -1,6 +1,6 @@
 import { skipFailing } from '../../../env/error-boundary.js'
 import { groupBy } from '../../../env/group-by.js'
-import { whyUnconfirmed } from '../../../manager/data/choose.js'
+import { explainUnconfirmed } from '../../../manager/data/choose.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
 import { suggestDataWaitRemedies } from '../../../manager/problems/data.js'
 import { unsafeText, updateCommand } from '../../../manager/problems/system-images.js'
@@ -35,7 +35,7 @@ import {
   replicaData,
   type BackupPlan,
 } from './plans.js'
-import { asRunBy, isUnrecorded } from '../../../manager/data/mounts.js'
+import { getReplicaVersion, isUnrecorded } from '../../../manager/data/mounts.js'
 import {
   blameDownNode,
   problemId,
@@ -89,7 +89,7 @@ function missingRestore(view: View, plan: BackupPlan): readonly Problem[] {
     text: `the swarm was restored, and all backups are paused until ${plan.id} has ${copy.source} again`,
     remedies:
       (copy.seenOn ?? copy.newerOn)
-        ? suggestDataWaitRemedies(view, whyUnconfirmed(view, copy))
+        ? suggestDataWaitRemedies(view, explainUnconfirmed(view, copy))
         : [
             {
               text: `If the host ${nodeArgument(view, copy)} still has the files, start it or join it again. They may be newer than the backup.`,
@@ -185,7 +185,7 @@ function idleLabels(view: View, plans: readonly BackupPlan[]): readonly Problem[
 /** Finds a path in `skep.backup.paths` that none of the service's plans saves, for example because it is on NFS. */
 function unsavedPath(view: View, service: Service, plans: readonly BackupPlan[]): string | undefined {
   // The label may name a mount that only the newest release has.
-  if (plans.some(({ id }) => asRunBy(view, service, id).spec !== service.spec)) return undefined
+  if (plans.some(({ id }) => getReplicaVersion(view, service, id).spec !== service.spec)) return undefined
   const saved = plans.flatMap((plan) => {
     const keys = plan.kind === 'data' ? plan.copies.map(volumeKey) : []
     return listTaskMounts(buildReplicaIdentity(service, parseSlot(plan.id) ?? 0)).filter((mount) =>

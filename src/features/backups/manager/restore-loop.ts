@@ -4,7 +4,7 @@ import { skipFailing } from '../../../env/error-boundary.js'
 import { newId } from '../../../env/id.js'
 import type { ControlPart } from '../../../manager/control/context.js'
 import { serviceOfReplica } from '../../../manager/data/copies.js'
-import { hasReturned, mayRestoreDump, sourceCopies } from '../../../manager/data/leases.js'
+import { hasReturned, mayRestoreDump, listSourceCopies } from '../../../manager/data/leases.js'
 import { abandonMove } from '../../../manager/data/moves.js'
 import type { Loop, LoopContext } from '../../../manager/loop/loop.js'
 import { getCluster } from '../../../model/cluster/cluster-of.js'
@@ -86,7 +86,7 @@ function giveWay(tx: Tx, move: VolumeMove): void {
  */
 function awaitsTarget(tx: Tx, move: VolumeMove): boolean {
   if (move.failover || move.state === 'checking') return false
-  return move.state === 'installing' || !sourceCopies(tx, move).some(({ lease }) => lease)
+  return move.state === 'installing' || !listSourceCopies(tx, move).some(({ lease }) => lease)
 }
 
 /** Returns the replica that uses the restored files. The backup may be from before its service was renamed. */

@@ -1,4 +1,4 @@
-import { findCopy, copyUsedBy, isMissing } from '../../../manager/data/copies.js'
+import { findCopy, findReplicaCopy, isMissing } from '../../../manager/data/copies.js'
 import { askNodes, type SearchResponse } from '../../../manager/data/search.js'
 import { useCommand } from '../../../manager/data/waits.js'
 import { nodeArgument } from '../../../manager/policy/node-argument.js'
@@ -22,7 +22,7 @@ export async function mustBeLost(
 ): Promise<void> {
   const { replica, names, atMs } = restore
   const copies = names
-    .flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
+    .flatMap((name) => findReplicaCopy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
     .filter((copy) => isMissing(view, copy))
   const nodes = view.nodes.list().filter(({ status, witness }) => status.state !== 'down' && witness !== true)
   const responses = await askNodes(

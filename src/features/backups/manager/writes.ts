@@ -6,7 +6,7 @@ import { checkTarget, createMove } from '../../../manager/control/volume-moves.j
 import {
   listCopies,
   findCopy,
-  copyUsedBy,
+  findReplicaCopy,
   hostnameOfCopy,
   isMissing,
   isRestorable,
@@ -142,7 +142,7 @@ export function planRestore(
   if (as !== '' && listCopies(view, parseVolumeName(as)).some(({ users }) => users.length > 0))
     throw wrongState(`a service has its data in ${volumeKey(parseVolumeName(as))}: choose another name`)
 
-  const used = names.flatMap((name) => copyUsedBy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
+  const used = names.flatMap((name) => findReplicaCopy(view, replica, volumeKey(parseVolumeName(name))) ?? [])
   const replaced = as === '' ? names : []
   const unsaved = replaced
     .map(parseVolumeName)
@@ -238,7 +238,7 @@ function findOtherReplica(
   node: Node,
 ): string | undefined {
   return names.map(parseVolumeName).flatMap((volume) => {
-    const sharers = copyUsedBy(view, replica, volumeKey(volume))?.users ?? [replica]
+    const sharers = findReplicaCopy(view, replica, volumeKey(volume))?.users ?? [replica]
     const residents = findCopy(view, volume, node.id)?.users ?? []
     return residents.filter(
       (other) => !sharers.includes(other) && serviceOfReplica(view, other) !== undefined,

@@ -1,4 +1,4 @@
-import { tasksStoppedBy } from '../../../manager/data/moves.js'
+import { listStoppedTasks } from '../../../manager/data/moves.js'
 import {
   acceptsImageCalls,
   awaitedDigest,
@@ -95,7 +95,7 @@ export function listRequestableSpecs(view: View, nodeId: string): readonly Servi
   const arriving = view.volumeMoves
     .list()
     .filter((move) => !hasEnded(move) && move.to.nodeId === nodeId)
-    .flatMap((move) => tasksStoppedBy(view, move))
+    .flatMap((move) => listStoppedTasks(view, move))
   const services = [...own, ...arriving].flatMap(({ serviceId }) => view.services.get(serviceId) ?? [])
   return [
     ...own.map(({ spec, serviceAnnotations }) => ({ Labels: serviceAnnotations.labels, TaskTemplate: spec })),

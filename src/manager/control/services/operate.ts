@@ -8,7 +8,7 @@ import { argv, inline } from '../../../model/text/shell.js'
 import { isLive, isRunning } from '../../../model/tasks/task-predicates.js'
 import { TaskState } from '../../../model/tasks/task-state.js'
 import type { Tx, View } from '../../../store/store.js'
-import { anonymousTargets, findLastOwner } from '../../data/anonymous.js'
+import { listAnonymousTargets, findLastOwner } from '../../data/anonymous.js'
 import { hasDoneItsWork } from '../../orchestrator/completion.js'
 import { planRetry } from '../../orchestrator/index.js'
 import { getSlotId } from '../../orchestrator/slot.js'
@@ -101,7 +101,7 @@ function mustReachFiles(view: View, service: Service): void {
   if (service.spec.Mode?.Replicated?.Replicas !== 1 || mustComplete(view, service)) return
   // A service with named data follows that data instead, also after a move or a failover.
   if (dataTargets(spec).length > 0) return
-  const paths = anonymousTargets(spec, tasks)
+  const paths = listAnonymousTargets(spec, tasks)
   const node = view.nodes.get(owner?.nodeId)
   if (paths.length === 0 || node === undefined) return
   if (node.status.state !== 'down' && (node.spec.Availability ?? 'active') === 'active') return

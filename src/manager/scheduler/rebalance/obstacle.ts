@@ -7,7 +7,7 @@ import { isJob } from '../../../model/services/service-mode.js'
 import type { ServiceSpec } from '../../../model/spec/service-spec.js'
 import { hasCompleted, isLive, isRunning, runsOnlyOnce } from '../../../model/tasks/task-predicates.js'
 import { isMidUpdate } from '../../../model/services/update-state.js'
-import { anonymousTargets } from '../../data/anonymous.js'
+import { listAnonymousTargets } from '../../data/anonymous.js'
 import { mustComplete } from '../../policy/completion.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
@@ -59,7 +59,7 @@ function describeLocalData(spec: ServiceSpec, tasks: readonly Task[]): string | 
     if (!isDeclaredScratch(spec, mount.target) && mayBeLocal(mount, running))
       return `${mount.type} ${mount.source}`
   }
-  const [anonymous] = anonymousTargets(spec, running)
+  const [anonymous] = listAnonymousTargets(spec, running)
   return anonymous && `volume ${anonymous}`
 }
 

@@ -20,7 +20,13 @@ import type { Spec } from '../../../model/spec/index.js'
 import { isCandidate } from '../../../model/tasks/task-predicates.js'
 import type { Patch } from '../../../store/action.js'
 import { findCopy, isMissing, specOfReplica, tasksUsing, serviceOfReplica } from '../../data/copies.js'
-import { hasReturned, isDownOrRemoved, isLeased, describeOutage, sourceCopies } from '../../data/leases.js'
+import {
+  hasReturned,
+  isDownOrRemoved,
+  isLeased,
+  describeOutage,
+  listSourceCopies,
+} from '../../data/leases.js'
 import type { Tx, View, TimedView } from '../../../store/store.js'
 import {
   abandonMove,
@@ -28,7 +34,7 @@ import {
   lockForUndo,
   lockVolumes,
   releaseVolumes,
-  tasksStoppedBy,
+  listStoppedTasks,
 } from '../../data/moves.js'
 import type { Call, Callee, CallOptions } from '../../../wire/rpc/index.js'
 import { volumeCalls, type ArgsOf } from '../../../wire/calls/volume-calls.js'
@@ -205,7 +211,7 @@ export class MoveStep {
       }
     }
     const stop = {
-      tasks: () => tasksStoppedBy(view, this.#move),
+      tasks: () => listStoppedTasks(view, this.#move),
       nodeId: to.nodeId,
       restoredPaths: arriving.filter((name) => name.startsWith('/')),
       refusal: `cannot run on ${to.hostname}`,
@@ -284,7 +290,7 @@ export class MoveStep {
     }
     // A lost node cannot report that its tasks have stopped, so a restore waits until they must have.
     const mayWrite = (view: View) =>
-      wasGone && (!isGone(view) || sourceCopies(view, this.#move).some(isLeased))
+      wasGone && (!isGone(view) || listSourceCopies(view, this.#move).some(isLeased))
     if (mayWrite(store.view)) await this.#update({ error: undefined })
     while (mayWrite(store.view)) await sleep(env, stopPollMs, this.#signal)
     await this.#write((tx) => {

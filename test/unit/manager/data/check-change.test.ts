@@ -4,7 +4,11 @@ import { recordTask } from '../../../../src/manager/data/record-task.js'
 import type { Service, Task } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import type { Mount, ServiceSpec, WithName } from '../../../../src/model/spec/index.js'
-import { droppedMounts, maxRemovedServices, servicesWithData } from '../../../../src/manager/data/services.js'
+import {
+  listDroppedMounts,
+  maxRemovedServices,
+  servicesWithData,
+} from '../../../../src/manager/data/services.js'
 import { aTask } from '../orchestrator/builders.js'
 import { Fixture } from '../control/fixture.js'
 
@@ -32,7 +36,7 @@ const startedTask = (of: Service): Task => ({
   status: { state: TaskState.Running, timestampMs: 0, message: '' },
 })
 const droppedIn = ({ store: { view } }: Fixture) =>
-  view.localVolumes.list().flatMap((copy) => droppedMounts(view, copy))
+  view.localVolumes.list().flatMap((copy) => listDroppedMounts(view, copy))
 
 class DataFixture extends Fixture {
   deploy(services: readonly ServiceSpec[], more: { prune?: boolean; leaveData?: readonly string[] } = {}) {

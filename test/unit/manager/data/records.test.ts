@@ -7,7 +7,7 @@ import { TaskState } from '../../../../src/model/tasks/task-state.js'
 import {
   listCopies,
   findCopy,
-  copyUsedBy,
+  findReplicaCopy,
   ensureCopy,
   findLock,
   hostnameOfCopy,
@@ -130,8 +130,8 @@ test('a replica follows the copy that it uses', async () => {
     [0, 1, 2].map((slot) => followsData(view, dbTask({ slot }))),
     [false, true, false],
   )
-  assert.equal(copyUsedBy(view, 'db.1', 'volume data')?.nodeId, 'a')
-  assert.equal(copyUsedBy(view, 'db.1', 'volume logs'), undefined)
+  assert.equal(findReplicaCopy(view, 'db.1', 'volume data')?.nodeId, 'a')
+  assert.equal(findReplicaCopy(view, 'db.1', 'volume logs'), undefined)
 })
 
 test('the first replica inherits the data of a replica that scaling has removed', async () => {

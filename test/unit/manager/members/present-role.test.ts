@@ -7,7 +7,7 @@ import {
   type Certificate,
   type NodeRole,
 } from '../../../../src/ca/index.js'
-import { nodesWithOtherRoles, presentRole } from '../../../../src/manager/members/present-role.js'
+import { findNodesWithNewRoles, presentRole } from '../../../../src/manager/members/present-role.js'
 import { defaultSwarmSpec } from '../../../../src/model/cluster/cluster-defaults.js'
 import type { Node } from '../../../../src/model/objects.js'
 import { aNode, newObject } from '../../../lib/fakes/builders.js'
@@ -87,7 +87,7 @@ test('a removed node has no role, even after its blacklist entry has expired', a
 test('a commit names the nodes whose role has changed', async () => {
   const store = await storeWith({ role: 'manager' })
   const reported: string[][] = []
-  store.watch((commit) => reported.push([...nodesWithOtherRoles(commit)]))
+  store.watch((commit) => reported.push([...findNodesWithNewRoles(commit)]))
   await store.update((tx) => void tx.update('nodes', 'n', { managerAddr: '10.0.0.1:2377' }))
   await store.update((tx) => void tx.update('nodes', 'n', { role: 'worker' }))
   await store.update((tx) => {
