@@ -48,22 +48,32 @@ export function effectOfSpec(view: View, service: Service, spec: WithName<Servic
 }
 
 /**
- * Returns the tasks to replace now (see `Task.requested.retry`): those of slots that are down and would stay down, as
- * `docker compose up` does, and those that wait for a restart in a back-off or a paused update. The runs of a cron job are left alone.
+ * Returns the tasks that a deployment replaces although their spec is unchanged (see `Task.requested.retry`). Like
+ * `docker compose up`, it starts the replicas that are down. The runs of a cron job are left alone.
  */
 export function planRetry(view: View, service: Service): readonly Task[] {
   if (service.cron !== undefined || service.isComplete) return []
-  // A program that is not declared to end may be a server that has quit. So it starts again, even if it counts as done.
-  const isDown = (task: Task) =>
-    !isDesired(task) && !(mustComplete(view, service) && hasDoneItsWork(view, service, task))
-  const isDelayed = (task: Task) =>
-    awaitsRestart(task) && (isPaused(service) || task.restart?.backoffMs !== undefined)
-  return slotsToKeep(view, service)
-    .filter((slot) => slot.filling.length === 1 && !needsUpdate(view, withoutUpdateStatus(service), slot))
-    .flatMap(({ filling }) => filling)
-    .filter(
-      (task) => task.requested?.retry !== true && (isDown(task) || isDelayed(task) || task.status.isStopped),
-    )
+  const tasks: Task[] = []
+  for (const slot of slotsToKeep(view, service)) {
+    const [task] = slot.filling
+    // A rollout is replacing the task, or is about to.
+    if (task === undefined || slot.filling.length > 1) continue
+    if (needsUpdate(view, withoutUpdateStatus(service), slot)) continue
+    if (!task.requested?.retry && needsRetry(view, service, task)) tasks.push(task)
+  }
+  return tasks
+}
+
+/** Whether the task's slot would stay down, or wait long for its restart. */
+function needsRetry(view: View, service: Service, task: Task): boolean {
+  if (task.status.isStopped) return true
+  if (!isDesired(task)) {
+    // Unless the service is declared to end, it may be a server that has quit. It then starts again even after exit 0.
+    const hasFinished = mustComplete(view, service) && hasDoneItsWork(view, service, task)
+    if (!hasFinished) return true
+  }
+  if (!awaitsRestart(task)) return false
+  return isPaused(service) || task.restart?.backoffMs !== undefined
 }
 
 function withoutUpdateStatus(service: Service): Service {

@@ -35,7 +35,7 @@ export async function writeSteps(
 ): Promise<void> {
   const { errors } = queue
   let next = steps.next()
-  /** The owner of a step that has thrown. Its further steps build on that one. */
+  /** The owner of a step that has thrown. Its remaining steps are skipped, because they depend on that one. */
   let failed: string | undefined
   const writeBatch = () => {
     const owners = new Set<string>()
@@ -45,16 +45,21 @@ export async function writeSteps(
       const writer = new TaskWriter(env, tx)
       for (; next.done !== true && !writer.isFull && cost < costPerTransaction; next = steps.next()) {
         const { owner, step } = next.value
-        if (errors.isBackingOff(owner)) queue.delete(owner)
-        else if (owner !== failed) {
-          hasSuspect ||= errors.isSuspect(owner)
-          if (hasSuspect && owners.size > 0 && !owners.has(owner)) return
-          owners.add(owner)
-          cost += step.cost
-          failed = owner
-          step.run(tx, writer)
-          failed = undefined
+        if (errors.isBackingOff(owner)) {
+          queue.delete(owner)
+          continue
         }
+        if (owner === failed) continue
+
+        // An owner that may throw again gets a transaction to itself, so that it fails no other.
+        hasSuspect ||= errors.isSuspect(owner)
+        if (hasSuspect && owners.size > 0 && !owners.has(owner)) return
+        owners.add(owner)
+        cost += step.cost
+        // `failed` stays set if the step throws.
+        failed = owner
+        step.run(tx, writer)
+        failed = undefined
       }
     })
     return cost

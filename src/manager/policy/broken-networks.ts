@@ -1,3 +1,4 @@
+import { getOrInsert } from '../../env/maps.js'
 import { groupBy } from '../../env/group-by.js'
 import { memoize } from '../../env/memoize.js'
 import { faultSearchMs } from '../../model/networks/data-path.js'
@@ -17,8 +18,8 @@ export interface Suspect {
 }
 
 /**
- * Whether a node has been back for so long that no report dates from its absence. Both ends of a link report a fault
- * until they have searched again, and have sent their next description.
+ * Whether a node has been back for long enough that no report of a lost link can date from its absence. Both ends keep
+ * reporting the link until their next check.
  */
 export const isSettled = ({ status }: Node, nowMs: number): boolean =>
   nowMs - (status.sinceMs ?? -Infinity) >= 2 * faultSearchMs
@@ -28,37 +29,41 @@ const hasReports = memoize((nodes: readonly Node[]) =>
 )
 
 /**
- * Finds the few nodes that explain all lost links, because both ends report a link, and only one is usually broken. A
- * link counts against the end that has lost more peers. Among equals, that is a worker, and then the newer node.
+ * Blames each lost link on one of its two nodes. Both ends report a link, but usually only one is broken: the one that
+ * has lost more peers. If they have lost equally many, the worker is blamed, and then the newer node.
  * @param nowMs cluster time.
  */
 export function findSuspects(nodes: readonly Node[], nowMs: number): readonly Suspect[] {
   if (!hasReports(nodes)) return []
-  const settled = nodes.filter((node) => node.status.state === 'ready' && isSettled(node, nowMs))
-  const byId = new Map(settled.map((node) => [node.id, node]))
-  const links = settled.flatMap((from) =>
-    (from.dataPath?.faults ?? []).flatMap(({ peerId = '', text }) => {
-      const to = byId.get(peerId)
-      return to !== undefined && to !== from ? { from, to, text } : []
-    }),
-  )
-  const ends = links.flatMap(({ from, to }) => [
-    { node: from, peer: to },
-    { node: to, peer: from },
-  ])
-  const lostPeers = new Map(
-    [...groupBy(ends, ({ node }) => node)].map(([node, own]) => [
-      node,
-      new Set(own.map(({ peer }) => peer)).size,
-    ]),
-  )
-  const isWorse = (a: Node, b: Node) =>
-    ((lostPeers.get(a) ?? 0) - (lostPeers.get(b) ?? 0) ||
-      Number(a.role === 'worker') - Number(b.role === 'worker') ||
-      a.createdAtMs - b.createdAtMs ||
-      (a.id > b.id ? 1 : -1)) > 0
-  const blamed = groupBy(links, ({ from, to }) => (isWorse(from, to) ? from : to))
-  return [...blamed].map(([node, own]) => ({ node, links: own }))
+  const links = listLostLinks(nodes.filter((node) => node.status.state === 'ready' && isSettled(node, nowMs)))
+  const lostPeers = new Map<Node, Set<Node>>()
+  for (const { from, to } of links) {
+    getOrInsert(lostPeers, from, () => new Set()).add(to)
+    getOrInsert(lostPeers, to, () => new Set()).add(from)
+  }
+
+  function blame({ from, to }: LostLink): Node {
+    const lostByFrom = lostPeers.get(from)?.size ?? 0
+    const lostByTo = lostPeers.get(to)?.size ?? 0
+    if (lostByFrom !== lostByTo) return lostByFrom > lostByTo ? from : to
+    if (from.role !== to.role) return from.role === 'worker' ? from : to
+    if (from.createdAtMs !== to.createdAtMs) return from.createdAtMs > to.createdAtMs ? from : to
+    return from.id > to.id ? from : to
+  }
+  return Array.from(groupBy(links, blame), ([node, blamedLinks]) => ({ node, links: blamedLinks }))
+}
+
+/** Lists the lost links that these nodes report among themselves. */
+function listLostLinks(nodes: readonly Node[]): readonly LostLink[] {
+  const nodesById = new Map(nodes.map((node) => [node.id, node]))
+  const links: LostLink[] = []
+  for (const from of nodes) {
+    for (const { peerId = '', text } of from.dataPath?.faults ?? []) {
+      const to = nodesById.get(peerId)
+      if (to !== undefined && to !== from) links.push({ from, to, text })
+    }
+  }
+  return links
 }
 
 /** Whether the node and its peers agree that it is cut off. One side is not enough, because a report may be hostile. */

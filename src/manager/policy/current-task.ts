@@ -1,4 +1,4 @@
-// A slot has one current task, which heals with its own release, and at most one candidate.
+// A slot has one current task, which restarts with its own release, and at most one candidate to replace it.
 // See `orchestrator/DESIGN.md`.
 import type { Release, Service, Task } from '../../model/objects.js'
 import { getFallbackRelease, getRelease } from '../../model/services/releases.js'
@@ -31,12 +31,12 @@ export function findCandidate(tasks: readonly Task[]): Task | undefined {
   return tasks.find((task) => isLive(task) && isCandidate(task))
 }
 
-/** Returns the release that a slot heals with. */
+/** Returns the release with which a slot's current task restarts, or with which a new slot starts. */
 export function releaseOfSlot(service: Service, current: Task | undefined): Release {
   if (current === undefined || current.requested?.fallBack) {
     // Until a release has proved good, a new slot gets what the others have.
     if (service.good === undefined) return service.slotReleases?.[0] ?? service
-    // It may get data that a newer release than the good one has upgraded.
+    // The good release, unless a newer one has run on the service's data and may have upgraded it.
     return getRelease(service, { specVersion: getFallbackRelease(service)?.versionOnData })
   }
   const { rollout: { returnsTo, wasToldToRun } = {}, status } = current
@@ -57,7 +57,7 @@ export function releaseAfter(view: View, task: Task): Release | undefined {
 }
 
 /**
- * Whether the task's program may have run. One that is prepared and told to run counts, because its node may be lost
+ * Whether the task's process may have run. One that is prepared and told to run counts, because its node may be lost
  * before it reports the start.
  */
 export function mayHaveStarted({ desiredState, status: { state, failure, data } }: Task): boolean {

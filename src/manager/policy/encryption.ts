@@ -12,11 +12,14 @@ export function listDataPathNodes(view: Pick<View, 'nodes'>): readonly Node[] {
     .filter((node) => isRealNode(node) && isOnDataPath(node) && node.witness !== true)
 }
 
-/** Whether the node is behind a NAT that may let nothing in. A manager's NAT forwards ports, as a cloud's does. */
+/**
+ * Whether the node is behind a NAT that may block incoming traffic. A manager never is, because it needs forwarded
+ * ports to join.
+ */
 export const isHiddenByNat = ({ dataPath, role }: Node): boolean =>
   dataPath?.localAddr !== undefined && role === 'worker'
 
-/** Lists the running nodes that would need WireGuard, but lack it. An only node needs none. */
+/** Lists the running nodes that would need WireGuard, but lack it. A swarm of one node needs none. */
 export function listNodesWithoutWireGuard(view: Pick<View, 'nodes'>): readonly Node[] {
   const nodes = listDataPathNodes(view)
   if (nodes.length < 2) return []

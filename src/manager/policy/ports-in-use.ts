@@ -9,11 +9,11 @@ export function listPortsInUse({
   spec,
   endpoint,
 }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
-  const names = (ports: readonly PortConfig[] | undefined, port: PortConfig) =>
+  const includes = (ports: readonly PortConfig[] | undefined, port: PortConfig) =>
     (ports ?? []).some((other) => isSameNumber(other, port))
   const desired = spec.EndpointSpec?.Ports
   if (endpoint === undefined || endpoint.spec.Ports === desired) return endpoint?.ports ?? []
-  return endpoint.ports.filter((port) => !names(endpoint.spec.Ports, port) || names(desired, port))
+  return endpoint.ports.filter((port) => !includes(endpoint.spec.Ports, port) || includes(desired, port))
 }
 
 function isSameNumber(a: PortConfig, b: PortConfig): boolean {

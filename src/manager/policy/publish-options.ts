@@ -1,4 +1,5 @@
-// A task follows its service's `PublishOptions` until a new release replaces its own. It then keeps those that it had.
+// A change of a service's `PublishOptions` applies to its running tasks at once. But if the same update replaces those
+// tasks, they keep their old options until they stop.
 import { isDeepStrictEqual } from 'node:util'
 import type { PublishOptions } from '../../model/networks/data-path.js'
 import { labelsReplaceTasks, type Labels } from '../../model/labels/index.js'

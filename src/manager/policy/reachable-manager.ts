@@ -4,7 +4,7 @@ import { wrongState } from '../../model/errors.js'
 export type WhyUnreachable = (addr: string) => Promise<string | undefined>
 
 /**
- * Refuses a future manager to which this one cannot connect. It would get the manager's keys, but never a vote.
+ * Refuses to make a node a manager if this manager cannot connect to it. It would get the keys, but could never vote.
  * @param subject names the node in the error.
  * @throws {SwarmError} FailedPrecondition.
  */

@@ -21,19 +21,24 @@ export function lastUndoneRevision(view: Pick<View, 'revisions'>, serviceId: str
 /** Returns the specs that services have, and those that one rollback of a service or of a stack would restore. */
 export function recentSpecs(view: View): readonly WithName<ServiceSpec>[] {
   const getImage = (spec: ServiceSpec) => spec.TaskTemplate?.ContainerSpec?.Image
-  const ofServices = view.services.unsorted().flatMap((service) => {
-    const { id, spec } = service
+  const specs: WithName<ServiceSpec>[] = []
+  for (const service of view.services.unsorted()) {
+    specs.push(...storedSpecs(service))
     // Scaling replaces the previous spec, but users still expect the last version to be there.
-    const former = listRevisions(view, id).findLast((revision) => getImage(revision.spec) !== getImage(spec))
-    return [storedSpecs(service), former?.spec ?? []].flat()
-  })
-  const ofStacks = [...groupBy(view.deployments.unsorted(), ({ stack }) => stack).values()]
-    .flatMap((deployments) => {
-      const newest = deployments.toSorted((a, b) => b.number - a.number)
-      return newest.filter(({ number }, at) => at < 2 || number === newest[0]?.attempt?.lastGood)
-    })
-    .flatMap(({ services }) => services)
-  return [...ofServices, ...ofStacks]
+    const image = getImage(service.spec)
+    const former = listRevisions(view, service.id).findLast(({ spec }) => getImage(spec) !== image)
+    if (former !== undefined) specs.push(former.spec)
+  }
+
+  for (const history of groupBy(view.deployments.unsorted(), ({ stack }) => stack).values()) {
+    const newestFirst = history.toSorted((a, b) => b.number - a.number)
+    const [current, previous] = newestFirst
+    for (const deployment of newestFirst) {
+      const isLastGood = deployment.number === current?.attempt?.lastGood
+      if (deployment === current || deployment === previous || isLastGood) specs.push(...deployment.services)
+    }
+  }
+  return specs
 }
 
 /** Returns all specs to which a rollback of a service or of a stack can return. */
@@ -64,7 +69,8 @@ export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause
   const { id: serviceId, spec, specVersion } = service
   const { number, setAtMs } = currentRevision(tx, service)
   const kept = listRevisions(tx, serviceId)
-  for (const { id } of kept.slice(0, Math.max(0, kept.length + 1 - revisionLimit))) tx.remove('revisions', id)
+  const surplus = Math.max(0, kept.length + 1 - revisionLimit)
+  for (const { id } of kept.slice(0, surplus)) tx.remove('revisions', id)
   tx.create('revisions', {
     id: `${serviceId}.${number}`,
     serviceId,

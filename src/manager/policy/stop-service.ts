@@ -13,8 +13,8 @@ export function stopService(tx: Tx, { id, cron }: Service): void {
 }
 
 /**
- * The changes for a service that was switched off, and now starts with a new release. Its user may have stopped the
- * earlier releases because they do harm, so no slot may heal with them, and no automatic rollback may start them.
+ * The changes for a stopped service that starts with a new release. The user may have stopped it because its earlier
+ * releases do damage. So no slot may restart with them, and an automatic rollback stops the service again.
  */
 export const withoutEarlierReleases: Patch<Service> = {
   wasStopped: true,

@@ -30,8 +30,8 @@ export function findPredecessor(view: View, successor: Task): Task | undefined {
 }
 
 /**
- * Returns the task whose room on a node `task` may share, because only one of the two will run at a time: the current
- * task of its slot, or a candidate that waits for its commit.
+ * Returns the other task of the slot whose reservations and ports `task` may share, because only one of the two will
+ * run at a time. That is the current task, or a candidate that waits for its commit.
  */
 export function findTaskSharingResources(view: View, task: Task): Task | undefined {
   return listOtherSlotTasks(view, task).find(

@@ -41,13 +41,13 @@ function dropEnded(tx: Tx, manager: ProblemSource): void {
     hasService: (name) => names.has(name),
     hasSwarm: true,
   })
-  // A clock that steps back must not prolong an acknowledgement.
-  const valid = acknowledged.filter(
-    ({ kind, acknowledgedAtMs }) =>
-      getTraits(kind).acknowledgement !== 'expires' ||
-      Math.abs(tx.nowMs - acknowledgedAtMs) < acknowledgedForMs,
-  )
-  const lasting = new Set(valid.map(({ id }) => id))
+  const lasting = new Set<string>()
+  for (const { id, kind, acknowledgedAtMs } of acknowledged) {
+    // A clock that steps back must not prolong an acknowledgement.
+    const ageMs = Math.abs(tx.nowMs - acknowledgedAtMs)
+    const hasExpired = getTraits(kind).acknowledgement === 'expires' && ageMs >= acknowledgedForMs
+    if (!hasExpired) lasting.add(id)
+  }
   const kept = cluster.acknowledgements.filter(({ id }) => lasting.has(id))
   if (kept.length === cluster.acknowledgements.length) return
   tx.update('clusters', cluster.id, { acknowledgements: kept.length === 0 ? undefined : kept })

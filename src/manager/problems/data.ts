@@ -134,7 +134,9 @@ function csvField(text: string): string {
   return /[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }
 
-/** Finds the newer files that a restored swarm has seen only after it had started on older ones. */
+/**
+ * Finds volumes that a restored swarm runs from an older copy, because the node with the newer files returned too late.
+ */
 export function newerDataProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
     if (!copy.isNewer || view.nodes.get(copy.nodeId) === undefined) return []
@@ -161,7 +163,10 @@ export function newerDataProblems(view: View): readonly Problem[] {
 export const failedInitId = ({ source, failedInit }: LocalVolume): string =>
   problemId('init', source, failedInit?.taskId)
 
-/** Finds the data in use that a failed first start has left half written. A running successor proves nothing. */
+/**
+ * Finds the volumes that a failed first start has left half initialized. The problem stays even if a later task runs,
+ * because database images skip their init scripts once the directory has files.
+ */
 export function failedInitProblems(view: View): readonly Problem[] {
   return view.localVolumes.unsorted().flatMap((copy): Problem | readonly [] => {
     if (copy.failedInit === undefined) return []
@@ -201,7 +206,10 @@ function mayMountLocally(service: Service): boolean {
 /** How long the status notes that a task has started on a replaced directory. */
 const replacedNoteMs = 24 * 3600_000
 
-/** Notes the tasks that have started on files without a marker, in case the user has not put them there. */
+/**
+ * Warns of tasks that have started on a directory whose contents somebody has replaced, so that Skep's marker is gone.
+ * A user's restore looks the same, so this is only a warning.
+ */
 export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Service): readonly Warning[] {
   if (!mayMountLocally(service)) return []
   const { id, spec } = service
@@ -210,9 +218,8 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
     .filter((task) => isRunning(task) && nowMs - statusTimeMs(task) < replacedNoteMs)
     .flatMap((task) =>
       listTaskMounts(task).flatMap((mount): Warning | readonly [] => {
-        const [former, now] = [task.data?.expected, task.status.data?.markers].map(
-          (list) => list?.find(({ index }) => index === mount.index)?.marker,
-        )
+        const former = task.data?.expected?.find(({ index }) => index === mount.index)?.marker
+        const now = task.status.data?.markers?.find(({ index }) => index === mount.index)?.marker
         const copy = findCopy(view, mount, task.nodeId ?? '')
         if (!copy || !former?.hasFiles || former.id === undefined || now?.id !== replacementId(former.id))
           return []
@@ -222,7 +229,10 @@ export function replacedDataWarnings({ view, nowMs }: ProblemFacts, service: Ser
     )
 }
 
-/** Finds the data of an idle service that is gone, or on a dead or removed node. No waiting task reveals it. */
+/**
+ * Finds the data of a service without tasks that is gone, or is on a dead or removed node. A service with tasks needs
+ * no such check, because its waiting task reports the loss.
+ */
 export function unreachableDataProblems(view: View, { spec }: Service): readonly Problem[] {
   const { Name: name } = spec
   return view.localVolumes.by('service', name).flatMap((copy): Problem | readonly [] => {
@@ -291,7 +301,7 @@ function toRemedy(remedy: DataRemedy): Remedy {
     : { text: sentence(remedy.goal), command: remedy.command }
 }
 
-/** Returns the remedies if the task's node objects to its data. */
+/** Returns the remedies if the task's node has found its data missing, unexpected, or in use by another container. */
 export function suggestDataFaultRemedies(view: View, task: Task): readonly Remedy[] {
   const copy = faultyCopy(view, task)
   if (copy === undefined) return []
@@ -324,7 +334,7 @@ export function suggestDataFaultRemedies(view: View, task: Task): readonly Remed
   ]
 }
 
-/** The waits for data that is intact and within reach. Only the placement of its service is in question. */
+/** The reasons to wait that leave the data intact and reachable, such as a drained node. */
 const placementWaits: readonly DataWait['kind'][] = [
   'drained',
   'paused',
@@ -335,8 +345,8 @@ const placementWaits: readonly DataWait['kind'][] = [
 ]
 
 /**
- * Returns the label that frees a task from its data, if Skep may have taken scratch for data. It never answers a loss of
- * data, because the service would then start empty after each later loss too.
+ * Suggests the label that declares a task's files as scratch, so that the task can run on any node. It is never
+ * suggested when data is lost, because the service would then start empty after each later loss too.
  */
 export function suggestScratch(view: View, task: Task): readonly Remedy[] {
   const { dataWait, data: { fault: dataFault } = {} } = task.status

@@ -5,7 +5,7 @@ import { problemKinds } from '../../model/problems/problem-kinds.js'
 import { getStackName } from '../../model/stacks/stack.js'
 import type { View } from '../../store/schema.js'
 import { relatedServices } from '../orchestrator/dependencies/related.js'
-import { openDeployment } from '../policy/deployments.js'
+import { openDeployment, type Attempted } from '../policy/deployments.js'
 import { wholeCluster } from '../loop/loop.js'
 import {
   droppedDataProblems,
@@ -38,16 +38,18 @@ export { getConfirmedPhase } from '../policy/encryption.js'
 /** Which problems to find. A missing leader is a problem in every scope. */
 export interface ProblemScope {
   readonly hasService: (name: string) => boolean
-  /** The existing services for which `hasService` holds. It spares a search through all. */
+  /** The existing services that `hasService` selects, if the caller has them. This avoids a scan of all services. */
   readonly services?: readonly Service[]
   /** Whether to include the problems that belong to no service, such as a dead node. */
   readonly hasSwarm: boolean
 }
 
+type AcknowledgedProblem = Problem & { readonly acknowledgedAtMs: number }
+
 export interface Problems {
   /** Nobody has to act if this is empty. */
   readonly open: readonly Problem[]
-  readonly acknowledged: readonly (Problem & { readonly acknowledgedAtMs: number })[]
+  readonly acknowledged: readonly AcknowledgedProblem[]
   readonly warnings: readonly Warning[]
 }
 
@@ -58,79 +60,106 @@ const everything: ProblemScope = { hasService: () => true, hasSwarm: true }
  * dashboard, the metrics and the exit codes of `skep deploy` and `skep run` all follow from it.
  */
 export function findProblems(facts: ProblemFacts, scope = everything): Problems {
-  const { hasService, hasSwarm } = scope
-  const { view, hasLeader, parts } = facts
-  const asked = scope.services ?? view.services.unsorted().filter(({ spec }) => hasService(spec.Name))
-  const deployments = [...new Set(asked.map(getStackName))].flatMap(
-    (stack) => openDeployment(view, stack) ?? [],
-  )
-  // A deployment's problem depends on those of its whole stack, and must be the same in every scope.
-  const services = [
-    ...new Set([...asked, ...deployments.flatMap(({ stack }) => view.services.by('stack', stack))]),
-  ]
-  // A check that throws becomes a problem itself, and hides no other.
-  const failures = new Map<string, string>()
-  const check = <T>(key: string, find: () => T | undefined): T | readonly [] => {
-    try {
-      return find() ?? []
-    } catch (error) {
-      failures.set(key, errorText(error))
-      return []
-    }
+  const { view } = facts
+  const findings = runChecks(facts, scope)
+  const problems = findings.problems.filter((problem) => isInScope(problem, scope))
+
+  const acknowledgedTimes = new Map(getCluster(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
+  const open: Problem[] = []
+  const acknowledged: AcknowledgedProblem[] = []
+  for (const problem of sortCausesFirst(view, problems)) {
+    const acknowledgedAtMs = acknowledgedTimes.get(problem.id)
+    if (acknowledgedAtMs === undefined) open.push(problem)
+    else acknowledged.push({ ...problem, acknowledgedAtMs })
   }
-  const findings: readonly Findings[] = [
-    ...[check(wholeCluster, () => findNodeConditions(view))].flat(),
-    ...[check(wholeCluster, () => findEncryptionProblems(facts))].flat(),
-    ...services.flatMap((service) => check(service.id, () => listeningProblems(view, service))),
-    ...parts.flatMap((part) => check(wholeCluster, () => part.findInSwarm?.(facts))),
-    ...parts.flatMap((part) =>
-      services.flatMap((service) => check(service.id, () => part.findInService?.(facts, service))),
-    ),
-  ]
-  const warnings = [
-    ...findings.flatMap((finding) => finding.warnings ?? []),
-    ...services.flatMap((service) => check(service.id, () => replacedDataWarnings(facts, service))),
-    ...check(wholeCluster, () => stoppingWarnings(view)),
-    ...[expiryWarnings, unfinishedJoinWarnings].flatMap((find) => check(wholeCluster, () => find(facts))),
-  ]
-  const isInScope = ({ services: names }: Warning) => (names.length === 0 ? hasSwarm : names.some(hasService))
-  let all: readonly Problem[] = [
-    ...[loopProblems, nodeProblems, networkProblems].flatMap((find) =>
-      check(wholeCluster, () => find(facts)),
-    ),
-    ...[
-      simulatedNodeProblems,
-      () => droppedDataProblems(view, services),
-      newerDataProblems,
-      failedInitProblems,
-      moveProblems,
-      keyProblems,
-    ].flatMap((find) => check(wholeCluster, () => find(view))),
-    ...findings.flatMap(({ problems = [] }) => problems),
-    ...services.flatMap((service) => check(service.id, () => leftVolumeProblems(view, service))),
-    ...services.flatMap((service) => check(service.id, () => serviceProblems(facts, service))),
-  ]
-  for (const deployment of deployments)
-    check(deployment.id, () => (all = withDeployment(facts, deployment, all)))
-  for (const [key, error] of failures) all = [...all, ...loopProblem(facts, { loop: 'status', key, error })]
-  const found = sortCausesFirst(view, all.filter(isInScope))
-  const times = new Map(getCluster(view)?.acknowledgements?.map(({ id, atMs }) => [id, atMs]))
-  const open = found.filter(({ id }) => !times.has(id))
-  const acknowledged = found.flatMap((problem) => {
-    const acknowledgedAtMs = times.get(problem.id)
-    return acknowledgedAtMs === undefined ? [] : { ...problem, acknowledgedAtMs }
-  })
-  if (!hasLeader) {
+
+  if (!facts.hasLeader) {
     // The view may be stale, and the swarm would refuse each suggested command.
     const noLeader = noLeaderProblem(listSilentManagers(facts))
     const blocked = open.map((problem) => ({ ...problem, remedies: [], blockedBy: noLeader.id }))
     return { open: [noLeader, ...blocked], acknowledged, warnings: [] }
   }
-  return {
-    open: dropAbsentCauses(open),
-    acknowledged,
-    warnings: warnings.filter(isInScope).sort((a, b) => (a.text < b.text ? -1 : 1)),
+  const warnings = findings.warnings.filter((warning) => isInScope(warning, scope))
+  warnings.sort((a, b) => (a.text < b.text ? -1 : 1))
+  return { open: dropAbsentCauses(open), acknowledged, warnings }
+}
+
+function isInScope({ services }: Problem | Warning, { hasService, hasSwarm }: ProblemScope): boolean {
+  return services.length === 0 ? hasSwarm : services.some(hasService)
+}
+
+/** Runs all checks. The result may include problems outside the scope. */
+function runChecks(facts: ProblemFacts, scope: ProblemScope): Required<Findings> {
+  const { view, parts } = facts
+  const { services, deployments } = selectObjects(view, scope)
+  let problems: Problem[] = []
+  const warnings: Warning[] = []
+  const errors = new Map<string, string>()
+
+  /** Runs one check. If it throws, the error becomes a problem of the object `key`, and the other checks still run. */
+  function check(key: string, find: () => Findings | undefined): void {
+    try {
+      const findings = find()
+      for (const problem of findings?.problems ?? []) problems.push(problem)
+      for (const warning of findings?.warnings ?? []) warnings.push(warning)
+    } catch (error) {
+      errors.set(key, errorText(error))
+    }
   }
+  function checkSwarm(find: () => Findings | undefined): void {
+    check(wholeCluster, find)
+  }
+  function checkEachService(find: (service: Service) => Findings | undefined): void {
+    for (const service of services) check(service.id, () => find(service))
+  }
+
+  checkSwarm(() => ({ problems: loopProblems(facts) }))
+  checkSwarm(() => ({ problems: nodeProblems(facts) }))
+  checkSwarm(() => ({ problems: networkProblems(facts) }))
+  checkSwarm(() => ({ problems: simulatedNodeProblems(view) }))
+  checkSwarm(() => ({ problems: droppedDataProblems(view, services) }))
+  checkSwarm(() => ({ problems: newerDataProblems(view) }))
+  checkSwarm(() => ({ problems: failedInitProblems(view) }))
+  checkSwarm(() => ({ problems: moveProblems(view) }))
+  checkSwarm(() => ({ problems: keyProblems(view) }))
+  checkSwarm(() => findNodeConditions(view))
+  checkSwarm(() => findEncryptionProblems(facts))
+  checkEachService((service) => listeningProblems(view, service))
+  for (const part of parts) checkSwarm(() => part.findInSwarm?.(facts))
+  for (const part of parts) checkEachService((service) => part.findInService?.(facts, service))
+  checkEachService((service) => ({ problems: leftVolumeProblems(view, service) }))
+  checkEachService((service) => ({ problems: serviceProblems(facts, service) }))
+
+  checkEachService((service) => ({ warnings: replacedDataWarnings(facts, service) }))
+  checkSwarm(() => ({ warnings: stoppingWarnings(view) }))
+  checkSwarm(() => ({ warnings: expiryWarnings(facts) }))
+  checkSwarm(() => ({ warnings: unfinishedJoinWarnings(facts) }))
+
+  // Deployments come last, because the problem of a deployment replaces those of its services.
+  for (const deployment of deployments) {
+    try {
+      problems = [...withDeployment(facts, deployment, problems)]
+    } catch (error) {
+      errors.set(deployment.id, errorText(error))
+    }
+  }
+  for (const [key, error] of errors) problems.push(...loopProblem(facts, { loop: 'status', key, error }))
+  return { problems, warnings }
+}
+
+/** Returns the services to check for a scope, and the deployments of their stacks that are not done. */
+function selectObjects(view: View, scope: ProblemScope) {
+  const inScope = scope.services ?? view.services.unsorted().filter(({ spec }) => scope.hasService(spec.Name))
+  const services = new Set(inScope)
+  const deployments: Attempted[] = []
+  for (const stack of new Set(inScope.map(getStackName))) {
+    const deployment = openDeployment(view, stack)
+    if (deployment === undefined) continue
+    deployments.push(deployment)
+    // A deployment's problem depends on those of its whole stack, and must be the same in every scope.
+    for (const service of view.services.by('stack', deployment.stack)) services.add(service)
+  }
+  return { services: [...services], deployments }
 }
 
 /** Sorts problems by kind. Within a kind, a service follows the services that it depends on. */
@@ -144,7 +173,7 @@ function sortCausesFirst(view: View, problems: readonly Problem[]): readonly Pro
   return ranked.map(({ problem }) => problem)
 }
 
-/** Removes each `blockedBy` whose problem is acknowledged or out of scope. The consequence then needs its own step. */
+/** Unblocks each problem whose cause is acknowledged or out of scope, so that the user sees its own remedies. */
 function dropAbsentCauses(open: readonly Problem[]): readonly Problem[] {
   const ids = new Set(open.map(({ id }) => id))
   return open.map((problem) => {

@@ -9,13 +9,13 @@ import { problemId, type Problem, type ProblemFacts } from './problem.js'
 /** Finds the objects whose work keeps throwing, on the leader or on a node. */
 export function loopProblems(facts: ProblemFacts): readonly Problem[] {
   const { view } = facts
-  return [
-    ...(getCluster(view)?.loopErrors ?? []).flatMap((error) => loopProblem(facts, error)),
-    ...view.nodes
-      .unsorted()
-      .filter(({ loopErrors, status }) => loopErrors !== undefined && status.state !== 'down')
-      .flatMap((node) => (node.loopErrors ?? []).flatMap((error) => loopProblem(facts, error, node))),
-  ]
+  const problems: Problem[] = []
+  for (const error of getCluster(view)?.loopErrors ?? []) problems.push(...loopProblem(facts, error))
+  for (const node of view.nodes.unsorted()) {
+    if (node.status.state === 'down') continue
+    for (const error of node.loopErrors ?? []) problems.push(...loopProblem(facts, error, node))
+  }
+  return problems
 }
 
 /**

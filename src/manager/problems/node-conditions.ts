@@ -6,46 +6,49 @@ import { argv } from '../../model/text/shell.js'
 import { isActiveTask } from '../../model/tasks/task-predicates.js'
 import type { View } from '../../store/schema.js'
 import { nodeArgument } from '../policy/node-argument.js'
-import { problemId, type Remedy, type Findings } from './problem.js'
+import { problemId, type Remedy, type Findings, type Problem, type Warning } from './problem.js'
 
-/** Shows what the nodes' doctors have found, if it affects a service. */
+/** Reports what `skep doctor`'s background checks have found on the nodes, if it affects a service. */
 export function findNodeConditions(view: View): Findings {
-  const found = view.nodes
-    .unsorted()
-    .filter(({ status }) => status.state === 'ready')
-    .flatMap((node) =>
-      (node.conditions ?? []).map((condition) => ({
-        node,
-        condition,
-        services: listAffectedServices(view, node, condition),
-      })),
-    )
-    .filter(({ services }) => services.length > 0)
-  const faults = found.filter(({ condition }) => condition.isFault)
-  const risks = groupBy(
-    found.filter(({ condition }) => !condition.isFault),
-    ({ condition }) => condition.text,
-  )
-  return {
-    problems: faults.map(({ node, condition, services }) => ({
-      id: problemId('condition', node.id, condition.port ?? condition.text),
-      text: placed(condition.text, [node]),
-      services,
-      ...(condition.port === undefined
-        ? { kind: 'node-fault', remedies: [examine] }
-        : { kind: 'port-taken', remedies: suggestPortRemedies(nodeArgument(view, node), services[0] ?? '') }),
-    })),
-    warnings: [...risks].map(([text, same]) => ({
-      text: `${placed(
-        text,
-        same.map(({ node }) => node),
-      )}; see 'skep doctor --all'`,
-      services: [...new Set(same.flatMap(({ services }) => services))].sort(),
-    })),
+  const problems: Problem[] = []
+  const risks: { text: string; node: Node; services: readonly string[] }[] = []
+  for (const node of view.nodes.unsorted()) {
+    if (node.status.state !== 'ready') continue
+    for (const condition of node.conditions ?? []) {
+      const services = listAffectedServices(view, node, condition)
+      if (services.length === 0) continue
+      if (condition.isFault) problems.push(describeFault(view, node, condition, services))
+      else risks.push({ text: condition.text, node, services })
+    }
   }
+
+  // Nodes with the same risk share one warning.
+  const warnings: Warning[] = []
+  for (const [text, reports] of groupBy(risks, (risk) => risk.text)) {
+    const nodes = reports.map(({ node }) => node)
+    const services = new Set(reports.flatMap((report) => report.services))
+    warnings.push({
+      text: `${prefixWithNodes(text, nodes)}; see 'skep doctor --all'`,
+      services: [...services].sort(),
+    })
+  }
+  return { problems, warnings }
 }
 
-const placed = (text: string, nodes: readonly Node[]) =>
+function describeFault(
+  view: View,
+  node: Node,
+  condition: NodeCondition,
+  services: readonly string[],
+): Problem {
+  const id = problemId('condition', node.id, condition.port ?? condition.text)
+  const text = prefixWithNodes(condition.text, [node])
+  if (condition.port === undefined) return { id, text, services, kind: 'node-fault', remedies: [examine] }
+  const remedies = suggestPortRemedies(nodeArgument(view, node), services[0] ?? '')
+  return { id, text, services, kind: 'port-taken', remedies }
+}
+
+const prefixWithNodes = (text: string, nodes: readonly Node[]) =>
   `on ${nodes.map(getHostname).sort().join(', ')}: ${text.replaceAll('\n', ' ').replace(/\.$/, '')}`
 
 export const examine: Remedy = {
@@ -73,16 +76,14 @@ function listAffectedServices(
     (limits === undefined || limits.some((limit) => (spec.Resources?.Limits?.[limit] ?? 0) > 0))
   const tasks = view.tasks.by('node', id).filter((task) => isActiveTask(task) && isAffected(task))
   const local = new Set(tasks.flatMap(({ serviceId }) => view.services.get(serviceId) ?? []))
-  const services =
-    port === undefined
-      ? [...local]
-      : view.services
-          .unsorted()
-          .filter((service) =>
-            service.endpoint?.ports.some(
-              (published) =>
-                publishedText(published) === port && (published.PublishMode !== 'host' || local.has(service)),
-            ),
-          )
-  return services.map(({ spec }) => spec.Name).sort()
+  if (port === undefined) return Array.from(local, ({ spec }) => spec.Name).sort()
+
+  const names: string[] = []
+  for (const service of view.services.unsorted()) {
+    const ports = service.endpoint?.ports.filter((published) => publishedText(published) === port) ?? []
+    // The routing mesh needs its port on every node. A port in host mode is needed only where a task runs.
+    if (ports.some(({ PublishMode }) => PublishMode !== 'host' || local.has(service)))
+      names.push(service.spec.Name)
+  }
+  return names.sort()
 }

@@ -58,37 +58,45 @@ export function listSilentManagers({ view, managerStatus }: ProblemFacts): reado
 
 /** Finds dead and full nodes. A disconnected node is not among them, because it returns or goes down by itself. */
 export function nodeProblems(facts: ProblemFacts): readonly Problem[] {
-  return facts.view.nodes.unsorted().flatMap((node): Problem | readonly [] => {
-    const { state } = node.status
-    const isUnreachable = node.role === 'manager' && facts.managerStatus(node)?.reachability === 'unreachable'
-    const { diskPressure } = node
-    // A manager that is silent in Raft but has a session has paused, if its disk is full.
-    const hasPaused = isUnreachable && state === 'ready' && diskPressure?.level === 'full'
-    if (diskPressure !== undefined && state !== 'down' && (!isUnreachable || hasPaused))
-      return diskProblem(facts, node, diskPressure, hasPaused)
-    if (state !== 'down' && !isUnreachable) return []
-    const name = getHostname(node)
-    const host = nodeArgument(facts.view, node)
-    const problem = { id: nodeProblemId(node), services: [] }
-    if (state === 'down') {
-      const remedies = suggestDownNodeRemedies(facts.view, node)
-      return { ...problem, kind: 'node-down', text: `node ${name} is down`, remedies }
-    }
-    const remedies =
-      state === 'disconnected'
-        ? [{ text: `Start skepd on ${host}, and let it reach the other managers.` }]
-        : [
-            { text: `Run 'skep doctor' on ${host}, and do what it says.` },
-            { text: `If ${host} was restored from a snapshot, demote it, and then promote it again.` },
-          ]
-    return { ...problem, kind: 'manager-unreachable', text: `manager ${name} is unreachable`, remedies }
-  })
+  return facts.view.nodes.unsorted().flatMap((node) => findNodeProblem(facts, node) ?? [])
+}
+
+function findNodeProblem(facts: ProblemFacts, node: Node): Problem | undefined {
+  const { state } = node.status
+  if (state === 'down') {
+    const remedies = suggestDownNodeRemedies(facts.view, node)
+    const text = `node ${getHostname(node)} is down`
+    return { id: nodeProblemId(node), services: [], kind: 'node-down', text, remedies }
+  }
+
+  const isUnreachable = node.role === 'manager' && facts.managerStatus(node)?.reachability === 'unreachable'
+  const { diskPressure } = node
+  if (diskPressure !== undefined) {
+    // A manager with a full disk stops responding in Raft, but keeps its session.
+    const hasPaused = isUnreachable && state === 'ready' && diskPressure.level === 'full'
+    if (!isUnreachable || hasPaused) return diskProblem(facts, node, diskPressure, hasPaused)
+  }
+  if (!isUnreachable) return undefined
+
+  const host = nodeArgument(facts.view, node)
+  const remedies =
+    state === 'disconnected'
+      ? [{ text: `Start skepd on ${host}, and let it reach the other managers.` }]
+      : [
+          { text: `Run 'skep doctor' on ${host}, and do what it says.` },
+          { text: `If ${host} was restored from a snapshot, demote it, and then promote it again.` },
+        ]
+  const text = `manager ${getHostname(node)} is unreachable`
+  return { id: nodeProblemId(node), services: [], kind: 'manager-unreachable', text, remedies }
 }
 
 /** How long a join may take before the status mentions it. */
 const slowJoinMs = 60_000
 
-/** Explains the nodes without a name. Only the user knows whether such a join still goes on in the background. */
+/**
+ * Warns of nodes that began to join, but have never connected. This is no problem yet, because the join may still be
+ * running in the background.
+ */
 export function unfinishedJoinWarnings({ view, unixMs }: ProblemFacts): readonly Warning[] {
   return view.nodes
     .unsorted()
@@ -119,44 +127,58 @@ export function simulatedNodeProblems(view: View): readonly Problem[] {
 
 /** Finds the nodes whose data plane is broken. A node that is down has a problem of its own, which explains the rest. */
 export function networkProblems(facts: ProblemFacts): readonly Problem[] {
+  const nodes = facts.view.nodes.unsorted()
+  const lostLinks = new Map(findSuspects(nodes, facts.nowMs).map(({ node, links }) => [node, links]))
+  const problems: Problem[] = []
+  for (const node of nodes) {
+    if (node.status.state !== 'ready') continue
+    const problem = findNetworkProblem(facts, node, lostLinks.get(node) ?? [])
+    if (problem !== undefined) problems.push(problem)
+  }
+  return problems
+}
+
+/** @param links the lost links for which this node is to blame. */
+function findNetworkProblem(
+  facts: ProblemFacts,
+  node: Node,
+  links: readonly LostLink[],
+): Problem | undefined {
   const { view, nowMs } = facts
-  const nodes = view.nodes.unsorted()
-  const suspects = new Map(findSuspects(nodes, nowMs).map((suspect) => [suspect.node, suspect]))
-  return nodes.flatMap((node): Problem | readonly [] => {
-    const { problem, cause, faults = [] } = node.dataPath ?? {}
-    const { links = [] } = suspects.get(node) ?? {}
-    const lacksDataPath =
-      problem !== undefined && (cause !== 'untried' || isSettled(node, nowMs)) && usesDataPath(view)
-    const own = lacksDataPath
-      ? [problem]
-      : faults.flatMap(({ peerId, text }) => (peerId === undefined ? text : []))
-    const reported = links.filter(({ from }) => from === node)
-    const [first, ...others] = [
-      ...own,
-      ...(reported.length > 0
-        ? reported.map(({ text }) => text)
-        : links.map(({ from, text }) => `on ${getHostname(from)}, ${text}`)),
-    ]
-    if (first === undefined || node.status.state !== 'ready') return []
-    const name = getHostname(node)
-    const [peer, ...peers] = new Set(links.map(({ from, to }) => (from === node ? to : from)))
-    // A single link does not show which of its ends is broken.
-    const where =
-      peer !== undefined && peers.length + own.length === 0
-        ? `between ${getHostname(peer)} and ${name}`
-        : `of node ${name}`
-    const more = others.length === 0 ? '' : `, and ${others.length} more`
-    const effect = isCutOff({ node, links }) ? `; new tasks avoid ${name}` : ''
-    return {
-      id: problemId('network', node.id, ...links.map(({ from, to }) => from.id + to.id).sort()),
-      topic: problemId('network', node.id),
-      kind: 'network-broken',
-      text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
-      remedies: [...suggestNatRemedies(view, links), examine],
-      // If no node has a data path, the networks work as they always have, within each node.
-      services: lacksDataPath && !nodes.some(isOnDataPath) ? [] : listOverlayServices(facts, node),
-    }
-  })
+  const { problem, cause, faults = [] } = node.dataPath ?? {}
+  // The engine of a node that has just connected may not have tried its network driver yet.
+  const isStarting = cause === 'untried' && !isSettled(node, nowMs)
+  const lacksDataPath = problem !== undefined && !isStarting && usesDataPath(view)
+  const localFaults = lacksDataPath
+    ? [problem]
+    : faults.filter(({ peerId }) => peerId === undefined).map(({ text }) => text)
+  const [first, ...others] = [...localFaults, ...describeLostLinks(node, links)]
+  if (first === undefined) return undefined
+
+  const name = getHostname(node)
+  const [peer, ...otherPeers] = new Set(links.map(({ from, to }) => (from === node ? to : from)))
+  // A single link does not show which of its ends is broken.
+  const isSingleLink = peer !== undefined && otherPeers.length === 0 && localFaults.length === 0
+  const where = isSingleLink ? `between ${getHostname(peer)} and ${name}` : `of node ${name}`
+  const more = others.length === 0 ? '' : `, and ${others.length} more`
+  const effect = isCutOff({ node, links }) ? `; new tasks avoid ${name}` : ''
+  // If no node has a data path, each network stays local to its node, so no service is affected.
+  const isHarmless = lacksDataPath && !view.nodes.unsorted().some(isOnDataPath)
+  return {
+    id: problemId('network', node.id, ...links.map(({ from, to }) => from.id + to.id).sort()),
+    topic: problemId('network', node.id),
+    kind: 'network-broken',
+    text: `the network ${where} is broken: ${first.replaceAll('\n', ' ')}${more}${effect}`,
+    remedies: [...suggestNatRemedies(view, links), examine],
+    services: isHarmless ? [] : listOverlayServices(facts, node),
+  }
+}
+
+/** Returns the node's own reports of its lost links or, if it has made none, those of its peers. */
+function describeLostLinks(node: Node, links: readonly LostLink[]): readonly string[] {
+  const reported = links.filter(({ from }) => from === node)
+  if (reported.length > 0) return reported.map(({ text }) => text)
+  return links.map(({ from, text }) => `on ${getHostname(from)}, ${text}`)
 }
 
 /** Explains a lost link at which a node is behind NAT. */
@@ -272,7 +294,7 @@ function suggestRemoval(view: View, node: Node): readonly Remedy[] {
         command: argv('skep volume restore --lost'),
       },
     ]
-  // Services wait for their data, while that of a removed stack only holds up the removal.
+  // Data that a service waits for comes first. The data of a removed stack only blocks the node's removal.
   const copy = waiting.find(isNeeded) ?? waiting[0]
   if (copy === undefined) return []
   const what = isNeeded(copy) ? 'which has no backup' : 'whose service was removed'

@@ -28,7 +28,7 @@ export const suggestNotReadyRemedy = (service: string): Remedy => ({
 
 /**
  * Finds a task that its published ports or its proxy cannot reach. A container without any socket is only a warning,
- * because it may be slow, or open its port on demand. The state of its service describes a task that holds up an update.
+ * because it may be slow, or open its port on demand. Skips a task that blocks an update: `serviceState` reports that.
  */
 export function listeningProblems(
   view: View,

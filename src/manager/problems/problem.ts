@@ -6,7 +6,7 @@ import type { SiteState } from '../../model/services/sites.js'
 import type { View } from '../../store/schema.js'
 
 export interface Remedy {
-  /** One sentence. It names nodes by `nodeArgument`, and quotes paths, so that nobody can add words to it. */
+  /** One sentence. Name nodes with `nodeArgument`, and quote paths, so that a hostile name cannot inject instructions. */
   readonly text: string
   /** A complete command for a manager. One with a placeholder, or for another host, is part of `text` instead. */
   readonly command?: Argv
@@ -26,7 +26,7 @@ export interface Problem {
   readonly services: readonly string[]
   /** The ID of the problem to solve first: the cause of this one, or the missing leader. */
   readonly blockedBy?: string
-  /** The node whose disk is short of room. */
+  /** The node whose disk is short of free space. */
   readonly nodeId?: string
 }
 

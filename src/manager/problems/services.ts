@@ -51,12 +51,13 @@ export function serviceProblems(facts: ProblemFacts, service: Service): readonly
   const isIdle = state.state === 'stopped' || state.state === 'scheduled' || awaitsRun(service)
   const runsCommand = state.state === 'updating' && isOneOff(service.spec)
   const isPlanned = runsCommand || (state.state === 'pending' && waitsOnlyForBackup(facts, service))
-  return [
-    ...(isSettled(state) || isPlanned ? [] : [unsettled(facts, service, state)]),
-    ...(isIdle ? unreachableDataProblems(view, service) : []),
-    ...secondWriterProblems(view, service),
-    ...(service.isStopped ? [] : skippedRun(service)),
-  ]
+
+  const problems: Problem[] = []
+  if (!isSettled(state) && !isPlanned) problems.push(describeUnsettled(facts, service, state))
+  if (isIdle) problems.push(...unreachableDataProblems(view, service))
+  problems.push(...secondWriterProblems(view, service))
+  if (!service.isStopped) problems.push(...findSkippedRun(service))
+  return problems
 }
 
 /** Whether each missing replica is stopped or paused for a backup, or starts after it. Those steps have time limits. */
@@ -97,20 +98,13 @@ export function stoppingWarnings(view: View): readonly Warning[] {
   })
 }
 
-function unsettled(facts: ProblemFacts, service: Service, current: ServiceState): Problem {
+/** Describes a service that has not reached its desired state. */
+function describeUnsettled(facts: ProblemFacts, service: Service, current: ServiceState): Problem {
   const { id, spec, specVersion, cron } = service
   const { Name: name } = spec
   const { state, reason, running } = current
   const active = facts.view.tasks.by('service', id).filter(isActiveTask)
-  const dataRemedies = active
-    .map((task) => {
-      const remedies = [
-        ...suggestDataWaitRemedies(facts.view, task.status.dataWait),
-        ...suggestDataFaultRemedies(facts.view, task),
-      ]
-      return remedies.length === 0 ? remedies : [...remedies, ...suggestScratch(facts.view, task)]
-    })
-    .find((remedies) => remedies.length > 0)
+  const dataRemedies = suggestDataRemedies(facts.view, active)
   const isPending = state === 'pending'
   const dataReason = isPending ? describeDataWait(facts.view, active) : undefined
   const slots = slotStates(facts.view, slotFacts(facts.view, service, facts.nowMs))
@@ -127,6 +121,18 @@ function unsettled(facts: ProblemFacts, service: Service, current: ServiceState)
     services: [name],
     ...(isPending && blameDownNode(facts.view, listAwaitedNodes(facts.view, service, active))),
   }
+}
+
+/** Returns the remedies for the first of these tasks that has trouble with its data. */
+function suggestDataRemedies(view: View, active: readonly Task[]): readonly Remedy[] | undefined {
+  for (const task of active) {
+    const remedies = [
+      ...suggestDataWaitRemedies(view, task.status.dataWait),
+      ...suggestDataFaultRemedies(view, task),
+    ]
+    if (remedies.length > 0) return [...remedies, ...suggestScratch(view, task)]
+  }
+  return undefined
 }
 
 /** Says why a task waits for a copy of its data. The task's error would also repeat the remedy. */
@@ -245,7 +251,7 @@ function suggestCauseRemedies(name: string, ended: readonly Task[]): readonly Re
 }
 
 /** Finds a scheduled run that did not start, unless a later run has succeeded. */
-function skippedRun({ id, spec, cron }: Service): readonly Problem[] {
+function findSkippedRun({ id, spec, cron }: Service): readonly Problem[] {
   if (cron?.skipped === undefined) return []
   const { Name: name } = spec
   const { scheduledMs, cause, afterIteration } = cron.skipped

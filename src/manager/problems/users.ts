@@ -26,7 +26,7 @@ export function expiryWarnings({ view, unixMs }: ProblemFacts): readonly Warning
     if (unixMs < expiresAtMs - noticeMs || unixMs >= expiresAtMs) return []
     return {
       text: `the credential of user ${id} expires at ${formatTime(expiresAtMs)}. An administrator renews it with ${inline(renewalCommand(user))}`,
-      // So each deployment prints the warning, also into the log of a CI job.
+      // Naming the services makes each deployment print the warning, so that it shows up in the log of a CI job.
       services: deployedBy(view, user).map(({ spec }) => spec.Name),
     }
   })

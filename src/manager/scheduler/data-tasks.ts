@@ -14,7 +14,7 @@ export class DataTasks {
   readonly #due = new Set<string>()
   /**
    * The value of `NodeSet.improvements` when the scheduler began its latest pass over the waiting tasks. That counter
-   * increases on every cluster change that could make room for a task. Undefined forces another pass.
+   * increases on every cluster change that could let a task fit. Undefined forces another pass.
    */
   #triedAt: number | undefined
   readonly #placed = new Map<string, Map<string, Task>>()

@@ -1,4 +1,5 @@
-// Lets tasks that wait together fit together: a task leaves room for those that are harder to place.
+// When several services wait for nodes, a task leaves capacity for those that are harder to place. For example, a small
+// task that can run anywhere avoids the only node that is large enough for a database.
 import { memoize } from '../../env/memoize.js'
 import type { Task } from '../../model/objects.js'
 import { failingFilter } from './filters/index.js'
@@ -12,34 +13,42 @@ export interface Demand {
   readonly requirements: Requirements
 }
 
-/** Whether the task can keep another one off its node. */
+/** Whether the task reserves resources or host ports, and so can keep another task off its node. */
 export function takesResources(task: Task): boolean {
   // The Docker CLI sends empty reservations.
   const { NanoCPUs = 0, MemoryBytes = 0, GenericResources = [] } = task.spec.Resources?.Reservations ?? {}
   return NanoCPUs > 0 || MemoryBytes > 0 || GenericResources.length > 0 || listHostPorts(task).length > 0
 }
 
-/** Whether several nodes can take a task now. In a full swarm, most waiting tasks have no choice to think about. */
+/** Whether several nodes can take a task now. In a full swarm, most waiting tasks have at most one. */
 export function hasChoice(nodes: NodeSet, requirements: Requirements): boolean {
   let count = 0
-  for (const state of nodes.nodes())
-    if (failingFilter(state, requirements) === undefined && ++count > 1) return true
+  for (const state of nodes.nodes()) {
+    if (failingFilter(state, requirements) === undefined) count++
+    if (count > 1) return true
+  }
   return false
 }
 
-/** Returns the demands that fewer nodes suit than `own`, or as many but that reserve more. The hardest comes first. */
-export function harderThan(own: Demand, others: readonly Demand[], classes: NodeClasses): readonly Demand[] {
-  const choices = memoize(({ tasks, requirements }: Demand) =>
-    tasks[0]?.nodeId === undefined
-      ? classes
-          .get(requirements)
-          .leaves()
-          .reduce((sum, { size }) => sum + size, 0)
-      : 0,
-  )
+/**
+ * Returns the demands that are harder to place than `demand`, the hardest first. A demand is harder if fewer nodes suit
+ * it, and then if it reserves more.
+ */
+export function harderThan(
+  demand: Demand,
+  others: readonly Demand[],
+  classes: NodeClasses,
+): readonly Demand[] {
+  const countChoices = memoize(({ tasks, requirements }: Demand) => {
+    // The task of a global service has its node already.
+    if (tasks[0]?.nodeId !== undefined) return 0
+    let count = 0
+    for (const leaf of classes.get(requirements).leaves()) count += leaf.size
+    return count
+  })
   const compare = (a: Demand, b: Demand) =>
-    choices(a) - choices(b) ||
+    countChoices(a) - countChoices(b) ||
     b.requirements.memoryBytes - a.requirements.memoryBytes ||
     b.requirements.nanoCpus - a.requirements.nanoCpus
-  return others.filter((other) => compare(other, own) < 0).sort(compare)
+  return others.filter((other) => compare(other, demand) < 0).sort(compare)
 }

@@ -134,7 +134,7 @@ function summarizeTask(task: Task, view: View, nowMs: number, visibility: Visibi
   if (status.state === TaskState.New) return `waits for its addresses and ports${why && `: ${why}`}`
   if (status.state === TaskState.Pending) {
     if (!isDesired(task)) return 'is not to run any more'
-    // This reader may see more than the stored error says.
+    // The stored error hides the names in other stacks, which this reader may be allowed to see.
     const reason = status.dataWait ? waitText(view, status.dataWait, visibility) : why
     return getDependencyWait(service, task) ?? `waits for a node${reason && `: ${reason}`}`
   }

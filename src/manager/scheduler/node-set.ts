@@ -97,7 +97,8 @@ export class NodeSet implements Neighbours {
 
   /** Runs `look` on the nodes as they would be if a task had ended. */
   without<T>(taskId: string, look: () => T): T {
-    const [load, { improvements }] = [this.#loads.get(taskId), this]
+    const load = this.#loads.get(taskId)
+    const { improvements } = this
     this.#setLoad(taskId, undefined)
     const result = look()
     this.#setLoad(taskId, load)
@@ -110,11 +111,11 @@ export class NodeSet implements Neighbours {
     return this.#loads.has(taskId)
   }
 
-  /** Runs `look` while the nodes keep room for the tasks that `place` assumes. Then it takes these tasks back. */
+  /** Runs `look` while the nodes reserve capacity for the tasks that `place` places. Then frees that capacity again. */
   reservingCapacity<T>(place: () => readonly Task[], look: () => T): T {
     const before = this.improvements
     const loads = place().flatMap(({ id }) => this.#loads.get(id) ?? [])
-    // They may end up elsewhere, so no affinity may follow them.
+    // These tasks may end up on other nodes, so affinity rules must not count them.
     for (const load of loads) this.#setLoad(load.taskId, { ...load, active: false })
     this.improvements = before
     try {

@@ -44,7 +44,7 @@ export type Decision =
       readonly preassigned: boolean
       /** See `Task.assignment.insteadOf`. */
       readonly insteadOf?: string
-      /** The ID of the slot's candidate, if this task takes its room until the commit. */
+      /** The ID of the slot's candidate, if this task takes its resources until the commit. */
       readonly aheadOf?: string
     }
   /** The predecessor that blocked this task has ended, so the task may start with these cluster volumes. */
@@ -84,7 +84,9 @@ interface Preassigned {
 const decisionsPerStep = 200
 /** Number of tasks placed from one group before the next group gets its turn. */
 const tasksPerTurn = 1000
-/** With more waiting groups that take room, each is placed by itself, because the work grows with their square. */
+/**
+ * With more waiting groups than this, a task no longer leaves capacity for others, because that takes quadratic time.
+ */
 const maxGroupsToFit = 50
 /** Minimum interval between updates of the scheduling error on a group of pending tasks. */
 const quietMs = 1000
@@ -101,7 +103,7 @@ export class Planner {
   readonly #queue = new TaskQueue()
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
-  /** All unplaced tasks that take room, whatever they wait for. */
+  /** All unplaced tasks that reserve resources or host ports, whatever they wait for. */
   readonly #needResources = new TaskQueue()
   /** The assigned tasks that have `insteadOf`, by ID. */
   readonly #provisional = new Map<string, Task>()
@@ -154,7 +156,7 @@ export class Planner {
     this.#decided.delete(task.id)
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
-    // The slot's other task can now share this one's room.
+    // The slot's other task can now share this one's resources.
     const others = task.status.state === TaskState.Assigned ? listOtherSlotTasks(this.#facts.view, task) : []
     if (others.some((mate) => awaitsScheduling(mate) && this.#replacements.note(mate))) this.nodes.improve()
     const isPending = task.status.state === TaskState.Pending
@@ -220,14 +222,8 @@ export class Planner {
 
   /** Whether any task is waiting for a decision. Even if so, `step` may have nothing to return yet. */
   get hasWork(): boolean {
-    return (
-      this.#queue.size +
-        this.#preassigned.size +
-        this.#dataTasks.waiting +
-        this.#provisional.size +
-        this.#decided.size >
-      0
-    )
+    const unplaced = this.#queue.size + this.#preassigned.size + this.#dataTasks.waiting
+    return unplaced > 0 || this.#provisional.size > 0 || this.#decided.size > 0
   }
 
   /**
@@ -237,7 +233,7 @@ export class Planner {
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || listClusterMounts(task).length > 0 || this.#hasData(task))
       return undefined
-    // The tasks that it should leave room for may not exist yet.
+    // The tasks that it should leave capacity for may not exist yet.
     if (takesResources(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     // Until this transaction commits, the old task still counts against its node.
@@ -248,13 +244,18 @@ export class Planner {
   #placeOne(task: Task, nowMs: number): Decision {
     const { requirements } = this.#planForNew(task, nowMs)
     const reason = this.#knownReason(requirements)
-    const [placement] =
-      reason === undefined
-        ? this.#placeAll([task], requirements, nowMs, () => this.#planForNew(task, nowMs).plan)
-        : []
-    if (placement !== undefined) return toAssignment(placement)
+    if (reason === undefined) {
+      const [placement] = this.#placeAll(
+        [task],
+        requirements,
+        nowMs,
+        () => this.#planForNew(task, nowMs).plan,
+      )
+      if (placement !== undefined) return toAssignment(placement)
+    }
     const instead = this.#placeInstead(task, requirements)
-    return instead ?? { kind: 'explain', taskId: task.id, reason: reason ?? this.#findReason(requirements) }
+    if (instead !== undefined) return instead
+    return { kind: 'explain', taskId: task.id, reason: reason ?? this.#findReason(requirements) }
   }
 
   /**
@@ -321,16 +322,21 @@ export class Planner {
       if (decision === undefined) continue
       // `setTask` adds the task again if it still waits after the write.
       this.#provisional.delete(task.id)
-      if (decisions.push(decision) === decisionsPerStep) break
+      decisions.push(decision)
+      if (decisions.length === decisionsPerStep) break
     }
     return decisions.length === 0 ? undefined : decisions
   }
 
+  /** Lets a task from `#placeInstead` start once its predecessor is out of the way. */
   #release(task: Task): Decision | undefined {
-    const old = this.#facts.view.tasks.get(task.assignment?.insteadOf)
-    const isThere = old !== undefined && mayRun(old)
     const state = this.nodes.get(task.nodeId ?? '')
-    if (state === undefined || (isThere && (isDesired(old) || old.nodeId === task.nodeId))) return undefined
+    if (state === undefined) return undefined
+    const old = this.#facts.view.tasks.get(task.assignment?.insteadOf)
+    if (old !== undefined && mayRun(old)) {
+      // On the same node, the old task holds its ports and resources until it has ended.
+      if (isDesired(old) || old.nodeId === task.nodeId) return undefined
+    }
     const mounts = listClusterMounts(task)
     const volumes = this.#facts.volumes.claim(task, mounts, state.node)
     if (volumes !== undefined) return { kind: 'release', taskId: task.id, volumes }
@@ -339,16 +345,17 @@ export class Planner {
   }
 
   /**
-   * Places a task that fits only without its `findTaskSharingResources`, so that a node can prepare a candidate while the current
-   * task runs. It gets its cluster volumes later, from `#release`.
+   * Places a task that fits only in place of its slot's other task (see `findTaskSharingResources`). The node can then
+   * prepare a candidate while the current task runs. The task gets its cluster volumes later, from `#release`.
    * @param nodeId the node, if the task's data has decided that.
    */
   #placeInstead(task: Task, requirements: Requirements, nodeId?: string): Assignment | undefined {
     const { view } = this.#facts
     const old = findTaskSharingResources(view, task)
+    if (old === undefined) return undefined
     // Rebalancing is optional, so it never stops a task first.
-    if (old === undefined || (old.requested?.moveTo !== undefined && old.specVersion === task.specVersion))
-      return undefined
+    const isRebalanced = old.requested?.moveTo !== undefined && old.specVersion === task.specVersion
+    if (isRebalanced) return undefined
     if (isCandidate(old) && listClusterMounts(task).length > 0) return undefined
     const state = this.nodes.get(nodeId ?? findNodeForReplacement(this.#facts, task, old) ?? '')
     if (state === undefined) return undefined
@@ -362,7 +369,7 @@ export class Planner {
     this.nodes.assume(task, state.node.id, generics)
     return {
       ...toAssignment({ task, nodeId: state.node.id, generics, volumes: [] }),
-      // A current task that heals does not wait for the candidate. The candidate waits for it.
+      // A current task that restarts does not wait for the candidate. The candidate waits for it.
       ...(isCandidate(old) ? { aheadOf: old.id } : { insteadOf: old.id }),
     }
   }
@@ -399,29 +406,26 @@ export class Planner {
       },
       fitsWithout: (nodeId, others) => fitsWithout(this.#facts, task, nodeId, others),
     })
-    if (choice.kind === 'wait')
-      return choice.reason === undefined
-        ? undefined
-        : {
-            kind: 'explain',
-            taskId: task.id,
-            reason: waitText(view, choice.reason, visibility),
-            dataWait: choice.reason,
-          }
+    if (choice.kind === 'wait') {
+      const dataWait = choice.reason
+      if (dataWait === undefined) return undefined
+      return { kind: 'explain', taskId: task.id, reason: waitText(view, dataWait, visibility), dataWait }
+    }
     if (choice.kind === 'node') {
       const instead =
         choice.isTaken === true ? this.#placeInstead(task, requirements, choice.nodeId) : undefined
       return instead ?? this.#confirm({ task, triedAt: undefined, reason: undefined }, choice.nodeId)
     }
+
+    // No data ties the task to a node. Try the strictest preferences first, and drop one after the other.
     const { lastNodeId } = choice
     const near =
       lastNodeId === undefined ? requirements : { ...requirements, preferredNodes: new Set([lastNodeId]) }
     const forGroup = { ...near, constraints: [...requirements.constraints, ...choice.constraints] }
-    const preferences = [
-      ...(choice.avoided.size > 0 ? [{ ...forGroup, avoidedNodes: choice.avoided }] : []),
-      ...(choice.constraints.length > 0 ? [forGroup] : []),
-      ...(near === requirements ? [] : [near]),
-    ]
+    const preferences: Requirements[] = []
+    if (choice.avoided.size > 0) preferences.push({ ...forGroup, avoidedNodes: choice.avoided })
+    if (choice.constraints.length > 0) preferences.push(forGroup)
+    if (lastNodeId !== undefined) preferences.push(near)
     for (const preferred of preferences) {
       const [placement] = this.#placeAll([task], preferred, nowMs, () =>
         this.#newPlan(task, preferred, nowMs),
@@ -519,37 +523,37 @@ export class Planner {
   }
 
   /**
-   * Places as many tasks of one group as fit. Where they have a choice, they leave room for the waiting tasks that are
+   * Places as many tasks of one group as fit. Where they have a choice, they leave capacity for the waiting tasks that are
    * harder to place (`sim/orchestrator/room`).
    * @param plan returns a current plan for these tasks.
    */
   #placeAll(tasks: readonly Task[], requirements: Requirements, nowMs: number, plan: () => GroupPlan) {
-    const harder =
-      tasks.some(takesResources) && hasChoice(this.nodes, requirements)
-        ? harderThan({ tasks, requirements }, this.#demands(tasks), this.#classes)
-        : []
+    if (!tasks.some(takesResources) || !hasChoice(this.nodes, requirements)) return plan().place(tasks)
+    const harder = harderThan({ tasks, requirements }, this.#listOtherDemands(tasks), this.#classes)
     if (harder.length === 0) return plan().place(tasks)
     const placed = this.nodes.reservingCapacity(
       () => harder.flatMap((demand) => this.#placeTentatively(demand, nowMs)),
       () => plan().place(tasks),
     )
+    // The remaining tasks may use the capacity that was kept free.
     return [...placed, ...plan().place(tasks.slice(placed.length))]
   }
 
-  /** Returns what the groups other than that of `own` still need. */
-  #demands(own: readonly Task[]): readonly Demand[] {
+  /** Returns what the other waiting groups still need. @param placing some tasks of the group that is being placed. */
+  #listOtherDemands(placing: readonly Task[]): readonly Demand[] {
     if (this.#needResources.groupCount > maxGroupsToFit) return []
-    return [...this.#needResources.groups()].flatMap((group) => {
+    const demands: Demand[] = []
+    // `#tryTasks` may remove groups, so iterate over a copy.
+    for (const group of Array.from(this.#needResources.groups())) {
+      if (group.tasks.has(placing[0]?.id ?? '')) continue
       const tasks = firstTasks(group, decisionsPerStep).filter(({ id }) => !this.nodes.has(id))
       const [first] = tasks
-      if (first === undefined || group.tasks.has(own[0]?.id ?? '')) return []
+      if (first === undefined) continue
+      const requirements = this.#tryTasks(tasks, () => getRequirements(first, this.#facts))
       // A tentative placement must not claim cluster volumes.
-      const requirements = this.#tryTasks(tasks, () => ({
-        ...getRequirements(first, this.#facts),
-        mounts: [],
-      }))
-      return requirements === undefined ? [] : { tasks, requirements }
-    })
+      if (requirements !== undefined) demands.push({ tasks, requirements: { ...requirements, mounts: [] } })
+    }
+    return demands
   }
 
   /** Assumes the nodes that these tasks would get now, and returns the tasks. */
@@ -569,7 +573,8 @@ export class Planner {
     const key = groupKey(task)
     if (this.#newest?.key === key && this.#newest.plan.isCurrent) return this.#newest
     const requirements = getRequirements(task, this.#facts)
-    return (this.#newest = { key, requirements, plan: this.#newPlan(task, requirements, nowMs) })
+    this.#newest = { key, requirements, plan: this.#newPlan(task, requirements, nowMs) }
+    return this.#newest
   }
 
   #newPlan(task: Task, requirements: Requirements, nowMs: number): GroupPlan {

@@ -100,7 +100,7 @@ class LeafRanking implements Ranking {
   }
 }
 
-/** Yields the nodes with room, no failures and (unless the strategy is `binpack`) no task of the service. */
+/** Yields the nodes with free capacity, no failures and (unless the strategy is `binpack`) no task of the service. */
 function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   const packs = view.requirements.strategy === 'binpack'
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
@@ -169,7 +169,10 @@ class RandomRanking implements Ranking {
     this.#seed = createHash('sha256').update(view.seed).update(leaf.path.join('\0')).digest()
     const good: NodeInfo[] = []
     const failing: NodeInfo[] = []
-    for (const state of leaf.nodes()) (view.failures.has(state.node.id) ? failing : good).push(state)
+    for (const state of leaf.nodes()) {
+      if (view.failures.has(state.node.id)) failing.push(state)
+      else good.push(state)
+    }
     this.#pools = [good, failing]
   }
 
@@ -179,7 +182,7 @@ class RandomRanking implements Ranking {
         const at = this.#draw(pool.length)
         const state = pool[at]
         if (state !== undefined && hasCapacity(state, this.#view.requirements)) return state
-        // The node has no room for this task, so it has none for the rest of the group either. Remove it.
+        // The node has no capacity for this task, so it has none for the rest of the group either. Remove it.
         const last = pool.pop()
         if (last !== undefined && at < pool.length) pool[at] = last
       }
@@ -212,7 +215,7 @@ export interface RankingView {
 
 /** Yields candidate nodes, best first, from one group of nodes with the same spread label values. */
 export interface Ranking {
-  /** Returns the best node with room for one more task. Call `used` for it before calling `next` again. */
+  /** Returns the best node with capacity for one more task. Call `used` for it before calling `next` again. */
   next(): NodeInfo | undefined
   /** Reports that a task was placed on the node that `next` returned. */
   used(state: NodeInfo): void

@@ -26,8 +26,11 @@ export const constraintEnforcer: LoopFactory = ({ store, newQueue }) => {
       if (table === 'nodes' && mayMatter(before, after)) nodes.add(id)
     },
     tick(work) {
-      for (const id of failedTasks.take().flatMap((taskId) => store.view.tasks.get(taskId)?.nodeId ?? []))
-        nodes.add(id)
+      // To retry a task whose check has thrown, check its whole node again.
+      for (const taskId of failedTasks.take()) {
+        const nodeId = store.view.tasks.get(taskId)?.nodeId
+        if (nodeId !== undefined) nodes.add(nodeId)
+      }
       return work.updateEach(nodes, (tx, id) => enforce(tx, id, failedTasks.errors.tryKey))
     },
   }
@@ -66,12 +69,12 @@ export function planEnforcement(
   const free = freeResources(node)
   const victims: string[] = []
   for (const task of tasks.filter(isActiveTask).sort(inOrderOfKeeping)) {
-    const fits = tryKey(
-      task.id,
-      () =>
-        matchesConstraints(node, task, serviceOf) &&
-        (free === undefined || task.assignment?.insteadOf !== undefined || take(free, task)),
-    )
+    const fits = tryKey(task.id, () => {
+      if (!matchesConstraints(node, task, serviceOf)) return false
+      // A task that waits for its predecessor's resources has none of its own yet.
+      if (free === undefined || task.assignment?.insteadOf !== undefined) return true
+      return take(free, task)
+    })
     if (fits === false) victims.push(task.id)
   }
   return victims.sort()
@@ -88,9 +91,9 @@ function inOrderOfKeeping(a: Task, b: Task): number {
  */
 function matchesConstraints(node: Node, task: Task, serviceOf: (id: string) => Service | undefined): boolean {
   const service = task.serviceId === undefined ? undefined : serviceOf(task.serviceId)
-  return [service?.spec.TaskTemplate ?? task.spec, task.spec].some(({ Placement }) =>
-    nodeMatches(parseStoredConstraints(Placement), node),
-  )
+  const newest = service?.spec.TaskTemplate ?? task.spec
+  if (nodeMatches(parseStoredConstraints(newest.Placement), node)) return true
+  return nodeMatches(parseStoredConstraints(task.spec.Placement), node)
 }
 
 interface FreeResources {
@@ -113,9 +116,8 @@ function take(free: FreeResources, task: Task): boolean {
   const assigned = task.assignment?.genericResources ?? []
   const isThere = ({ NamedResourceSpec: named, DiscreteResourceSpec: discrete }: GenericResource) => {
     const left = free.generics.get(named?.Kind ?? discrete?.Kind ?? '') ?? 0
-    return typeof left === 'number'
-      ? !named && left >= (discrete?.Value ?? 0)
-      : left.includes(named?.Value ?? '')
+    if (typeof left === 'number') return !named && left >= (discrete?.Value ?? 0)
+    return left.includes(named?.Value ?? '')
   }
   if (NanoCPUs > free.nanoCpus || MemoryBytes > free.memoryBytes || !assigned.every(isThere)) return false
   free.nanoCpus -= NanoCPUs

@@ -45,7 +45,7 @@ export const taskReaper: LoopFactory = ({ store, newQueue, readEach }) => {
     if (mayHaveHistory) collect(dirtySlots, key)
   }
 
-  /** Collects the tasks that have stayed only for their volumes. Nothing else about them changes. */
+  /** Collects the tasks that were kept only for their anonymous volumes. No change of such a task would report it. */
   function noteRemovedService(id: string): void {
     for (const task of store.view.tasks.by('service', id)) if (isRemovable(task)) collect(removable, task.id)
   }

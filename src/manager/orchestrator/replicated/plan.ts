@@ -14,7 +14,7 @@ import { getReplicaCount } from '../spec.js'
 
 /** Reads the inputs of `planReplicated` from the store. @param tasks all tasks of the service. */
 export function replicatedView(view: View, { spec }: Service, tasks: readonly Task[]): ReplicatedView {
-  const { strategy = getPlacement(getCluster(view)?.spec.Labels).strategy } = getPlacement(spec.Labels)
+  const strategy = getPlacement(spec.Labels).strategy ?? getPlacement(getCluster(view)?.spec.Labels).strategy
   const hasLocalData = listSpecMounts(spec).length > 0 && tasks.some((task) => followsData(view, task))
   return { nodeOf: (id) => view.nodes.get(id), strategy, hasLocalData }
 }
@@ -124,15 +124,17 @@ function inOrderOfKeeping(
   })
   const onNode = groupBy(placed, ({ nodeId }) => nodeId)
   const packs = strategy === 'binpack'
-  const isProven = ({ filling }: Slot) => filling.some((task) => !isUnproven(service, task))
-  const ranked = placed.toSorted(
-    (a, b) =>
-      Number(b.slot.filling.some(runsAsDesired)) - Number(a.slot.filling.some(runsAsDesired)) ||
-      Number(isProven(b.slot)) - Number(isProven(a.slot)) ||
-      Number(takesTasks(b.node)) - Number(takesTasks(a.node)) ||
-      (packs ? (onNode.get(b.nodeId)?.length ?? 0) - (onNode.get(a.nodeId)?.length ?? 0) : 0) ||
-      a.slot.slot - b.slot.slot,
-  )
+  const runs = ({ slot }: PlacedSlot) => slot.filling.some(runsAsDesired)
+  const isProven = ({ slot }: PlacedSlot) => slot.filling.some((task) => !isUnproven(service, task))
+  const countOnNode = ({ nodeId }: PlacedSlot) => onNode.get(nodeId)?.length ?? 0
+  const ranked = placed.toSorted((a, b) => {
+    if (runs(a) !== runs(b)) return runs(a) ? -1 : 1
+    if (isProven(a) !== isProven(b)) return isProven(a) ? -1 : 1
+    if (takesTasks(a.node) !== takesTasks(b.node)) return takesTasks(a.node) ? -1 : 1
+    if (packs && countOnNode(a) !== countOnNode(b)) return countOnNode(b) - countOnNode(a)
+    return a.slot.slot - b.slot.slot
+  })
+
   const levels = spreadDescriptors(service.spec.TaskTemplate?.Placement?.Preferences).map(
     (descriptor) =>
       ({ node }: PlacedSlot) =>

@@ -39,12 +39,12 @@ export const resources: Filter = {
 export const hostPorts: Filter = {
   name: 'host ports',
   dependsOn: 'load',
-  appliesTo: ({ hostPorts: requirements }) => requirements.length > 0,
-  passes: (state, { hostPorts: requirements }) => requirements.every((port) => !state.usesHostPort(port)),
-  key: ({ hostPorts: requirements }) => requirements,
+  appliesTo: ({ hostPorts: ports }) => ports.length > 0,
+  passes: (state, { hostPorts: ports }) => ports.every((port) => !state.usesHostPort(port)),
+  key: ({ hostPorts: ports }) => ports,
   summary: (nodes) => `host-mode port already in use on ${nodes}`,
-  explain: (state, { hostPorts: requirements }, taskName) =>
-    requirements
+  explain: (state, { hostPorts: ports }, taskName) =>
+    ports
       .filter((port) => state.usesHostPort(port))
       .map((port) => {
         const user = [...state.loads].find((load) => load.hostPorts.includes(port))
@@ -68,10 +68,10 @@ export const maxReplicas: Filter = {
 export const affinity: Filter = {
   name: 'affinity',
   dependsOn: 'load',
-  appliesTo: ({ affinity: requirements }) => requirements.length > 0,
+  appliesTo: ({ affinity: rules }) => rules.length > 0,
   passes: (state, requirements) =>
     requirements.affinity.every((target) => meetsAffinity(state, target, requirements)),
-  key: ({ affinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
+  key: ({ affinity: rules, serviceId }) => [serviceId, rules.map(({ text }) => text)],
   summary: (nodes) => `affinity not satisfied on ${nodes}`,
   explain: (state, requirements) =>
     requirements.affinity
@@ -82,13 +82,12 @@ export const affinity: Filter = {
 export const antiAffinity: Filter = {
   name: 'anti-affinity',
   dependsOn: 'load',
-  appliesTo: ({ antiAffinity: requirements }) => requirements.length > 0,
-  passes: (state, { antiAffinity: requirements }) =>
-    requirements.every(({ services }) => !state.runsAnyService(services)),
-  key: ({ antiAffinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
+  appliesTo: ({ antiAffinity: rules }) => rules.length > 0,
+  passes: (state, { antiAffinity: rules }) => rules.every(({ services }) => !state.runsAnyService(services)),
+  key: ({ antiAffinity: rules, serviceId }) => [serviceId, rules.map(({ text }) => text)],
   summary: (nodes) => `anti-affinity not satisfied on ${nodes}`,
-  explain: (state, { antiAffinity: requirements }) =>
-    requirements
+  explain: (state, { antiAffinity: rules }) =>
+    rules
       .filter(({ services }) => state.runsAnyService(services))
       .map(({ text }) => `runs a task of ${text}`),
 }

@@ -37,7 +37,7 @@ export const avoided: Filter = {
   explain: () => ['has other data under the name of a volume'],
 }
 
-/** Keeps new tasks away from a node that is short of room, except global ones and those that need it (`allowedFullNodes`). */
+/** Keeps new tasks off a node whose disk is almost full. Global services and `allowedFullNodes` are exempt. */
 export const disk: Filter = {
   name: 'disk',
   dependsOn: 'node',
@@ -89,22 +89,20 @@ export const platform: Filter = {
   summary: (nodes) => `unsupported platform on ${nodes}`,
   explain: ({ node: { description } }, { platforms }) => {
     const { OS = '', Architecture = '' } = description?.Platform ?? {}
-    const any = platforms.map(
-      (requirements) => `${word(requirements.OS || 'any')}/${word(requirements.Architecture || 'any')}`,
-    )
-    return [`platform is ${word(OS)}/${word(Architecture)}, wanted ${any.join(' or ')}`]
+    const wanted = platforms.map((other) => `${word(other.OS || 'any')}/${word(other.Architecture || 'any')}`)
+    return [`platform is ${word(OS)}/${word(Architecture)}, wanted ${wanted.join(' or ')}`]
   },
 }
 
 export const plugins: Filter = {
   name: 'plugins',
   dependsOn: 'node',
-  appliesTo: ({ plugins: requirements }) => requirements.length > 0,
-  passes: ({ node }, { plugins: requirements }) => requirements.every((plugin) => hasPlugin(node, plugin)),
-  key: ({ plugins: requirements }) => requirements,
+  appliesTo: ({ plugins: drivers }) => drivers.length > 0,
+  passes: ({ node }, { plugins: drivers }) => drivers.every((plugin) => hasPlugin(node, plugin)),
+  key: ({ plugins: drivers }) => drivers,
   summary: (nodes) => `missing plugin on ${nodes}`,
-  explain: ({ node }, { plugins: requirements }) =>
-    requirements
+  explain: ({ node }, { plugins: drivers }) =>
+    drivers
       .filter((plugin) => !hasPlugin(node, plugin))
       .map(({ type, name }) => `has no ${type.toLowerCase()} driver ${name}`),
 }
@@ -146,12 +144,12 @@ function networkProblem(state: NodeInfo, { overlay, cutOffNodes }: Requirements)
 export const constraints: Filter = {
   name: 'constraints',
   dependsOn: 'node',
-  appliesTo: ({ constraints: requirements }) => requirements.length > 0,
-  passes: ({ node }, { constraints: requirements }) => nodeMatches(requirements, node),
-  key: ({ constraints: requirements, pins }) => [requirements, pins],
+  appliesTo: ({ constraints: required }) => required.length > 0,
+  passes: ({ node }, { constraints: required }) => nodeMatches(required, node),
+  key: ({ constraints: required, pins }) => [required, pins],
   summary: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
-  explain: ({ node }, { constraints: requirements, pins }) => {
-    const failed = requirements.filter((constraint) => !matchesConstraint(constraint, node))
+  explain: ({ node }, { constraints: required, pins }) => {
+    const failed = required.filter((constraint) => !matchesConstraint(constraint, node))
     const isPin = ({ key }: Constraint) => key === 'node.id' && pins.length > 0
     return [
       ...failed.filter((constraint) => !isPin(constraint)).map((constraint) => mismatch(constraint, node)),

@@ -64,7 +64,7 @@ export class MovePlanner {
 
   /**
    * Returns the best move for one of the service's tasks, or undefined if none is worthwhile. The caller must first
-   * check with `findBlockingDifference` that the service may be rebalanced.
+   * check with `findRebalanceObstacle` that the service may be rebalanced.
    * @param tasks all tasks of the service.
    */
   next(service: Service, tasks: readonly Task[]): Move | undefined {
@@ -137,12 +137,17 @@ interface Gain {
   readonly reason: string
 }
 
-/** Describes a move between two places, each with its name and its number of the service's tasks. */
-function spreadGain(level: number, [from, a]: [string, number], [to, b]: [string, number]): Gain {
+/** A node, or a group of nodes such as a zone, with its number of the service's tasks. */
+interface Place {
+  readonly name: string
+  readonly count: number
+}
+
+function spreadGain(level: number, from: Place, to: Place): Gain {
   return {
     level,
-    amount: a - b,
-    reason: `${from} runs ${counted(a, 'task')} of the service, ${to} runs ${b}`,
+    amount: from.count - to.count,
+    reason: `${from.name} runs ${counted(from.count, 'task')} of the service, ${to.name} runs ${to.count}`,
   }
 }
 
@@ -184,21 +189,26 @@ class ServiceView {
   /** Returns the improvement from moving a task between two nodes, or undefined if the move is not worthwhile. */
   gain(from: NodeInfo, to: NodeInfo): Gain | undefined {
     if (preferencesMet(to, this.#requirements) < preferencesMet(from, this.#requirements)) return undefined
-    const paths = [this.getPath(from), this.getPath(to)] as const
+    const fromPath = this.getPath(from)
+    const toPath = this.getPath(to)
     const descriptors = this.#requirements.spreadOver
     for (const [at, descriptor] of descriptors.entries()) {
-      const [a, b] = paths.map((path) => this.#branches.get(branchKey(path, at + 1)) ?? 0) as [number, number]
-      if (branchKey(paths[0], at + 1) === branchKey(paths[1], at + 1)) continue
-      const [inFrom = '', inTo = ''] = paths.map((path) => `${descriptor}=${path[at] ?? ''}`)
-      if (a - b >= 2) return spreadGain(at, [inFrom, a], [inTo, b])
+      const fromKey = branchKey(fromPath, at + 1)
+      const toKey = branchKey(toPath, at + 1)
+      if (fromKey === toKey) continue
+      const source = { name: `${descriptor}=${fromPath[at] ?? ''}`, count: this.#branches.get(fromKey) ?? 0 }
+      const target = { name: `${descriptor}=${toPath[at] ?? ''}`, count: this.#branches.get(toKey) ?? 0 }
+      if (source.count - target.count >= 2) return spreadGain(at, source, target)
       // If the source group has no more tasks than the target group, a move would make the spread worse. If it has
       // exactly one more, a move makes no difference here, so go on to the next criterion.
-      if (a - b < 1) return undefined
+      if (source.count <= target.count) return undefined
     }
-    const [a, b] = [from.countActive(this.#service.id), to.countActive(this.#service.id)]
+
+    const source = { name: getHostname(from.node), count: from.countActive(this.#service.id) }
+    const target = { name: getHostname(to.node), count: to.countActive(this.#service.id) }
     const level = descriptors.length
-    if (a - b >= 2) return spreadGain(level, [getHostname(from.node), a], [getHostname(to.node), b])
-    if (a - b < 1) return undefined
+    if (source.count - target.count >= 2) return spreadGain(level, source, target)
+    if (source.count <= target.count) return undefined
     return this.#loadGain(from, to, level + 1)
   }
 
@@ -231,7 +241,7 @@ class ServiceView {
 
   /** Returns the fraction of a node's resources that one task reserves. */
   #getReservedFraction({ nanoCpus, memoryBytes }: NodeInfo): number {
-    const part = (requirements: number, total: number) => (requirements === 0 ? 0 : requirements / total)
+    const part = (reserved: number, total: number) => (reserved === 0 ? 0 : reserved / total)
     return Math.max(
       part(this.#requirements.nanoCpus, nanoCpus.total),
       part(this.#requirements.memoryBytes, memoryBytes.total),
