@@ -43,14 +43,17 @@ const contains = (directory: string, path: string) =>
 const unescaped = (path = '') =>
   path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 8)))
 
+/** A full host has hundreds of mounts, and a search for writers asks about the paths of all its containers. */
+let lastParsed: { readonly mountInfo: string; readonly mounts: readonly Mount[] } | undefined
+
 function parseMounts(mountInfo: string): readonly Mount[] {
-  return Array.from(
+  if (lastParsed?.mountInfo === mountInfo) return lastParsed.mounts
+  const mounts = Array.from(
     mountInfo.matchAll(/^\S+ \S+ \S+ \S+ (\S+) .*? - (\S+)/gm),
-    ([, mountPoint, type = '']) => ({
-      mountPoint: unescaped(mountPoint),
-      type,
-    }),
+    ([, mountPoint, type = '']) => ({ mountPoint: unescaped(mountPoint), type }),
   )
+  lastParsed = { mountInfo, mounts }
+  return mounts
 }
 
 function findMount(path: string, mounts: readonly Mount[]): Mount {
