@@ -66,8 +66,8 @@ const helpGroups = Object.entries({
 })
 const lastGroup = 'Set up once, and test:'
 
-/** Returns the loaders of all subcommands, in the order of the help. A command comes before those below it. */
-function loadersWith(features: readonly CliFeature[]): typeof loaders {
+/** Returns the loaders of all subcommands, in the order of the help. A command comes before its own subcommands. */
+function listLoaders(features: readonly CliFeature[]): typeof loaders {
   const added = features.flatMap(({ commands = {} }) => Object.entries(commands))
   const order = helpGroups.flatMap(([, names]) => names)
   const rank = (name: string) => (order.includes(name) ? order.indexOf(name) : order.length)
@@ -76,13 +76,15 @@ function loadersWith(features: readonly CliFeature[]): typeof loaders {
 
 /** Returns the command that a line names, and the number of words in its name. */
 export function findCommand(program: CommandUnknownOpts, words: readonly string[]) {
-  let [command, depth] = [program, 0]
+  let command = program
+  let depth = 0
   for (const word of words) {
-    const below = command.commands.find((subcommand) =>
-      [subcommand.name(), ...subcommand.aliases()].includes(word),
+    const subcommand = command.commands.find((candidate) =>
+      [candidate.name(), ...candidate.aliases()].includes(word),
     )
-    if (below === undefined) break
-    ;[command, depth] = [below, depth + 1]
+    if (subcommand === undefined) break
+    command = subcommand
+    depth++
   }
   return { command, depth }
 }
@@ -92,7 +94,7 @@ export function expandHelp(features: readonly CliFeature[], args: readonly strin
   const [first, name, ...rest] = args
   if (first !== 'help' || name === undefined || name === 'help') return args
   if (name === '--all') return ['--help', name]
-  return loadersWith(features).has(name) ? [name, ...rest, '--help'] : [name]
+  return listLoaders(features).has(name) ? [name, ...rest, '--help'] : [name]
 }
 
 /**
@@ -116,21 +118,30 @@ export async function loadProgram(
     .enablePositionalOptions()
   if (args[0] === '--version') return configure(program)
   if (!args.includes('--all')) program.helpInformation = () => shortHelp(program)
-  const all = loadersWith(features)
-  const chosen = [...all].filter(([path]) => !all.has(name) || path.split(' ')[0] === name)
+
+  const allLoaders = listLoaders(features)
+  const isKnown = allLoaders.has(name)
+  const chosen = [...allLoaders].filter(([path]) => !isKnown || path.split(' ')[0] === name)
   const loaded = await Promise.all(chosen.map(async ([path, load]) => [path, await load(features)] as const))
   for (const [path, command] of loaded) {
     const parent = program.commands.find((command) => path.startsWith(`${command.name()} `)) ?? program
     const [heading] = helpGroups.find(([, names]) => names.includes(path)) ?? []
     if (heading !== undefined) command.helpGroup(heading)
-    // The commands are constants of their modules, so an earlier call may have joined two of them.
+    // The commands are constants of their modules, so an earlier call may already have added this one.
     if (!parent.commands.includes(command)) parent.addCommand(command)
   }
-  if (!all.has(name) || !declaresAll([program], own) || !declaresAll(program.commands, [...passed, ...words]))
-    (await import('./compose-words/apply.js')).addComposeWords(program, name)
+
+  // Load the table of Compose's other commands and flags only if the line has a word that Skep does not declare.
+  const knowsAllWords =
+    isKnown && declaresAll([program], own) && declaresAll(program.commands, [...passed, ...words])
+  if (!knowsAllWords) {
+    const { addComposeWords } = await import('./compose-words/apply.js')
+    addComposeWords(program, name)
+  }
   return configure(program)
 }
 
+/** Whether the commands declare each flag among `words`. */
 function declaresAll(commands: readonly CommandUnknownOpts[], words: readonly string[]): boolean {
   const flags = commands.flatMap(({ options }) => options).flatMap(({ short, long }) => [short, long])
   return words.every((word) => !word.startsWith('-') || flags.includes(word))

@@ -2,15 +2,20 @@
 const switches = /^(-h|--(help|version|dry-run|compatibility|all-resources|no-ansi|verbose))$/
 
 /**
- * Splits a command line before its command.
- * @returns the flags of `skep` itself, those that belong to the command, and the words from the command on.
+ * Splits a command line at the name of its subcommand, as in `skep -f prod.yaml -H URL ps web`.
+ * @returns the leading flags of `skep` itself, the leading flags to pass on to the subcommand, and the remaining words.
  */
 export function splitLine(line: readonly string[]) {
-  const [own, passed, words]: [string[], string[], string[]] = [[], [], [...line]]
-  for (let [flag = ''] = words; flag.startsWith('-'); [flag = ''] = words) {
-    const isWhole = switches.test(flag) || /^-\w.|=/.test(flag)
-    const list = /^(-H|--(host|context|dry-run)(=|$))/.test(flag) ? passed : own
-    list.push(...words.splice(0, isWhole ? 1 : 2))
+  const own: string[] = []
+  const passed: string[] = []
+  const words = [...line]
+  while (words[0]?.startsWith('-')) {
+    const flag = words[0]
+    // `-fFILE` and `--file=FILE` contain their value.
+    const isOneWord = switches.test(flag) || /^-\w.|=/.test(flag)
+    const flagWords = words.splice(0, isOneWord ? 1 : 2)
+    if (/^(-H|--(host|context|dry-run)(=|$))/.test(flag)) passed.push(...flagWords)
+    else own.push(...flagWords)
   }
   return { own, passed, words }
 }

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import type { Mapping } from './tree.js'
+import type { Mapping, Value } from './tree.js'
 
 const propagations = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave']
 
@@ -15,24 +15,22 @@ export function parseVolume(text: string): Mapping {
   const [source = '', target = source, options = ''] = parts
   const isPath = parts.length > 1 && /^([./~\\]|[a-z]:)/i.test(source)
   const flags = options.split(',')
-  const access = flags.findLast((flag) => flag === 'ro' || flag === 'rw')
-  const bind = {
-    ...one('selinux', flags, ['z', 'Z']),
-    ...one('propagation', flags, propagations),
-    ...(isPath ? { create_host_path: true } : {}),
-  }
-  return {
-    type: isPath ? 'bind' : 'volume',
-    ...(parts.length > 1 ? { source } : {}),
-    target: posix.normalize(target).replace(/(.)\/$/, '$1'),
-    ...(access === undefined ? {} : { read_only: access === 'ro' }),
-    ...(Object.keys(bind).length === 0 ? {} : { bind }),
-    ...(flags.includes('nocopy') ? { volume: { nocopy: true } } : {}),
-  }
-}
+  // Later flags override earlier ones.
+  const findLastFlag = (choices: readonly string[]) => flags.findLast((flag) => choices.includes(flag))
 
-/** Returns `{[key]: flag}` for the last of `flags` that is in `known`, because later flags override earlier ones. */
-function one(key: string, flags: readonly string[], known: readonly string[]): Mapping {
-  const flag = flags.findLast((item) => known.includes(item))
-  return flag === undefined ? {} : { [key]: flag }
+  const bind: Record<string, Value> = {}
+  const selinux = findLastFlag(['z', 'Z'])
+  if (selinux !== undefined) bind['selinux'] = selinux
+  const propagation = findLastFlag(propagations)
+  if (propagation !== undefined) bind['propagation'] = propagation
+  if (isPath) bind['create_host_path'] = true
+
+  const mount: Record<string, Value> = { type: isPath ? 'bind' : 'volume' }
+  if (parts.length > 1) mount['source'] = source
+  mount['target'] = posix.normalize(target).replace(/(.)\/$/, '$1')
+  const access = findLastFlag(['ro', 'rw'])
+  if (access !== undefined) mount['read_only'] = access === 'ro'
+  if (Object.keys(bind).length > 0) mount['bind'] = bind
+  if (flags.includes('nocopy')) mount['volume'] = { nocopy: true }
+  return mount
 }

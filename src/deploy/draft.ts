@@ -37,7 +37,7 @@ export interface StackDraft extends Required<Remarks> {
   readonly anonymous: ReadonlyMap<string | undefined, readonly string[]>
 }
 
-/** The result of a step. Its `notes` and `warnings` are added to those of the draft. Any other field replaces. */
+/** The result of a step. Its `notes` and `warnings` are added to the draft's. Its other fields replace the draft's. */
 export type DraftEdit = Partial<StackDraft>
 
 /** One step of a deployment. It throws to refuse the deployment. */
@@ -111,16 +111,18 @@ function withoutUnmountedData(spec: ServiceSpec): ServiceSpec {
 }
 
 /**
- * Has the swarm plan a draft in a dry run.
+ * Asks the swarm for the plan of a draft, without applying it.
  * @throws {DaemonError} if the swarm would refuse it.
  */
 export function dryRun(draft: StackDraft, context: DeployContext): Promise<DeployPlan> {
   const { api, known, options, project } = context
   // A draft may still lack the volumes of its images. So only the final plan can tell whether data is dropped.
-  const all = known.deployed.flatMap(({ spec, data }) => data.map(({ target }) => mountName(spec, target)))
+  const dataMounts = known.deployed.flatMap(({ spec, data }) =>
+    data.map(({ target }) => mountName(spec, target)),
+  )
   return call(api, 'POST /skep/v1/stacks/{id}/specs/plan', {
     id: project.model.name,
-    query: stackQuery(options.prune, all),
+    query: stackQuery(options.prune, dataMounts),
     json: draftedStack({ ...draft, services: draft.services.map(withoutUnmountedData) }, context),
   })
 }

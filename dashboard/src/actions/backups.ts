@@ -5,7 +5,7 @@ import { getServiceName, volumesText } from '../model/backups.js'
 import { dateText, listText } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
-/** Backs up all replicas of a service, or without one, everything. */
+/** Backs up all replicas of a service, or all services if `service` is empty. */
 export function backUp(service = ''): Action {
   return {
     title: `Back up ${service || 'everything'} now`,
@@ -13,24 +13,21 @@ export function backUp(service = ''): Action {
     preview: async () => {
       const { backups } = await call('GET /skep/v1/backups')
       const chosen = backups.filter(
-        (backup) => backup.mode !== undefined && ['', getServiceName(backup)].includes(service),
+        (backup) => backup.mode !== undefined && (service === '' || getServiceName(backup) === service),
       )
-      const present = chosen.filter(({ lost }) => lost.length === 0)
-      const missing = chosen.filter(({ lost }) => lost.length > 0)
-      return {
-        notes: [
-          ...present.map((backup) => `Saves ${volumesText(backup)} on ${backup.hostname}.`),
-          'Saves the state of the swarm.',
-        ],
-        warnings: [
-          ...missing.map(
-            ({ name, hostname }) => `${name} cannot be saved now: its data on ${hostname} is unavailable.`,
-          ),
-          ...present.flatMap(({ name, mode }) =>
-            mode === 'live' ? [] : `${name} will ${mode} while its last changes are copied.`,
-          ),
-        ],
+      const available = chosen.filter(({ lost }) => lost.length === 0)
+      const notes = available.map((backup) => `Saves ${volumesText(backup)} on ${backup.hostname}.`)
+      notes.push('Saves the state of the swarm.')
+
+      const warnings: string[] = []
+      for (const { name, hostname, lost } of chosen) {
+        if (lost.length > 0)
+          warnings.push(`${name} cannot be saved now: its data on ${hostname} is unavailable.`)
       }
+      for (const { name, mode } of available) {
+        if (mode !== 'live') warnings.push(`${name} will ${mode} while its last changes are copied.`)
+      }
+      return { notes, warnings }
     },
     command: () => argv('skep backup now', ...(service === '' ? [] : [service])),
     run: () => call('POST /skep/v1/backups/run', { query: { name: service } }),
@@ -49,16 +46,13 @@ export function restore({ name: replica, saved: names }: BackupState, { time: at
         'POST /skep/v1/backups/restore-volumes/plan',
         { json: request },
       )
-      return {
-        notes: [
-          `Replaces ${listText(volumes)} on ${hostname} with the backup of ${dateText(restoredFrom)}.`,
-          ...(stops.length === 0
-            ? []
-            : [`Verifies the files first, and then restarts ${listText(stops)} on them.`]),
-          'Keeps the replaced files under another name.',
-        ],
-        warnings,
-      }
+      const notes = [
+        `Replaces ${listText(volumes)} on ${hostname} with the backup of ${dateText(restoredFrom)}.`,
+      ]
+      if (stops.length > 0)
+        notes.push(`Verifies the files first, and then restarts ${listText(stops)} on them.`)
+      notes.push('Keeps the replaced files under another name.')
+      return { notes, warnings }
     },
     command: () => argv('skep volume restore', ...names, { '--replica': replica, '--at': at }),
     run: () => call('POST /skep/v1/backups/restore-volumes', { json: request }),

@@ -56,26 +56,19 @@ async function previewAvailability(node: Node, availability: Availability): Prom
   }
   const { tasks } = await call('POST /skep/v1/nodes/{id}/drain/plan', { id: node.ID })
   const isHarmless = ({ outcome }: DrainedTask) => outcome === 'move' || outcome === 'stop'
-  const leavesData = tasks.some((task) => task.leavesData)
-  return {
-    changes,
-    notes: [
-      ...(tasks.length === 0 ? ['No task runs here.'] : fateTexts(tasks.filter(isHarmless))),
-      ...(leavesData
-        ? [`To move the volumes too, run ${inline(argv('skep drain --move-data', hostname(node)))}.`]
-        : []),
-      ...(node.ManagerStatus === undefined ? [] : ['The node stays a manager.']),
-    ],
-    warnings: fateTexts(tasks.filter((task) => !isHarmless(task))),
-  }
+  const notes = tasks.length === 0 ? ['No task runs here.'] : describeOutcomes(tasks.filter(isHarmless))
+  if (tasks.some((task) => task.leavesData))
+    notes.push(`To move the volumes too, run ${inline(argv('skep drain --move-data', hostname(node)))}.`)
+  if (node.ManagerStatus !== undefined) notes.push('The node stays a manager.')
+  return { changes, notes, warnings: describeOutcomes(tasks.filter((task) => !isHarmless(task))) }
 }
 
-/** Returns one sentence for each group of tasks that have the same fate. */
-function fateTexts(tasks: readonly DrainedTask[]): readonly string[] {
-  return [...group(tasks, describeDrainOutcome)].map(([fate, same]) => {
-    const names = same.map(({ taskName }) => withoutTaskId(taskName))
+/** Returns one sentence for each group of tasks that a drain treats alike. */
+function describeOutcomes(tasks: readonly DrainedTask[]): string[] {
+  return [...group(tasks, describeDrainOutcome)].map(([outcome, members]) => {
+    const names = members.map(({ taskName }) => withoutTaskId(taskName))
     const more = names.length > 3 ? ` and ${names.length - 3} more` : ''
-    return `${names.slice(0, 3).join(', ')}${more} will ${fate}.`
+    return `${names.slice(0, 3).join(', ')}${more} will ${outcome}.`
   })
 }
 
@@ -150,13 +143,12 @@ export function removeNode(node: Node, whenDone: () => void): Action {
     title: `Remove ${name}`,
     verb: 'Remove',
     isDangerous: true,
-    preview: () =>
-      node.ManagerStatus === undefined
-        ? {
-            notes: ['Its certificate will be refused from now on. To come back, it must join again.'],
-            ...(isUp && { refusal: 'The node is up. Run `docker swarm leave` there first.' }),
-          }
-        : { refusal: 'The node is a manager. Demote it first.' },
+    preview() {
+      if (node.ManagerStatus !== undefined) return { refusal: 'The node is a manager. Demote it first.' }
+      const notes = ['Its certificate will be refused from now on. To come back, it must join again.']
+      if (isUp) return { notes, refusal: 'The node is up. Run `docker swarm leave` there first.' }
+      return { notes }
+    },
     command: () => argv('docker node rm', name),
     run: async () => {
       await call('DELETE /nodes/{id}', { id: node.ID })
@@ -183,14 +175,9 @@ export const rebalance: Action = {
       ({ taskName, fromNodeId, toNodeId }) =>
         `${withoutTaskId(taskName)}: ${nodeName(fromNodeId)} → ${nodeName(toNodeId)}`,
     )
-    const more = texts.length - listedMoves
-    return {
-      notes: [
-        'Each new task starts before the old one stops.',
-        ...texts.slice(0, listedMoves),
-        ...(more > 0 ? [`and ${more} more`] : []),
-      ],
-    }
+    const notes = ['Each new task starts before the old one stops.', ...texts.slice(0, listedMoves)]
+    if (texts.length > listedMoves) notes.push(`and ${texts.length - listedMoves} more`)
+    return { notes }
   },
   command: () => argv('skep rebalance'),
   run: () => call('POST /skep/v1/rebalance'),

@@ -11,7 +11,7 @@ type AnyRequest = Options & { readonly query?: object; readonly json?: unknown }
 export class ApiError extends Error {
   override readonly name = 'ApiError'
   readonly status: number
-  /** The daemon has said that waiting helps, as during an election. */
+  /** True if the daemon has said that a retry may succeed, as during an election. */
   readonly isTransient: boolean
 
   constructor(status: number, message: string, isTransient = false) {
@@ -75,7 +75,8 @@ export async function call<R extends ApiRoute>(
   route: R,
   ...request: CallArguments<R, Options>
 ): Promise<RouteResponse<R>> {
-  const text = await (await open(route, ...request)).text()
+  const response = await open(route, ...request)
+  const text = await response.text()
   return (text === '' ? undefined : JSON.parse(text)) as RouteResponse<R>
 }
 

@@ -3,8 +3,8 @@ import { Filter, matchesFilter } from '../parts/filter.js'
 import { Sites } from '../parts/sites.js'
 
 export function SitesPage() {
-  const all = swarm.value?.services.filter(({ sites }) => sites !== undefined) ?? []
-  const found = all.filter(({ serviceName, sites = [] }) =>
+  const services = swarm.value?.services.filter(({ sites }) => sites !== undefined) ?? []
+  const matching = services.filter(({ serviceName, sites = [] }) =>
     matchesFilter(serviceName, ...sites.map(({ url }) => url)),
   )
   return (
@@ -13,9 +13,9 @@ export function SitesPage() {
         <h1>Sites</h1>
         <Filter label="Filter by address or service" />
       </header>
-      <Sites of={found} />
-      {all.length > 0 && found.length === 0 && <p class="quiet">No site matches.</p>}
-      {all.length === 0 && (
+      <Sites of={matching} />
+      {services.length > 0 && matching.length === 0 && <p class="quiet">No site matches.</p>}
+      {services.length === 0 && (
         <p class="quiet">
           There are no sites. To publish one with HTTPS, give a service a label such as{' '}
           <code>skep.http=shop.example.org:80</code>.

@@ -10,6 +10,8 @@ interface Completion {
 
 type NamesOf = (kind: Kind) => Promise<readonly Candidate[]>
 
+const directives = { withFiles: ':0', withoutFiles: ':4', withoutFilesOrSpace: ':6' }
+
 /**
  * Prints one completion per line, then a directive that tells the shell whether to offer file names too. This is the
  * format that the Docker CLI expects from its plugins.
@@ -27,7 +29,8 @@ export async function printCompletion(
   }
   // The shell must add no space after `KEY=`, because the value follows.
   const isKey = candidates.length > 0 && candidates.every(({ value }) => value.endsWith('='))
-  console.log(files ? ':0' : isKey ? ':6' : ':4')
+  if (files) console.log(directives.withFiles)
+  else console.log(isKey ? directives.withoutFilesOrSpace : directives.withoutFiles)
 }
 
 /**
@@ -40,8 +43,13 @@ export async function complete(
   namesOf: NamesOf,
 ): Promise<Completion> {
   const typed = words.at(-1) ?? ''
-  const found = await listCandidates(program, words.slice(0, -1), typed.startsWith('-'), namesOf)
-  return { ...found, candidates: found.candidates.filter(({ value }) => value.startsWith(typed)) }
+  const { candidates, files } = await listCandidates(
+    program,
+    words.slice(0, -1),
+    typed.startsWith('-'),
+    namesOf,
+  )
+  return { candidates: candidates.filter(({ value }) => value.startsWith(typed)), files }
 }
 
 function listCandidates(
@@ -92,10 +100,11 @@ function listOptions(command: CommandUnknownOpts): readonly Option[] {
  */
 async function listValues(pattern: string, namesOf: NamesOf): Promise<Completion> {
   if (['FILE', 'DIR', 'SOURCE', 'TARGET'].includes(pattern)) return { candidates: [], files: true }
-  const found = pattern.split('|').map(async (word): Promise<readonly Candidate[]> => {
+  const lists = pattern.split('|').map(async (word): Promise<readonly Candidate[]> => {
     const kind = word.replace(/=.*/, '')
     if (!isKind(kind)) return /^[a-z]+$/.test(word) ? [{ value: word }] : []
-    return (await namesOf(kind)).map((name) => (word === kind ? name : { value: `${name.value}=` }))
+    const names = await namesOf(kind)
+    return word === kind ? names : names.map(({ value }) => ({ value: `${value}=` }))
   })
-  return { candidates: (await Promise.all(found)).flat(), files: false }
+  return { candidates: (await Promise.all(lists)).flat(), files: false }
 }

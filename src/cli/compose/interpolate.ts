@@ -19,24 +19,25 @@ export function interpolate(
   for (let at = 0; ;) {
     const dollar = text.indexOf('$', at)
     if (dollar < 0) return result + text.slice(at)
-    const { value, end } = expression(text, dollar + 1, lookup, missing)
+    const { value, end } = evaluate(text, dollar + 1, lookup, missing)
     result += text.slice(at, dollar) + value
     at = end
   }
 }
 
-/** Evaluates what follows a dollar sign, and says where it ends. */
-function expression(text: string, start: number, lookup: Lookup, missing: (name: string) => void) {
-  const plain = (variable: string): string => {
+/** Evaluates what follows a dollar sign. @returns its value, and the index at which the text continues. */
+function evaluate(text: string, start: number, lookup: Lookup, missing: (name: string) => void) {
+  const substitute = (variable: string): string => {
     const value = lookup(variable)
     if (value === undefined) missing(variable)
     return value ?? ''
   }
   if (text[start] === '$') return { value: '$', end: start + 1 }
   const [bare] = name.exec(text.slice(start)) ?? []
-  if (bare !== undefined) return { value: plain(bare), end: start + bare.length }
+  if (bare !== undefined) return { value: substitute(bare), end: start + bare.length }
   if (text[start] !== '{') return { value: '$', end: start }
-  const close = closingBrace(text, start)
+
+  const close = findClosingBrace(text, start)
   const inner = text.slice(start + 1, close)
   const [variable] = name.exec(inner) ?? []
   const [, colon, operator, argument = ''] = /^(:?)([-?+])(.*)$/s.exec(inner.slice(variable?.length)) ?? []
@@ -44,20 +45,26 @@ function expression(text: string, start: number, lookup: Lookup, missing: (name:
     throw new Error(`invalid use of $ in ${JSON.stringify(text)}; write $$ for a dollar sign`)
   }
   const end = close + 1
-  if (operator === undefined) return { value: plain(variable), end }
+  if (operator === undefined) return { value: substitute(variable), end }
+
   const value = lookup(variable)
-  const present = value !== undefined && (colon === '' || value !== '')
-  if (operator === '+' ? !present : present) return { value: operator === '+' ? '' : (value ?? ''), end }
-  const instead = interpolate(argument, lookup, missing)
-  if (operator !== '?') return { value: instead, end }
-  throw new Error(`variable ${variable} must be set${instead === '' ? '' : `: ${instead}`}`)
+  const isSet = value !== undefined && (colon === '' || value !== '')
+  if (operator === '+') return { value: isSet ? interpolate(argument, lookup, missing) : '', end }
+  if (isSet) return { value, end }
+
+  const fallback = interpolate(argument, lookup, missing)
+  if (operator === '-') return { value: fallback, end }
+  const detail = fallback === '' ? '' : `: ${fallback}`
+  throw new Error(`variable ${variable} must be set${detail}`)
 }
 
-function closingBrace(text: string, start: number): number {
+function findClosingBrace(text: string, start: number): number {
   let depth = 0
   for (let at = start; at < text.length; at++) {
     if (text[at] === '{') depth++
-    if (text[at] === '}' && --depth === 0) return at
+    if (text[at] !== '}') continue
+    depth--
+    if (depth === 0) return at
   }
   return -1
 }

@@ -76,27 +76,34 @@ failed or was rolled back, with 3 if time ran out, and with 4 if the stack runs 
     const file = names.find((name) => /\.ya?ml$/.test(name))
     if (file !== undefined) throw new Error(`${file} is no name for a stack: put -f before a file`)
     const api = new RetryingClient(getTarget().endpoint)
-    const [name, other] = projectFlags.projectName === undefined ? names : []
-    const isStack =
-      name !== undefined &&
-      other === undefined &&
-      (values.composeFile !== undefined || (await meansStack(api, name, values.timeout)))
-    chooseProject({ file: values.composeFile, projectName: isStack ? name : undefined })
-    const services = isStack ? [] : names
+    let stack: string | undefined
+    const [name] = names
+    if (name !== undefined && names.length === 1 && projectFlags.projectName === undefined) {
+      // With `-c`, the argument is always a stack, as in `docker stack deploy`.
+      if (values.composeFile !== undefined || (await meansStack(api, name, values.timeout))) stack = name
+    }
+    chooseProject({ file: values.composeFile, projectName: stack })
+    const services = stack === undefined ? names : []
     const project = readProject(services)
     const prune = values.prune || values.removeOrphans || removesOrphans(project)
     process.exitCode = await deploy(api, project, { ...values, services, prune })
   })
 
 /**
- * A service's name means the stack only if the project has that name too, or is already deployed under it.
+ * Decides whether the only argument of `skep deploy` is a stack or a service. The name of one of the project's services
+ * means a stack only if the project has that name too, or is already deployed under it.
  * @throws {Error} if the name may be a mistyped service, which would deploy a second copy of the project.
  */
 async function meansStack(api: DaemonClient, name: string, timeout: string): Promise<boolean> {
-  const [isService, here] = [declarationHere('services', name) !== undefined, projectHere()?.stack]
+  const isService = declarationHere('services', name) !== undefined
+  const here = projectHere()?.stack
   if (name === here) return true
+
   await awaitDaemon(api, parseDurationMs(timeout))
-  if (isService) return (await listNamedServices(api, [toServiceName(name, name)])).length > 0
+  if (isService) {
+    const deployed = await listNamedServices(api, [toServiceName(name, name)])
+    return deployed.length > 0
+  }
   const isDeployed = async (stack: string) => (await listStackServices(api, stack)).length > 0
   if (here !== undefined && (await isDeployed(here)) && !(await isDeployed(name)))
     throw new Error(

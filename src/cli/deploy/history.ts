@@ -14,5 +14,6 @@ export async function fetchHistory(api: Api, id: string): Promise<KnownDeploymen
 }
 
 export async function fetchDeployments(api: Api, id: string): Promise<Deployments> {
-  return (await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/specs', { id })))?.deployments ?? []
+  const history = await tolerating([404], call(api, 'GET /skep/v1/stacks/{id}/specs', { id }))
+  return history?.deployments ?? []
 }

@@ -19,7 +19,8 @@ local path, or - for a tar archive. A stopped service takes files only into its 
   .option('--node <NODE>', 'Use the replicas on this node', nonEmpty)
   .addOption(hostOption())
   .action(async (source, target, { archive, followLink, index, node }) => {
-    const [from, to] = [inService(source), inService(target)]
+    const from = parseServicePath(source)
+    const to = parseServicePath(target)
     const remote = from ?? to
     if (remote === undefined || (from && to))
       throw new Error('exactly one side must be SERVICE:PATH. Begin a local path that has a colon with ./')
@@ -35,13 +36,14 @@ local path, or - for a tar archive. A stopped service takes files only into its 
     const flags = [`--archive=${archive}`, `--follow-link=${followLink}`]
     for (const container of from ? containers.slice(0, 1) : containers) {
       const path = `${container}:${remote.path}`
-      process.exitCode = await runDocker(['cp', ...flags, '--', ...(from ? [path, target] : [source, path])])
+      const paths = from ? [path, target] : [source, path]
+      process.exitCode = await runDocker(['cp', ...flags, '--', ...paths])
       if (process.exitCode !== 0) return
     }
   })
 
 /** Splits `SERVICE:PATH`. Returns undefined for a local path, by the rule of `docker cp`. */
-function inService(text: string) {
+function parseServicePath(text: string) {
   const [, service, path = ''] = /^([^.:][^:]*):(.*)$/s.exec(text) ?? []
   return service === undefined || isAbsolute(text) ? undefined : { service, path }
 }

@@ -29,10 +29,10 @@ export async function joinSwarm(
   const { JoinTokens } = await call(manager, 'GET /swarm')
   const managerAddr = others.find(({ role }) => role === 'leader')?.managerAddr ?? ''
   const readJoin = async () => (await host.read(joinShape, 'GET', '/info')).Swarm
-  const newIds = async () =>
-    (await call(manager, 'GET /nodes'))
-      .map(({ ID }) => ID)
-      .filter((id) => !others.some((other) => other.id === id))
+  const listNewIds = async () => {
+    const nodes = await call(manager, 'GET /nodes')
+    return nodes.map(({ ID }) => ID).filter((id) => !others.some((other) => other.id === id))
+  }
   const failure = (cause: unknown) =>
     new Error(`cannot join at ${managerAddr}: ${errorText(cause)}`, { cause })
   try {
@@ -41,7 +41,8 @@ export async function joinSwarm(
     return
   } catch (cause) {
     if (!hasCode(cause, 'Unavailable')) throw failure(cause)
-    const [{ LocalNodeState, NodeID }, admitted] = [await readJoin(), await newIds()]
+    const { LocalNodeState, NodeID } = await readJoin()
+    const admitted = await listNewIds()
     if (LocalNodeState !== 'pending' && !admitted.includes(NodeID)) throw failure(cause)
     if (admitted.length === 0) {
       await call(host, 'POST /swarm/leave')
@@ -49,6 +50,8 @@ export async function joinSwarm(
       throw new Error(`${managerAddr} does not respond. ${remedy}`, { cause })
     }
   }
+
+  // The manager has admitted the host, which is only slow.
   try {
     await awaitNoLack(async () => {
       const { LocalNodeState, Error: reason } = await readJoin()
@@ -59,8 +62,9 @@ export async function joinSwarm(
   } catch (cause) {
     const { NodeID: id } = await readJoin()
     await call(host, 'POST /swarm/leave')
-    // The host could name any node, so remove only a new one.
-    if ((await newIds()).includes(id)) await call(manager, 'DELETE /nodes/{id}', { id })
+    // A hostile host could claim the ID of any node, so remove only a new one.
+    const newIds = await listNewIds()
+    if (newIds.includes(id)) await call(manager, 'DELETE /nodes/{id}', { id })
     throw failure(cause)
   }
 }

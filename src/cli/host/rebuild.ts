@@ -25,7 +25,10 @@ export type TargetAccess = Pick<BackupTarget, 'url' | 'key' | 'credentials'>
 
 /** Makes the host the only manager of the swarm in the backups. */
 export async function restoreSwarm({ api }: SshHost, source: TargetAccess, ip: string): Promise<void> {
-  const state = async () => (await api.read(infoShape, 'GET', '/info')).Swarm?.LocalNodeState
+  const readNodeState = async () => {
+    const info = await api.read(infoShape, 'GET', '/info')
+    return info.Swarm?.LocalNodeState
+  }
   const { url, credentials, key: backupKey } = source
   const target = { url, credentials, backupKey, image: await pinImage(api, defaultResticImage) }
   try {
@@ -33,26 +36,27 @@ export async function restoreSwarm({ api }: SshHost, source: TargetAccess, ip: s
     const { createdAt } = await call(api, 'POST /skep/v1/backups/restore-swarm', { json })
     console.log(`The swarm is back as of ${createdAt}.`)
   } catch (error) {
-    // The request of an interrupted run was under way, or skepd has stopped in the middle of it.
-    if (!hasCode(error, 'Unavailable') || (await state()) === 'inactive') throw error
-    await call(api, 'POST /swarm/unlock', { json: { UnlockKey: backupKey } }).catch(
-      async (refusal: unknown) => {
-        if ((await state()) === 'locked') throw refusal
-      },
-    )
+    // The host may be in a swarm already, because an interrupted run has begun the restore. Finish that one.
+    if (!hasCode(error, 'Unavailable') || (await readNodeState()) === 'inactive') throw error
+    try {
+      await call(api, 'POST /swarm/unlock', { json: { UnlockKey: backupKey } })
+    } catch (refusal) {
+      if ((await readNodeState()) === 'locked') throw refusal
+    }
     await call(api, 'POST /skep/v1/backups/target', { json: target })
   }
 }
 
 /**
- * Removes the lost nodes, and makes the context lead to the restored manager.
+ * Removes the lost nodes, and points the Docker context at the restored manager.
  * @throws {Error} before any change, if an old host still runs or the context belongs to another swarm.
  */
 export async function replaceLostNodes(
   { api, destination }: SshHost,
   context: { readonly name: string; readonly url: string },
 ): Promise<void> {
-  const [nodeId, { ID: swarmId }] = [await fetchNodeId(api), await call(api, 'GET /swarm')]
+  const nodeId = await fetchNodeId(api)
+  const { ID: swarmId } = await call(api, 'GET /swarm')
   const isKnown = hasContext(context.name, process.env)
   if (isKnown && readContextHosts(context.name, process.env).swarm?.id !== swarmId)
     throw new Error(
@@ -61,10 +65,9 @@ export async function replaceLostNodes(
   await awaitNode(api, nodeId)
   // Workers return by themselves if the manager has its old address.
   await awaitNoLack(async () => {
-    const open = (await call(api, 'GET /nodes')).find(
-      ({ Status }) => !['ready', 'down'].includes(Status.State),
-    )
-    return open && `${open.Description.Hostname} is neither ready nor down`
+    const nodes = await call(api, 'GET /nodes')
+    const undecided = nodes.find(({ Status }) => !['ready', 'down'].includes(Status.State))
+    return undecided && `${undecided.Description.Hostname} is neither ready nor down`
   })
   const { nodes } = await examineSwarm(api)
   const lost = nodes.filter(({ isUp }) => !isUp)
@@ -84,13 +87,10 @@ export async function replaceLostNodes(
 
 /** Restores the lost data, waits for the applications, and takes the backups over. @returns whether all has worked. */
 export async function restoreApplications(api: DaemonClient): Promise<boolean> {
-  const { isComplete } = await restoreLostData(api, async (names, replica) =>
-    followMove(
-      api,
-      await call(api, 'POST /skep/v1/backups/restore-volumes', { json: { volumes: names, replica } }),
-      'text',
-    ),
-  )
+  const { isComplete } = await restoreLostData(api, async (volumes, replica) => {
+    const move = await call(api, 'POST /skep/v1/backups/restore-volumes', { json: { volumes, replica } })
+    return followMove(api, move, 'text')
+  })
   const { backups } = await call(api, 'GET /skep/v1/backups')
   if (backups.some(({ lost, saved }) => lost.some((name) => saved.includes(name)))) {
     console.error(
@@ -98,9 +98,12 @@ export async function restoreApplications(api: DaemonClient): Promise<boolean> {
     )
     return false
   }
-  const moveIds = backups.flatMap(({ lastRestore: move }) =>
-    move?.state === 'done' && ['starting', 'deferred'].includes(move.recovery?.step ?? '') ? move.id : [],
-  )
+
+  const moveIds: string[] = []
+  for (const { lastRestore: move } of backups) {
+    const step = move?.recovery?.step
+    if (move?.state === 'done' && (step === 'starting' || step === 'deferred')) moveIds.push(move.id)
+  }
   const works = (await followRecoveries(api, moveIds, 'text')) === 0
   // One broken application must not leave the others without backups.
   await call(api, 'POST /skep/v1/backups/take-over')
@@ -109,7 +112,7 @@ export async function restoreApplications(api: DaemonClient): Promise<boolean> {
 }
 
 /**
- * Prints the status, and what only the user can do.
+ * Prints the swarm's status, and the steps that are left to the user, such as changes of DNS records.
  * @param waits whether the services that still start can be expected to come up.
  * @returns whether the swarm has converged.
  */
@@ -120,17 +123,21 @@ export async function reportRebuild(
 ): Promise<boolean> {
   const readStatus = () => call(api, 'GET /skep/v1/status')
   await warnOfRevivedUsers(api)
-  if ((await call(api, 'GET /swarm')).Spec.EncryptionConfig?.AutoLockManagers === true)
+  const swarm = await call(api, 'GET /swarm')
+  if (swarm.Spec.EncryptionConfig?.AutoLockManagers === true)
     console.error(
       "! The swarm has autolock. Note the output of 'docker swarm unlock-key' before this host restarts",
     )
-  const urls = (await readStatus()).services.flatMap(({ sites = [] }) => sites.map(({ url }) => url))
-  console.log(`\n${await describeDnsChanges(systemWeb, urls, hosts.map(getPublicIp))}\n`)
+
+  const { services } = await readStatus()
+  const urls = services.flatMap(({ sites = [] }) => sites.map(({ url }) => url))
+  const dnsChanges = await describeDnsChanges(systemWeb, urls, hosts.map(getPublicIp))
+  console.log(`\n${dnsChanges}\n`)
+
   if (waits)
     await awaitNoLack(async () => {
-      const busy = (await readStatus()).services.find(
-        ({ state }) => state === 'pending' || state === 'updating',
-      )
+      const current = await readStatus()
+      const busy = current.services.find(({ state }) => state === 'pending' || state === 'updating')
       return busy && `${busy.serviceName} does not run yet: ${busy.reason}`
     })
   const status = await readStatus()
@@ -139,7 +146,8 @@ export async function reportRebuild(
 }
 
 export async function warnOfRevivedUsers(api: DaemonClient): Promise<void> {
-  const names = (await call(api, 'GET /skep/v1/users')).users.map(({ name }) => name).join(', ')
+  const { users } = await call(api, 'GET /skep/v1/users')
+  const names = users.map(({ name }) => name).join(', ')
   if (names !== '')
     console.error(
       `! The backup has these users: ${names}. Run 'skep user rm' for those that you have removed since`,
@@ -152,26 +160,28 @@ function getPublicIp({ destination, sshAddress }: HostInventory): string {
   return isIP(typed) === 0 ? sshAddress : typed
 }
 
-/** Says which names of the sites do not lead only to these addresses. Returns an empty text without sites. */
+/** Lists the sites' host names that do not resolve to `ips` alone. Returns an empty string if there are no sites. */
 export async function describeDnsChanges(
   web: Pick<Web, 'resolveAddresses'>,
   siteUrls: readonly string[],
   ips: readonly string[],
 ): Promise<string> {
   const names = [...new Set(siteUrls.map((url) => new URL(url).hostname))].toSorted()
-  const wrong = await Promise.all(
-    names.map((name) =>
-      web.resolveAddresses(name).then(
-        (found) =>
-          found.length > 0 && found.every((ip) => ips.includes(ip))
-            ? []
-            : [[name, found.join(', ') || 'no record']],
-        (error: unknown) => [[name, `unknown (${errorText(error)})`]],
-      ),
-    ),
-  )
-  const rows = wrong.flat().map((row) => [...row, ips.join(', ')])
-  if (rows.length === 0) return names.length === 0 ? '' : 'The DNS records of all sites already lead here.'
+  if (names.length === 0) return ''
+
+  /** Returns a table row, or undefined if the name's records are right. */
+  async function checkName(name: string): Promise<string[] | undefined> {
+    try {
+      const addresses = await web.resolveAddresses(name)
+      if (addresses.length > 0 && addresses.every((ip) => ips.includes(ip))) return undefined
+      return [name, addresses.join(', ') || 'no record', ips.join(', ')]
+    } catch (error) {
+      return [name, `unknown (${errorText(error)})`, ips.join(', ')]
+    }
+  }
+  const results = await Promise.all(names.map(checkName))
+  const rows = results.filter((row) => row !== undefined)
+  if (rows.length === 0) return 'The DNS records of all sites already lead here.'
   return [
     'Change these DNS records, or the CDN or load balancer that they lead to:',
     ...table([['NAME', 'NOW', 'NEW'], ...rows]),

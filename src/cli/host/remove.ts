@@ -70,11 +70,11 @@ export async function removeHost(
     },
     demote: () => demote(api, id),
     async leave({ destination }) {
-      const own = sshHost(destination).api
-      // The node is no member of Raft, but may not know that yet.
-      await call(own, 'POST /swarm/leave', { query: { force: true } }).catch(async (error: unknown) => {
-        // The request of an interrupted run may have been under way.
-        if (!hasCode(error, 'Unavailable') || (await fetchNodeId(own)) !== '') throw error
+      const host = sshHost(destination).api
+      // Force it, because a demoted node may not know yet that it has left Raft.
+      await call(host, 'POST /swarm/leave', { query: { force: true } }).catch(async (error: unknown) => {
+        // The request of an interrupted run may have made it leave meanwhile.
+        if (!hasCode(error, 'Unavailable') || (await fetchNodeId(host)) !== '') throw error
       })
     },
     async remove() {

@@ -5,23 +5,27 @@ import { fetchDeployments } from '../deploy/history.js'
 
 /**
  * Puts each service before those that it depends on, and stacks last. The swarm keeps the order of `depends_on` only
- * if it hears of `web` before `db`: a stopped `db` then waits for `web` to end, and a started `web` waits for `db`.
+ * if it gets the request for `web` before that for `db`. Then `db` stops after `web`, and `web` starts after `db`.
  */
 export async function dependentsFirst<S extends StackOrService>(
   api: Api,
   subjects: readonly S[],
 ): Promise<readonly S[]> {
-  const services = subjects.flatMap(({ kind, name }) => (kind === 'service' ? name : []))
+  const services = subjects.filter(({ kind }) => kind === 'service').map(({ name }) => name)
   const dependencies = services.length < 2 ? [] : await deployedDependencies(api, services)
-  // A service reaches all that its dependencies reach, and more.
-  const reach = ({ kind, name }: StackOrService) => {
-    const reached = new Set(kind === 'service' ? [name] : [])
-    for (const name of reached)
-      for (const { serviceName, dependsOn = '' } of dependencies)
-        if (serviceName === name) reached.add(dependsOn)
+
+  // Counts a service and all its direct and indirect dependencies. A dependent always gets a higher count.
+  const countReachable = ({ kind, name }: StackOrService) => {
+    if (kind !== 'service') return 0
+    const reached = new Set([name])
+    for (const current of reached) {
+      for (const { serviceName, dependsOn = '' } of dependencies) {
+        if (serviceName === current) reached.add(dependsOn)
+      }
+    }
     return reached.size
   }
-  return subjects.toSorted((a, b) => reach(b) - reach(a))
+  return subjects.toSorted((a, b) => countReachable(b) - countReachable(a))
 }
 
 async function deployedDependencies(api: Api, names: readonly string[]) {

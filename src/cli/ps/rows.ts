@@ -3,6 +3,7 @@ import { groupBy } from '../../env/group-by.js'
 import { publishAddrsOfPorts } from '../../model/labels/publish-addr.js'
 import { parseNetworkLabels } from '../../model/networks/network-labels.js'
 import { isOneOff } from '../../model/services/one-off.js'
+import type { PortConfig } from '../../model/spec/index.js'
 import type { RouteResponse } from '../../routes/schema/index.js'
 import type { SwarmState, TaskResponse } from '../../routes/schema/types.js'
 import { byText } from '../../env/order.js'
@@ -42,6 +43,14 @@ export interface Row {
   readonly error?: string | undefined
 }
 
+/** One service, as the status and the list of services describe it. */
+interface ShownService {
+  readonly state: SwarmState['services'][number]
+  readonly listed: ListedService | undefined
+}
+
+type ListedNode = RowSources['nodes'][number]
+
 /** Returns the rows of `skep ps`, sorted by name, and the newest task of a replica first. Pure. */
 export function replicaRows(
   { states, services, nodes, tasks }: RowSources,
@@ -49,63 +58,89 @@ export function replicaRows(
 ): readonly Row[] {
   const nodeById = new Map(nodes.map((node) => [node.ID, node]))
   const serviceById = new Map(services.map((service) => [service.id, service]))
-  const tasksOf = groupBy(newestFirst(tasks), ({ ServiceID }) => ServiceID)
-  const rows = states.flatMap(
-    ({ serviceId, serviceName, stackName, state, reason, sites = [] }): readonly Row[] => {
-      const { spec: Spec, endpoint: Endpoint } = serviceById.get(serviceId) ?? {}
-      const slots = groupBy(
-        tasksOf.get(serviceId) ?? [],
-        ({ Slot, NodeID }) => Slot ?? (Spec?.Mode?.ReplicatedJob ? 0 : NodeID),
-      )
-      const addressesOf = publishAddrsOfPorts(parseNetworkLabels(Spec?.Labels).publishAddr)
-      const isIdle = state === 'stopped' || state === 'scheduled'
-      const own = [...slots].flatMap(([slot, all]) =>
-        (withHistory ? all : currentTasks(all, isIdle)).map((task): Row => {
-          const { State, Timestamp, Err, PortStatus, ContainerStatus } = task.Status
-          const node = nodeById.get(task.NodeID ?? '')
-          const hostname = node?.Description.Hostname ?? task.NodeID
-          const isRestarting = isWanted(task) && State !== 'running' && state === 'failing' && all.length > 1
-          const status = isRestarting ? 'restarting' : describeStatus(task, node?.Status.State)
-          const published = [
-            ...(Endpoint?.Ports ?? []).filter(({ PublishMode }) => PublishMode !== 'host'),
-            ...(PortStatus.Ports ?? []),
-          ].flatMap(({ PublishedPort = 0, TargetPort = 0, Protocol = 'tcp', PublishMode }) => {
-            const port = { published: PublishedPort, target: TargetPort, protocol: Protocol }
-            const addresses = PublishMode === 'host' ? [] : addressesOf(PublishedPort, TargetPort, Protocol)
-            return addresses.length === 0
-              ? port
-              : addresses.map((address) => ({
-                  address: address.includes(':') ? `[${address}]` : address,
-                  ...port,
-                }))
-          })
-          return {
-            name: `${serviceName}.${typeof slot === 'number' ? slot : hostname}`,
-            service: serviceName,
-            stack: stackName,
-            isOneOff: isOneOff(Spec ?? {}),
-            image: withoutDigest(task.Spec.ContainerSpec?.Image),
-            status,
-            ports:
-              status === 'running'
-                ? [...new Set(published.map(bindingText)), ...sites.map(({ url }) => url)]
-                : [],
-            bindings: hasProcess(task) ? published : [],
-            exitCode: ContainerStatus?.ExitCode,
-            containerId: ContainerStatus?.ContainerID || undefined,
-            node: hostname,
-            since: Timestamp,
-            error: Err ?? (isRestarting ? all[1]?.Status.Err : undefined),
-          }
-        }),
-      )
-      if (own.length > 0) return own
-      const image = withoutDigest(Spec?.TaskTemplate?.ContainerSpec?.Image)
-      const error = reason || undefined
-      return [{ name: serviceName, service: serviceName, image, status: state, ports: [], error }]
-    },
-  )
+  const tasksByService = groupBy(newestFirst(tasks), ({ ServiceID }) => ServiceID)
+  const rows = states.flatMap((state) => {
+    const service = { state, listed: serviceById.get(state.serviceId) }
+    const taskRows = buildTaskRows(service, tasksByService.get(state.serviceId) ?? [], nodeById, withHistory)
+    return taskRows.length > 0 ? taskRows : [buildServiceRow(service)]
+  })
   return rows.sort(byText(sortKey))
+}
+
+/** Returns the row of a service that has no task to show. */
+function buildServiceRow({ state: { serviceName, state, reason }, listed }: ShownService): Row {
+  const image = withoutDigest(listed?.spec.TaskTemplate?.ContainerSpec?.Image)
+  return {
+    name: serviceName,
+    service: serviceName,
+    image,
+    status: state,
+    ports: [],
+    error: reason || undefined,
+  }
+}
+
+/** @param tasks newest first. */
+function buildTaskRows(
+  service: ShownService,
+  tasks: readonly TaskResponse[],
+  nodeById: ReadonlyMap<string, ListedNode>,
+  withHistory: boolean,
+): Row[] {
+  const { serviceName, stackName, state, sites = [] } = service.state
+  const { spec = {}, endpoint } = service.listed ?? {}
+  const isIdle = state === 'stopped' || state === 'scheduled'
+  const ingressPorts = (endpoint?.Ports ?? []).filter(({ PublishMode }) => PublishMode !== 'host')
+  const findAddresses = publishAddrsOfPorts(parseNetworkLabels(spec.Labels).publishAddr)
+  // The API leaves out slot 0, which is the first slot of a replicated job. A global service has a task per node.
+  const slots = groupBy(tasks, ({ Slot, NodeID }) => Slot ?? (spec.Mode?.ReplicatedJob ? 0 : NodeID))
+
+  const rows: Row[] = []
+  for (const [slot, slotTasks] of slots) {
+    for (const task of withHistory ? slotTasks : currentTasks(slotTasks, isIdle)) {
+      const { State, Timestamp, Err, PortStatus, ContainerStatus } = task.Status
+      const node = nodeById.get(task.NodeID ?? '')
+      const hostname = node?.Description.Hostname ?? task.NodeID
+      const isRestarting =
+        isWanted(task) && State !== 'running' && state === 'failing' && slotTasks.length > 1
+      const status = isRestarting ? 'restarting' : describeStatus(task, node?.Status.State)
+      const bindings = listBindings([...ingressPorts, ...(PortStatus.Ports ?? [])], findAddresses)
+      const ports = [...new Set(bindings.map(bindingText)), ...sites.map(({ url }) => url)]
+      rows.push({
+        name: `${serviceName}.${typeof slot === 'number' ? slot : hostname}`,
+        service: serviceName,
+        stack: stackName,
+        isOneOff: isOneOff(spec),
+        image: withoutDigest(task.Spec.ContainerSpec?.Image),
+        status,
+        ports: status === 'running' ? ports : [],
+        bindings: hasProcess(task) ? bindings : [],
+        exitCode: ContainerStatus?.ExitCode,
+        containerId: ContainerStatus?.ContainerID || undefined,
+        node: hostname,
+        since: Timestamp,
+        error: Err ?? (isRestarting ? slotTasks[1]?.Status.Err : undefined),
+      })
+    }
+  }
+  return rows
+}
+
+/** Returns one binding for each port, or for each of its host addresses if it is limited to some. */
+function listBindings(
+  ports: readonly PortConfig[],
+  findAddresses: ReturnType<typeof publishAddrsOfPorts>,
+): Binding[] {
+  const bindings: Binding[] = []
+  for (const { PublishedPort = 0, TargetPort = 0, Protocol = 'tcp', PublishMode } of ports) {
+    const port = { published: PublishedPort, target: TargetPort, protocol: Protocol }
+    const addresses = PublishMode === 'host' ? [] : findAddresses(PublishedPort, TargetPort, Protocol)
+    if (addresses.length === 0) bindings.push(port)
+    for (const address of addresses) {
+      bindings.push({ address: address.includes(':') ? `[${address}]` : address, ...port })
+    }
+  }
+  return bindings
 }
 
 /** Puts `web.2` before `web.10`. `localeCompare` would take a tenth of the command's time to load its tables. */
@@ -114,13 +149,18 @@ const sortKey = ({ name }: Row) => name.toLowerCase().replaceAll(/\d+/g, (digits
 const withoutDigest = (image = '') => image.replace(/@.*/, '')
 
 function bindingText({ address, published, target, protocol }: Binding): string {
-  return `${address ? `${address}:` : ''}${published}:${target}${protocol === 'tcp' ? '' : `/${protocol}`}`
+  const host = address ? `${address}:` : ''
+  const suffix = protocol === 'tcp' ? '' : `/${protocol}`
+  return `${host}${published}:${target}${suffix}`
 }
 
-/** Returns the newest row with a container of each replica, which is the one that Compose would have. */
+/** Returns each replica's newest row that has a container. That is the container that Compose would show. */
 export function lastContainers(rows: readonly Row[]) {
-  const created = rows.flatMap(({ containerId, ...row }) => (containerId ? { ...row, containerId } : []))
-  return [...groupBy(created, ({ name }) => name).values()].flatMap((all) => all.slice(0, 1))
+  const byName = new Map<string, Row & { readonly containerId: string }>()
+  for (const { containerId, ...row } of rows) {
+    if (containerId && !byName.has(row.name)) byName.set(row.name, { ...row, containerId })
+  }
+  return [...byName.values()]
 }
 
 export function statusInCompose({ status }: Row): string {
@@ -135,9 +175,8 @@ const isWanted = ({ DesiredState }: TaskResponse) => DesiredState === 'ready' ||
 /** Returns a slot's tasks that run or are about to, or else the newest, unless Skep has ended it. */
 function currentTasks(sorted: readonly TaskResponse[], isIdle: boolean): readonly TaskResponse[] {
   const live = sorted.filter((task) => isWanted(task) || task.Status.State === 'running')
-  return live.length > 0 || isIdle
-    ? live
-    : sorted.slice(0, 1).filter(({ Status }) => Status.State !== 'shutdown')
+  if (live.length > 0 || isIdle) return live
+  return sorted.slice(0, 1).filter(({ Status }) => Status.State !== 'shutdown')
 }
 
 function describeStatus({ DesiredState, Status: { State } }: TaskResponse, nodeState = 'removed'): string {

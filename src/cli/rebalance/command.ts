@@ -25,8 +25,8 @@ service or on the swarm ('skep label'), this happens by itself.`,
     const api = connect()
     const route = dryRun ? 'POST /skep/v1/rebalance/plan' : 'POST /skep/v1/rebalance'
     const parts: RebalanceResponse[] = []
-    for (const service of name ? await findServices(api, name) : [undefined])
-      parts.push(await call(api, route, { query: { service } }))
+    const services = name ? await findServices(api, name) : [undefined]
+    for (const service of services) parts.push(await call(api, route, { query: { service } }))
     const response = {
       dryRun,
       moves: parts.flatMap(({ moves }) => moves),
@@ -41,22 +41,20 @@ export function rebalanceText({
   moves,
   obstacles,
 }: RebalanceResponse & { readonly dryRun: boolean }): string {
-  const cells = (move: (typeof moves)[number]) => [
-    move.taskName,
-    move.fromHostname,
-    move.toHostname,
-    move.reason,
-  ]
-  const moved = new Set(moves.map(({ serviceName }) => serviceName)).size
-  const verb = dryRun ? 'would move' : 'will move'
-  return [
-    moves.length === 0
-      ? 'Nothing to move.'
-      : `${counted(moves.length, 'task')} of ${counted(moved, 'service')} ${verb}:`,
-    ...(moves.length === 0 ? [] : ['', ...table([['TASK', 'FROM', 'TO', 'WHY'], ...moves.map(cells)])]),
-    ...(obstacles.length === 0 ? [] : ['', 'Not moved:']),
-    ...obstacles.map(
-      ({ serviceName, text, temporary }) => `  ${serviceName} ${text}${temporary ? ', for now' : ''}`,
-    ),
-  ].join('\n')
+  const lines: string[] = []
+  if (moves.length === 0) {
+    lines.push('Nothing to move.')
+  } else {
+    const serviceCount = new Set(moves.map(({ serviceName }) => serviceName)).size
+    const verb = dryRun ? 'would move' : 'will move'
+    const rows = moves.map((move) => [move.taskName, move.fromHostname, move.toHostname, move.reason])
+    lines.push(`${counted(moves.length, 'task')} of ${counted(serviceCount, 'service')} ${verb}:`, '')
+    lines.push(...table([['TASK', 'FROM', 'TO', 'WHY'], ...rows]))
+  }
+
+  if (obstacles.length > 0) lines.push('', 'Not moved:')
+  for (const { serviceName, text, temporary } of obstacles) {
+    lines.push(`  ${serviceName} ${text}${temporary ? ', for now' : ''}`)
+  }
+  return lines.join('\n')
 }

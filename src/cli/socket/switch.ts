@@ -37,10 +37,8 @@ export async function switchOn(): Promise<readonly string[]> {
     await untilServed(dockerSocket)
   } catch (error) {
     const failures = [...(await restoreUnits()), ...(await startContainers(containers))]
-    const text = [`the switch failed, so the socket is off again: ${errorText(error)}`, ...failures].join(
-      '; ',
-    )
-    throw new Error(text, { cause: error })
+    const reason = `the switch failed, so the socket is off again: ${errorText(error)}`
+    throw new Error([reason, ...failures].join('; '), { cause: error })
   }
   return [...warnings, ...(await startContainers(containers))]
 }
@@ -52,10 +50,10 @@ export async function switchOn(): Promise<readonly string[]> {
  */
 export async function switchOff(): Promise<readonly string[]> {
   let containers: readonly string[] = []
-  const failures = [
-    ...(await tryEach(async () => (containers = await standaloneContainers(movedDockerSocket)))),
-    ...(await restoreUnits()),
-  ]
+  const listFailures = await tryEach(async () => {
+    containers = await standaloneContainers(movedDockerSocket)
+  })
+  const failures = [...listFailures, ...(await restoreUnits())]
   const unreachable = await tryEach(() => request(dockerSocket, 'GET', '/_ping'))
   if (unreachable.length > 0)
     throw new Error(`the socket is off, but ${[...unreachable, ...failures].join('; ')}`)

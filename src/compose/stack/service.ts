@@ -157,11 +157,10 @@ function resources({ cpus, memory, pids, generic_resources: generic }: Resources
     MemoryBytes: memory === undefined ? undefined : Number(memory),
     // In Compose, -1 means no limit.
     Pids: pids === undefined || pids < 0 ? undefined : pids,
-    GenericResources: generic?.flatMap(({ discrete_resource_spec: resource }) =>
-      resource === undefined
-        ? []
-        : [{ DiscreteResourceSpec: { Kind: resource.kind, Value: resource.value } }],
-    ),
+    GenericResources: generic
+      ?.map((entry) => entry.discrete_resource_spec)
+      .filter((resource) => resource !== undefined)
+      .map(({ kind, value }) => ({ DiscreteResourceSpec: { Kind: kind, Value: value } })),
   })
 }
 
@@ -223,14 +222,15 @@ function gpus([request, ...others]: readonly ComposeDeviceRequest[]): string | u
   if (others.length > 0) throw new Error('a service can request GPUs only once')
   if (request === undefined) return undefined
   const { count, device_ids: devices, driver, capabilities = [] } = request
-  const more = capabilities.filter((capability) => capability !== 'gpu')
-  return csv([
-    ...(devices === undefined
-      ? [count === undefined || count < 0 ? 'all' : String(count)]
-      : [`device=${devices.join(',')}`]),
-    ...(driver === undefined ? [] : [`driver=${driver}`]),
-    ...(more.length === 0 ? [] : [`capabilities=${more.join(',')}`]),
-  ])
+  const items: string[] = []
+  if (devices !== undefined) items.push(`device=${devices.join(',')}`)
+  else if (count === undefined || count < 0) items.push('all')
+  else items.push(String(count))
+
+  if (driver !== undefined) items.push(`driver=${driver}`)
+  const otherCapabilities = capabilities.filter((capability) => capability !== 'gpu')
+  if (otherCapabilities.length > 0) items.push(`capabilities=${otherCapabilities.join(',')}`)
+  return csv(items)
 }
 
 function csv(items: readonly string[]): string | undefined {

@@ -35,7 +35,8 @@ export function resolveContext(build: BuildModel): string {
  */
 export function resolveDockerfile(build: BuildModel): string | undefined {
   if (build.dockerfile_inline !== undefined) return undefined
-  const [context, file] = [resolveContext(build), build.dockerfile || 'Dockerfile']
+  const context = resolveContext(build)
+  const file = build.dockerfile || 'Dockerfile'
   return posix.isAbsolute(context) ? posix.resolve(context, file) : file
 }
 
@@ -51,13 +52,21 @@ export function toBuildCall(build: BuildModel, service: ServiceModel, model: Com
     const image = model.services[serviceOfContext(context) ?? '']?.image
     return `${name}=${image === undefined ? context : `docker-image://${image}`}`
   })
-  const secrets = (build.secrets ?? []).map(({ source, target = source }, at) => {
+
+  const secretFlags: string[] = []
+  const variables: Record<string, string> = {}
+  for (const [index, { source, target = source }] of (build.secrets ?? []).entries()) {
     const { file, content = '' } = model.secrets[source] ?? {}
-    const variable = `SKEP_BUILD_SECRET_${at}`
-    return file === undefined
-      ? { flag: `id=${target},env=${variable}`, variables: [[variable, content] as const] }
-      : { flag: `id=${target},"src=${file.replaceAll('"', '""')}"`, variables: [] }
-  })
+    if (file === undefined) {
+      const variable = `SKEP_BUILD_SECRET_${index}`
+      variables[variable] = content
+      secretFlags.push(`id=${target},env=${variable}`)
+    } else {
+      // The flag's value is CSV, so the path needs quotes.
+      secretFlags.push(`id=${target},"src=${file.replaceAll('"', '""')}"`)
+    }
+  }
+
   const dockerfile = resolveDockerfile(build) ?? '-'
   const isUsual = ['Dockerfile', posix.join(resolveContext(build), 'Dockerfile')].includes(dockerfile)
   const flags: Readonly<Record<string, string | boolean | readonly string[] | undefined>> = {
@@ -83,15 +92,19 @@ export function toBuildCall(build: BuildModel, service: ServiceModel, model: Com
     'no-cache-filter': build.no_cache_filter,
     provenance: build.provenance,
     sbom: build.sbom,
-    secret: secrets.map(({ flag }) => flag),
+    secret: secretFlags,
     ssh: sshKeys(build.ssh ?? []),
   }
-  const args = Object.entries(flags).flatMap(([name, values]) =>
-    [values ?? []].flat().flatMap((value) => (value === false || value === '' ? [] : `--${name}=${value}`)),
-  )
+
+  const args: string[] = []
+  for (const [name, values] of Object.entries(flags)) {
+    for (const value of [values ?? []].flat()) {
+      if (value !== false && value !== '') args.push(`--${name}=${value}`)
+    }
+  }
   return {
     args: [...args, resolveContext(build)],
-    variables: Object.fromEntries(secrets.flatMap(({ variables }) => variables)),
+    variables,
     input: build.dockerfile_inline ?? '',
     directory: build['x-directory'],
   }
